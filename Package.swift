@@ -44,6 +44,8 @@ let logging = Target.Dependency.product(name: "Logging", package: "swift-log")
 let nioCore = Target.Dependency.product(name: "NIOCore", package: "swift-nio")
 let nioPosix = Target.Dependency.product(name: "NIOPosix", package: "swift-nio")
 let nioHTTP = Target.Dependency.product(name: "NIOHTTP1", package: "swift-nio")
+let nioTLS = Target.Dependency.product(name: "NIOTLS", package: "swift-nio")
+let nioSSL = Target.Dependency.product(name: "NIOSSL", package: "swift-nio-ssl")
 
 let package = Package(
     name: "holdfast",
@@ -57,6 +59,7 @@ let package = Package(
         .package(url: "https://github.com/apple/swift-argument-parser", from: "1.8.2"),
         .package(url: "https://github.com/apple/swift-log", from: "1.16.2"),
         .package(url: "https://github.com/apple/swift-nio", from: "2.101.2"),
+        .package(url: "https://github.com/apple/swift-nio-ssl", from: "2.37.0"),
     ],
     targets: [
         // Pure: values in, effects out.
@@ -94,11 +97,15 @@ let package = Package(
             name: "CSQLite", pkgConfig: "sqlite3", providers: [.apt(["libsqlite3-dev"])]),
         .systemLibrary(
             name: "CYAML", pkgConfig: "yaml-0.1", providers: [.apt(["libyaml-dev"])]),
+        .systemLibrary(
+            name: "COpenSSL", pkgConfig: "libcrypto", providers: [.apt(["libssl-dev"])]),
+        .systemLibrary(name: "CCap", pkgConfig: "libcap", providers: [.apt(["libcap-dev"])]),
         .target(
             name: "CHoldfastLinux", cSettings: [.unsafeFlags(["-Wall", "-Wextra", "-Werror"])]),
         .target(name: "CHoldfastStorage"),
-        module("HoldfastLinux", ["HoldfastCore", "HoldfastGuardCore", "CHoldfastLinux"]),
-        module("HoldfastGuard", ["HoldfastCore", "HoldfastGuardCore", "HoldfastLinux"]),
+        module(
+            "HoldfastLinux", ["HoldfastCore", "HoldfastGuardCore", "CHoldfastLinux", "CCap"]),
+        module("HoldfastGuard", ["HoldfastCore", "HoldfastGuardCore", "HoldfastLinux", "CCap"]),
         module(
             "HoldfastSpec",
             [
@@ -107,7 +114,10 @@ let package = Package(
             ]),
         module(
             "HoldfastStorage", ["HoldfastCore", "HoldfastPaxos", "CSQLite", "CHoldfastStorage"]),
-        module("HoldfastTransport", ["HoldfastCore", nioCore, nioPosix]),
+        module("HoldfastTrust", ["HoldfastCore", "COpenSSL"]),
+        module(
+            "HoldfastTransport",
+            ["HoldfastCore", "HoldfastTrust", nioCore, nioPosix, nioTLS, nioSSL]),
         module(
             "HoldfastAPI",
             [
@@ -126,8 +136,8 @@ let package = Package(
                 "HoldfastCore", "HoldfastPaxos", "HoldfastSessions", "HoldfastCalendar",
                 "HoldfastRecords", "HoldfastGuardCore", "HoldfastNode", "HoldfastLinux",
                 "HoldfastSpec", "HoldfastStorage", "HoldfastTransport", "HoldfastAPI",
-                "HoldfastServer", "HoldfastSequences", "HoldfastJSON", "CHoldfastLinux", logging,
-                nioCore, nioPosix,
+                "HoldfastServer", "HoldfastSequences", "HoldfastJSON", "HoldfastTrust",
+                "CHoldfastLinux", logging, nioCore, nioPosix,
             ]),
 
         // What programs of others are built with.
@@ -142,8 +152,9 @@ let package = Package(
             "HoldfastCommand",
             [
                 "Holdfast", "HoldfastCore", "HoldfastJSON", "HoldfastSessions", "HoldfastRecords",
-                "HoldfastSpec", "HoldfastAPI", "CHoldfastLinux", argumentParser,
-                nioCore, nioPosix,
+                "HoldfastCalendar", "HoldfastSpec", "HoldfastAPI", "HoldfastLinux",
+                "CHoldfastLinux", argumentParser,
+                nioCore, nioSSL, nioPosix,
             ]),
 
         // Executables, thin.
@@ -229,7 +240,10 @@ let package = Package(
                 "HoldfastDaemon", "HoldfastSequences",
                 "HoldfastCommand", logging, nioCore, nioPosix,
             ]),
-        tests("HoldfastTransportTests", ["HoldfastCore", "HoldfastTransport", nioCore, nioPosix]),
+        tests(
+            "HoldfastTransportTests",
+            ["HoldfastCore", "HoldfastTrust", "HoldfastTransport", nioCore, nioPosix]),
+        tests("HoldfastTrustTests", ["HoldfastCore", "HoldfastTrust"]),
         .target(
             name: "HoldfastAPISupport",
             dependencies: [
@@ -289,4 +303,18 @@ let package = Package(
 if let wantedTests, wantedTests != "all" {
     let wanted = Set(wantedTests.split(separator: ",").map(String.init))
     package.targets.removeAll { $0.type == .test && !wanted.contains($0.name) }
+}
+
+// Built alone, with flags of its own, by Tests/fuzz.
+if Context.environment["HOLDFAST_FUZZ"] != nil {
+    package.targets.append(
+        .executableTarget(
+            name: "holdfast-fuzz",
+            dependencies: [
+                "HoldfastCore", "HoldfastGuardCore", "HoldfastJSON", "HoldfastNode",
+                "HoldfastPaxos", "HoldfastRecords", "HoldfastSequences", "HoldfastSessions",
+                "HoldfastSpec", "HoldfastCalendar", "HoldfastTrust", "HoldfastAPI",
+                "HoldfastServer", nioCore,
+            ],
+            path: "Tests/Fuzz", exclude: ["Found"], swiftSettings: settings))
 }

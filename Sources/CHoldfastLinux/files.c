@@ -1,6 +1,8 @@
 #define _GNU_SOURCE
 #include "CHoldfastLinux.h"
 
+#include <sys/vfs.h>
+
 #include <errno.h>
 #include <fcntl.h>
 #include <string.h>
@@ -97,4 +99,9 @@ size_t holdfast_entry_size(const void *entry) { return ((const struct raw_entry 
 const char *holdfast_error_text(int number) {
     const char *text = strerrordesc_np(number);
     return text != NULL ? text : "unknown error";
+}
+
+uint32_t holdfast_filesystem_kind(int fd) {
+    struct statfs status;
+    return fstatfs(fd, &status) < 0 ? 0 : (uint32_t)status.f_type;
 }

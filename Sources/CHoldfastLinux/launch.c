@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/capability.h>
 #include <sched.h>
 #include <signal.h>
 #include <stddef.h>
@@ -310,12 +311,24 @@ static int run_child(void *argument) {
 /*
  * Where the kernel shares the processor out by process sessions (sched(7), autogroups), `nice`
  * counts only within the child's own; between sessions this does. Elsewhere there is no such file.
+ *
+ * The kernel takes only ten of these a second from who doesn't act as its administrator. The guard is
+ * permitted to, and does so only here.
  */
 static void share_session(pid_t process, int nice) {
+    struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
+    struct __user_cap_data_struct usual[2], all[2];
+    bool is_raised = syscall(SYS_capget, &header, usual) == 0;
+    for (int i = 0; i < 2 && is_raised; i++) {
+        all[i] = usual[i];
+        all[i].effective = usual[i].permitted;
+    }
+    is_raised = is_raised && syscall(SYS_capset, &header, all) == 0;
     char path[32], value[8];
     snprintf(path, sizeof path, "/proc/%d/autogroup", process);
     snprintf(value, sizeof value, "%d", nice);
     holdfast_write_file(AT_FDCWD, path, value);
+    if (is_raised) syscall(SYS_capset, &header, usual);
 }
 
 int holdfast_launch(struct holdfast_launch *plan) {

@@ -11,6 +11,7 @@
 #include <sys/prctl.h>
 #include <sys/resource.h>
 #include <sys/syscall.h>
+#include <sys/timex.h>
 #include <sys/uio.h>
 #include <time.h>
 #include <unistd.h>
@@ -86,6 +87,18 @@ int holdfast_raise_open_files(uint64_t *soft, uint64_t *hard) {
     *hard = limit.rlim_max;
     limit.rlim_cur = limit.rlim_max;
     return result_of(setrlimit(RLIMIT_NOFILE, &limit));
+}
+
+int holdfast_clock_is_synchronised(void) {
+    struct timex clock = {0};
+    return adjtimex(&clock) < 0 ? -errno : (clock.status & STA_UNSYNC) == 0;
+}
+
+int holdfast_has_pidfd(void) {
+    int descriptor = (int)syscall(SYS_pidfd_open, getpid(), 0);
+    if (descriptor < 0) return 0;
+    close(descriptor);
+    return 1;
 }
 
 int holdfast_become_subreaper(void) {

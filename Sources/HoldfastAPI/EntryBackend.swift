@@ -72,7 +72,7 @@ package enum EntrySelection: Hashable, Sendable {
 
     package func contains(_ entry: EntryID) -> Bool {
         switch self {
-        case .all: entry.bucket != .sequences
+        case .all: !entry.bucket.isOwn
         case .prefix(let bucket, let prefix):
             entry.bucket == bucket && entry.key.text.utf8.starts(with: prefix.utf8)
         case .one(let one): entry == one

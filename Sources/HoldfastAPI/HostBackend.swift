@@ -73,6 +73,10 @@ package protocol JobBackend: AnyObject {
     /// rows in the order of `jobs`.
     @discardableResult
     func apply(_ jobs: [(Key, JobSpec)], _ answer: @escaping Answer<ApplyResult>) -> Cancellation
+    /// Tells how the last runs of a key ended; with `stale` as far as this host has heard.
+    func runs(_ key: Key, stale: Bool, _ answer: @escaping Answer<RunList>)
+    /// Tells what was declared of a key before.
+    func previous(_ key: Key, _ answer: @escaping Answer<PreviousList>)
     /// Declares and starts a key that isn't declared; one that is declared is only looked up.
     @discardableResult
     func run(
@@ -96,17 +100,15 @@ package protocol JobBackend: AnyObject {
         _ key: Key, wait: Duration?, _ answer: @escaping Answer<KeyDocument>
     ) -> Cancellation
 
-    /// Sends the last `lines` lines that the job wrote, whichever host runs it, then, with
-    /// `follow`, what it writes.
-    ///
-    /// Elements are runs of bytes of up to 64 KiB, not lines.
+    /// Sends the last lines that the job wrote, whichever hosts ran it, and if it is followed what it
+    /// writes.
     ///
     /// `refusal` says why the reader may not see the output of a job of this user, or of a key that
     /// has no job any more. It is asked first, and again after each change of the key. Whom it
     /// refuses the latter gets only what was written for the job's present user.
     func logs(
-        _ key: Key, lines: Int, follow: Bool, refusal: @escaping (_ user: String?) -> APIFailure?,
-        _ subscriber: @escaping Subscriber<[UInt8]>
+        _ key: Key, _ question: LogQuestion, refusal: @escaping (_ user: String?) -> APIFailure?,
+        _ subscriber: @escaping Subscriber<LogPiece>
     ) -> Cancellation
 }
 
@@ -138,7 +140,10 @@ package protocol ClusterBackend: AnyObject {
     func hosts(_ answer: @escaping Answer<HostList>)
     func status(_ answer: @escaping Answer<StatusDocument>)
 
-    /// Sends the kept events with an index above `since`, oldest first, then, with `follow`, new
+    /// Finds events, also those from before the start of this agent.
+    func events(_ query: EventQuery, _ answer: @escaping Answer<EventList>)
+
+    /// Sends the recent events with an index above `since`, oldest first, then, with `follow`, new
     /// ones.
     ///
     /// Without `since` it begins with all that are kept, or with `follow` with none.

@@ -4,10 +4,13 @@ package import HoldfastCore
 package protocol MembershipBackend: AnyObject {
     /// Makes a cluster of this host alone.
     func found(_ name: String, _ answer: @escaping Answer<MembershipDocument>)
-    /// Has this host enter the cluster of the host at an address, perhaps in place of another one.
-    func join(
-        _ address: PeerAddress, replacing replaced: HostName?,
-        _ answer: @escaping Answer<MembershipDocument>)
+    /// Makes what lets other hosts in.
+    func invite(_ request: InvitationRequest, _ answer: @escaping Answer<InvitationDocument>)
+    /// Has this host enter a cluster, perhaps in place of another one. A host that belongs to it finds
+    /// the others again.
+    func join(_ request: JoinRequest, _ answer: @escaping Answer<MembershipDocument>)
+    /// Gives this host another key.
+    func rekey(_ answer: @escaping Answer<MembershipDocument>)
     /// Takes this host out of its cluster; the last one only with the name of the cluster, which is
     /// gone then.
     func leave(destroying cluster: String?, _ answer: @escaping Answer<MembershipDocument>)

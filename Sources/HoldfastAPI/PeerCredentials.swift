@@ -1,7 +1,19 @@
 internal import Glibc
+internal import HoldfastCore
+package import HoldfastSpec
 
-/// The client at the other end of a Unix socket, as the kernel saw it when it connected.
+/// The client at the other end of a Unix socket, as the kernel saw it when it connected; or one on
+/// another machine.
 package struct PeerCredentials: Hashable, Sendable {
+    /// A client that has shown a certificate.
+    package struct Remote: Hashable, Sendable {
+        package var name: String
+        package var address: String
+        /// `nil`: it may do nothing.
+        package var role: HostConfiguration.RemoteAPI.Role?
+    }
+
+    package private(set) var remote: Remote?
     package var userID: UInt32
     package var groupID: UInt32
     package var supplementaryGroups: [UInt32]
@@ -16,6 +28,17 @@ package struct PeerCredentials: Hashable, Sendable {
         self.supplementaryGroups = supplementaryGroups
         self.processID = processID
     }
+
+    /// A client on another machine, which owns no process and no job here.
+    ///
+    /// Its number is only for counting its shares, and of a range that systems leave unused.
+    package init(name: String, address: String, role: HostConfiguration.RemoteAPI.Role?) {
+        self.init(userID: 0xF000_0000 | UInt32(StableHash.of(name) >> 40), groupID: .max)
+        self.remote = Remote(name: name, address: address, role: role)
+    }
+
+    /// Who it is, for messages.
+    package var title: String { self.remote.map { "'\($0.name)'" } ?? "user \(self.userID)" }
 
     /// Asks the kernel about a connected socket; `nil` where it doesn't tell.
     ///

@@ -26,7 +26,8 @@ struct HoldfastCommand: ParsableCommand {
             CommandGroup(
                 name: "Hosts",
                 subcommands: [
-                    InitCommand.self, JoinCommand.self, LeaveCommand.self, RemoveCommand.self,
+                    InitCommand.self, InviteCommand.self, JoinCommand.self, LeaveCommand.self,
+                    RemoveCommand.self, ReachCommand.self, RekeyCommand.self,
                     VotersCommand.self, DrainCommand.self, UndrainCommand.self,
                     BalanceCommand.self,
                     BackupCommand.self, RecoverCommand.self,
@@ -34,21 +35,22 @@ struct HoldfastCommand: ParsableCommand {
             CommandGroup(
                 name: "Declare",
                 subcommands: [
-                    CheckCommand.self, ApplyCommand.self, DeleteCommand.self, GetCommand.self,
+                    CheckCommand.self, DiffCommand.self, ApplyCommand.self, UndoCommand.self,
+                    DeleteCommand.self, GetCommand.self,
                 ]),
             CommandGroup(
                 name: "Run",
                 subcommands: [
                     RunCommand.self, LockCommand.self, StartCommand.self, StopCommand.self,
-                    RestartCommand.self,
+                    RestartCommand.self, ConnectCommand.self, EachCommand.self,
                 ]),
             CommandGroup(
                 name: "Store", subcommands: [KVCommand.self, SeqCommand.self]),
             CommandGroup(
                 name: "Look",
                 subcommands: [
-                    WhereisCommand.self, PsCommand.self, HostsCommand.self, StatusCommand.self,
-                    EventsCommand.self, LogsCommand.self,
+                    WhereisCommand.self, ShowCommand.self, PsCommand.self, HostsCommand.self,
+                    StatusCommand.self, EventsCommand.self, LogsCommand.self, DoctorCommand.self,
                 ]),
             CommandGroup(
                 name: "Schedules",
@@ -61,7 +63,8 @@ struct HoldfastCommand: ParsableCommand {
 
     /// Commands that change nothing, as they are written on a command line.
     static let lookingNames: Set = [
-        "check", "get", "whereis", "ps", "hosts", "status", "events", "logs", "timers", "next",
+        "check", "diff", "get", "show", "whereis", "ps", "hosts", "status", "events", "logs",
+        "doctor", "timers", "next",
         "history", "why", "audit", "kv", "kv get", "kv list", "kv owner", "kv watch",
         "seq", "seq info", "seq map", "seq watch",
     ]

@@ -15,7 +15,10 @@ package enum HoldfastProgram {
         NIOSingletons.groupLoopCountSuggestion = 1
         var wantsJSON = false
         do {
-            let words = CommandLineOrder.withCommandFirst(try ExactInput.arguments())
+            let given = try ExactInput.arguments()
+            // A shell asks what may stand here; the parser answers by itself.
+            if given.first == "---completion" { HoldfastCommand.main(given) }
+            let words = CommandLineOrder.withCommandFirst(given)
             wantsJSON = CommandLineReading.wantsJSON(words)
             var command = try CommandLineReading.command(words)
             try command.run()

@@ -10,7 +10,7 @@ struct Account: Sendable {
     /// The supplementary groups, in which the user's own may be missing.
     var groups: [UInt32]
     /// Whether the job names a group that the user is not in.
-    private var hasForeignGroup = false
+    private(set) var hasForeignGroup = false
 
     private init(
         name: String, home: String, userID: UInt32, groupID: UInt32, groups: [UInt32]
@@ -62,6 +62,9 @@ struct Account: Sendable {
                     + "and 'users' of this host is not 'any'")
         }
     }
+
+    /// Whether it is the user of this process.
+    var isOwn: Bool { self.userID == getuid() }
 
     private var notAllowed: LaunchImpossible {
         LaunchImpossible(

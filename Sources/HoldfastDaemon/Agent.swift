@@ -27,11 +27,20 @@ package final class Agent: Sendable {
     private let apiGroup = MultiThreadedEventLoopGroup(numberOfThreads: 1)
     private let logGroup = MultiThreadedEventLoopGroup(numberOfThreads: 1)
     private let sequenceGroup = MultiThreadedEventLoopGroup(numberOfThreads: 1)
+    private let streamGroup = MultiThreadedEventLoopGroup(numberOfThreads: 1)
+    /// What lives on the loop of the streams.
+    private let entrances: NIOLoopBoundBox<Entrances?>
     private let threads = NIOThreadPool(numberOfThreads: 1)
+    private let loop: any EventLoop
+    /// What lives on the loop, once `start` has made it.
+    private let box: NIOLoopBoundBox<HostParts?>
 
     package init(configuration: HostConfiguration, logger: Logger) {
-        self.configuration = configuration
+        self.configuration = configuration.withAddress
         self.logger = logger
+        self.loop = self.group.next()
+        self.entrances = .makeBoxSendingValue(nil, eventLoop: self.streamGroup.next())
+        self.box = .makeBoxSendingValue(nil, eventLoop: self.loop)
     }
 
     /// Opens everything, and returns once the agent serves.
@@ -42,21 +51,28 @@ package final class Agent: Sendable {
         let machine = VMClock()
         self.threads.start()
         try DepartedDirectory.clear(self.configuration.dataDirectory)
+        let keys = OwnKeys(directory: self.configuration.dataDirectory)
         let store = try AcceptorStore(
             directory: self.configuration.dataDirectory, host: self.configuration.name,
-            freshIdentity: SystemRandomness.identifier())
+            freshIdentity: try keys.present().identity)
         let durable = try store.load()
-        let acceptor = durable.acceptor
+        let key = try keys.present()
+        if durable.configuration == nil, durable.acceptor != key.identity {
+            // Of a release without keys, and never used: an empty one takes its place.
+            try DepartedDirectory.abandon(self.configuration.dataDirectory)
+            AgentProcess.beginAnew()
+        }
+        let security = try PeerSecurity(key, allowsPlain: self.configuration.isInsecure)
+        let facts = HostFacts(self.configuration, acceptor: durable.acceptor, security: security)
         try LogDirectory.make(self.configuration.logsDirectory)
-        let loop = self.group.next()
+        let (loop, box) = (self.loop, self.box)
         let apiLoop = self.apiGroup.next()
         let orders = Mailbox<HostOrder>(to: loop)
         let news = Mailbox<HostNews>(to: apiLoop)
         let logs = LogKeeper(
             directory: self.configuration.logsDirectory, loop: self.logGroup.next(),
+            journal: Journal(host: self.configuration.name, logger: self.logger),
             logger: self.logger)
-        // The box is made before the driver, and gets it on the loop.
-        let box = NIOLoopBoundBox<HostParts?>.makeBoxSendingValue(nil, eventLoop: loop)
         // What the lease waits for goes before jobs: this loop, the disk, the guard's connection.
         loop.execute { ThisThread.takePrecedence() }
         ThisThread.takePrecedence(isInherited: true)
@@ -69,7 +85,8 @@ package final class Agent: Sendable {
         ThisThread.dropPrecedence()
         let sequences = self.startSequences(orders)
         let vitals = try loop.submit {
-            let parts = self.assemble(durable, committer, machine, logs, news, box, on: loop)
+            let parts = self.assemble(
+                durable, security, committer, machine, logs, news, box, on: loop)
             parts.driver.sequences = sequences
             box.value = parts
             orders.open { parts.driver.take($0) }
@@ -82,13 +99,17 @@ package final class Agent: Sendable {
                 logger: self.logger, loop: apiLoop)
             // Both live as long as the process.
             let api = HostAPI(
-                configuration: self.configuration, acceptor: acceptor, port: port,
-                sequences: sequences, logger: self.logger)
+                configuration: self.configuration, facts: facts, port: port,
+                sequences: sequences, entrances: self.entrances, logger: self.logger)
             news.open { api.port.receive($0) }
-            return api.server.listen()
+            return api.listen()
         }.wait()
         try loop.submit { box.value?.begin() }.wait()
         self.keepSmall()
+        logs.loop.scheduleRepeatedTask(initialDelay: .minutes(1), delay: .hours(1)) { _ in
+            logs.tidy(prefixes: MadeUpKeys.passing, olderThan: .seconds(2 * 86_400))
+        }
+        self.followAddress()
         self.logger.notice(
             "serving",
             metadata: [
@@ -98,6 +119,51 @@ package final class Agent: Sendable {
                 "listen": "\(self.configuration.listen.map { "\($0)" } ?? "nowhere")",
             ])
         Readiness.notify("READY=1\nSTATUS=serving")
+        self.feedWatchdog()
+    }
+
+    /// Waits until the others know that this host's session is over, if they are being told.
+    package func finishRelease(within limit: Duration) {
+        let start = Clocks.read()
+        while Clocks.read().holderElapsed(since: start) < limit {
+            // The end of the guard may have yet to be heard of.
+            usleep(20_000)
+            let isReleasing = try? self.loop.submit {
+                self.box.value?.driver.node.isReleasing ?? false
+            }.wait()
+            guard isReleasing == true else { return }
+        }
+    }
+
+    /// Tells the service manager that the loop that renews the lease goes round, if it wants to know.
+    private func feedWatchdog() {
+        guard let span = Readiness.watchdogSpan else { return }
+        let pause = TimeAmount.nanoseconds(span.wholeNanoseconds / 4)
+        self.loop.scheduleRepeatedTask(initialDelay: .zero, delay: pause) { _ in
+            Readiness.notify("WATCHDOG=1")
+        }
+    }
+
+    /// Begins anew when others reach this machine at another address than they were told.
+    private func followAddress() {
+        guard let wildcard = self.configuration.binds else { return }
+        let present = self.configuration.listen
+        let loop = self.logGroup.next()
+        let last = NIOLoopBoundBox.makeBoxSendingValue(present, eventLoop: loop)
+        loop.scheduleRepeatedTask(initialDelay: .seconds(5), delay: .seconds(5)) { task in
+            // One that still leads here is as good as any other.
+            guard present.map(OwnAddress.isHere) != true,
+                let found = OwnAddress.find(for: wildcard)
+            else { return }
+            defer { last.value = found }
+            // One look may fall between two steps of a change.
+            guard found != present, found == last.value else { return }
+            self.logger.notice(
+                "this machine has another address now; beginning anew, jobs run on",
+                metadata: ["address": "\(found)"])
+            task.cancel()
+            AgentProcess.beginAnew()
+        }
     }
 
     /// How many bytes of sequences may be on their way to the loop that renews the lease.
@@ -136,7 +202,8 @@ package final class Agent: Sendable {
     }
 
     private func assemble(
-        _ durable: DurableState, _ committer: GroupCommitter, _ machine: VMClock?,
+        _ durable: DurableState, _ security: PeerSecurity, _ committer: GroupCommitter,
+        _ machine: VMClock?,
         _ logs: LogKeeper, _ news: Mailbox<HostNews>, _ box: NIOLoopBoundBox<HostParts?>,
         on loop: any EventLoop
     ) -> HostParts {
@@ -150,8 +217,15 @@ package final class Agent: Sendable {
         let network = configuration.listen.map { address in
             PeerNetwork(
                 local: configuration.name, incarnation: incarnation, directory: durable.acceptor,
-                listen: address, silence: configuration.lease.heartbeat * 3, loop: loop,
-                delegate: peers)
+                listen: configuration.binds ?? address,
+                address: configuration.binds.map { _ in address },
+                silence: configuration.lease.heartbeat * 3, security: security,
+                loop: loop, delegate: peers)
+        }
+        network?.onStreams = { [entrances = self.entrances] descriptor in
+            entrances.eventLoop.execute {
+                if entrances.value?.switchboard.adopt(descriptor) == nil { close(descriptor) }
+            }
         }
         var settings = Self.settings(configuration, incarnation: incarnation)
         settings.machine = Self.image(of: machine)
@@ -161,14 +235,19 @@ package final class Agent: Sendable {
         let driver = HostDriver(
             node: node, committer: committer, network: network,
             launches: LaunchPreparation(
-                host: configuration.name, users: configuration.users, threads: self.threads,
-                loop: loop),
+                host: configuration.name, users: configuration.users, user: configuration.user,
+                allow: configuration.allow, threads: self.threads, loop: loop),
             machine: machine, logs: logs, news: news, lease: configuration.lease,
             logger: self.logger, loop: loop)
         driver.refusals = { peers.complaints }
         driver.isRefusedAsRemoved = { peers.isRemoved }
         peers.onQuestion = { question, answer in
             box.value?.driver.take(question: question, answer)
+        }
+        let next = OwnRestart(directory: configuration.dataDirectory) { AgentProcess.beginAnew() }
+        peers.onWrongKey = { [apiGroup = self.apiGroup] key in
+            // The others have learned of a new key that this host did not come to use.
+            apiGroup.next().execute { next.takeUpNextKey(if: key) }
         }
         driver.onHalt = { [logger = self.logger] failure in Self.end(failure, logger) }
         let link = GuardChannel(path: configuration.guardSocket, logger: self.logger) { report in
@@ -221,6 +300,19 @@ package final class Agent: Sendable {
     }
 }
 
+extension HostConfiguration {
+    /// With an address that others can use, where the file says only to listen everywhere.
+    fileprivate var withAddress: HostConfiguration {
+        guard let wildcard = self.listen, wildcard.isWildcard else { return self }
+        var configuration = self
+        configuration.binds = wildcard
+        configuration.listen =
+            OwnAddress.find(for: wildcard)
+            ?? (try? PeerAddress(host: "127.0.0.1", port: wildcard.port))
+        return configuration
+    }
+}
+
 /// What lives on the event loop that renews the lease.
 private final class HostParts {
     let driver: HostDriver
@@ -260,11 +352,14 @@ private final class HostParts {
 /// What lives on the event loop of the API.
 private final class HostAPI {
     let port: HostPort
-    let server: APIServer
+    private let server: APIServer
+    private let watch: WatchServer?
+    private let remote: HostConfiguration.RemoteAPI?
+    private let ports: PortService
 
     init(
-        configuration: HostConfiguration, acceptor: AcceptorID, port: HostPort,
-        sequences: SequencePort, logger: Logger
+        configuration: HostConfiguration, facts: HostFacts, port: HostPort,
+        sequences: SequencePort, entrances: NIOLoopBoundBox<Entrances?>, logger: Logger
     ) {
         self.port = port
         let relay = LogRelay(
@@ -272,19 +367,33 @@ private final class HostAPI {
         ) { bytes, host in port.tell(.relay(bytes, to: host)) }
         let processes = BoundProcesses(port: port, logger: logger)
         let service = HostService(
-            port: port, facts: HostFacts(configuration, acceptor: acceptor), relay: relay,
-            sequences: sequences, processes: processes
-        ) { [loop = port.loop] in
-            try DepartedDirectory.abandon(configuration.dataDirectory)
-            // The answer leaves first.
-            loop.scheduleTask(in: .milliseconds(100)) { AgentProcess.beginAnew() }
-        }
+            port: port, facts: facts, relay: relay, sequences: sequences, processes: processes,
+            restart: OwnRestart(directory: configuration.dataDirectory) { [loop = port.loop] in
+                // The answer leaves first.
+                loop.scheduleTask(in: .milliseconds(100)) { AgentProcess.beginAnew() }
+            })
+        service.membership.tellKey()
+        service.membership.lookForOthers()
         JobNumbers(port: port, sequences: service.sequences, logger: logger).start(sequences)
+        AlarmService(port: port, jobs: service.jobs, logger: logger).start()
         port.onWatchProcess = { processes.begin($0) }
-        port.onRelay = { bytes, host in relay.receive(bytes, from: host) }
+        let ports = PortService(HostAnswers(port: port, facts: facts), configuration, entrances)
+        self.ports = ports
+        port.onRelay = { bytes, host in
+            if PortFrame.begins(bytes) { return ports.receive(bytes, from: host) }
+            guard ChangeNotice.begins(bytes) else { return relay.receive(bytes, from: host) }
+            if let notice = try? ChangeNotice(bytes: bytes) { port.note(notice, from: host) }
+        }
+        self.remote = configuration.api
+        self.watch = configuration.http.map {
+            WatchServer($0, machine: OwnAddress.machine, backend: service.backends, on: port.loop) {
+                port.figures
+            }
+        }
         self.server = APIServer(
             path: configuration.socket, access: APIAccess(configuration.access),
-            backend: service.backends, on: port.loop
+            backend: service.backends, on: port.loop,
+            onChange: { port.tell(of: ChangeNotice(who: $0, what: $1)) }
         ) { report in
             logger.warning(
                 "requests to the API were refused",
@@ -296,12 +405,49 @@ private final class HostAPI {
     }
 }
 
+extension HostAPI {
+    func listen() -> EventLoopFuture<Void> {
+        self.server.listen().assumeIsolated().flatMap {
+            // Only now is it certain that no other agent has these sockets.
+            self.ports.start()
+            let others = [("http", self.watch?.listen()), ("api", self.remote.map(self.listen))]
+            return EventLoopFuture.andAllSucceed(
+                others.compactMap { field, listening in
+                    // That this can't be served is no reason to run no jobs.
+                    listening?.assumeIsolated().recover { self.warn(field, $0) }.nonisolated()
+                }, on: self.port.loop)
+        }.nonisolated()
+    }
+
+    private func warn(_ field: String, _ error: any Error) {
+        self.port.warn(
+            ["nothing is served at '\(field)' of this host's file: \(error)"], about: field)
+    }
+
+    private func listen(_ api: HostConfiguration.RemoteAPI) -> EventLoopFuture<Void> {
+        do {
+            return try ClientDoor(
+                certificate: TextFile.read(api.certificate), key: TextFile.read(api.key),
+                authority: TextFile.read(api.authority)
+            ) { channel, name, address in
+                let peer = PeerCredentials(
+                    name: name, address: address, role: api.roles[ExactText(name)])
+                try self.server.admit(channel, of: peer)
+            }.listen(at: api.listen, on: self.port.loop)
+        } catch {
+            return self.port.loop.makeFailedFuture(error)
+        }
+    }
+}
+
 extension APIAccess {
     /// Makes the access that a host's file describes.
     ///
     /// A group that does not exist lets nobody in; the host's status has a warning then.
     init(_ access: HostConfiguration.Access) {
         let name = access.group ?? HostConfiguration.Access.usualGroup
-        self.init(ownUserID: getuid(), groupID: Account.groupID(of: name), others: access.others)
+        self.init(
+            ownUserID: getuid(), groupID: Account.groupID(of: name),
+            operatorsID: access.operators.flatMap(Account.groupID), others: access.others)
     }
 }

@@ -30,7 +30,7 @@ package enum AgentProcess {
         let logger = Logger(label: "holdfastd")
         do {
             let configuration = try HostConfiguration.read(
-                bytes: try ConfigurationFile.read(path), file: path)
+                bytes: try ConfigurationFile.read(path), file: path, machine: OwnAddress.machine)
             let agent = Agent(configuration: configuration, logger: logger)
             try agent.start()
             var number: Int32 = 0
@@ -38,12 +38,19 @@ package enum AgentProcess {
             if number == SIGUSR1 { throw Self.replace() }
             logger.notice("ending; jobs stay under the guard", metadata: ["signal": "\(number)"])
             Readiness.notify("STOPPING=1")
+            agent.finishRelease(within: Self.releaseTime)
             unlink(configuration.socket)
             return ExitStatusCode.success.rawValue
         } catch {
             return Self.report(error)
         }
     }
+
+    /// How long the end waits for a session that is being given back.
+    ///
+    /// When a host shuts down, the guard's end begins that, and the agent is told to end a moment later.
+    /// Without it the others would wait out the lease.
+    private static let releaseTime = Duration.seconds(2)
 
     /// Has the main thread replace this process by one that begins from the start: after this host
     /// has left its cluster.

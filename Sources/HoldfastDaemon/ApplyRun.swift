@@ -19,6 +19,7 @@ final class ApplyRun {
 
     private let jobs: [(Key, JobSpec)]
     private let port: HostPort
+    private let declarations: Declarations
     private let width: Int
     private let finish: (Outcome) -> Void
     private var locked: [(index: Int, lock: LockState)] = []
@@ -28,11 +29,12 @@ final class ApplyRun {
     private var rows: [ApplyResult.Row?]
 
     init(
-        jobs: [(Key, JobSpec)], port: HostPort, width: Int,
+        jobs: [(Key, JobSpec)], port: HostPort, declarations: Declarations, width: Int,
         finish: @escaping (Outcome) -> Void
     ) {
         self.jobs = jobs
         self.port = port
+        self.declarations = declarations
         self.width = width
         self.finish = finish
         self.rows = Array(repeating: nil, count: jobs.count)
@@ -98,7 +100,17 @@ final class ApplyRun {
         // A later request may declare these jobs differently.
         guard !self.isAbandoned else { return done() }
         let (key, spec) = self.jobs[index]
-        let wasDeclared = self.port.view.keys[key]?.record.job != nil
+        let old = self.port.view.keys[key]?.record.job
+        guard let old, old.spec != spec, !old.isTransient else {
+            return self.declare(index, wasDeclared: old != nil, then: done)
+        }
+        self.declarations.keep(old.spec, of: key) {
+            self.declare(index, wasDeclared: true, then: done)
+        }
+    }
+
+    private func declare(_ index: Int, wasDeclared: Bool, then done: @escaping () -> Void) {
+        let (key, spec) = self.jobs[index]
         self.port.ask(.change(key, .declare(spec))) { response in
             self.rows[index] = Self.row(key, response, wasDeclared: wasDeclared)
             if case .noQuorum = response { self.lackedQuorum += 1 }

@@ -59,6 +59,7 @@ package final class ClusterService: ClusterBackend {
             host: host.text, state: .neverSeen, epoch: record?.epoch,
             address: view.members.first { $0.host == host }?.address ?? "",
             isSelf: host == self.facts.host, lastHeardIn: peer?.heard?.inSeconds, running: running)
+        document.key = view.members.first { $0.host == host }.map { "\($0.key ?? $0.acceptor)" }
         document.votes = view.configuration?.voter(host) != nil
         document.version =
             host == self.facts.host ? self.facts.version : record?.details?.release
@@ -96,7 +97,7 @@ package final class ClusterService: ClusterBackend {
         let isHere = !self.port.hearsAll
         for (key, known) in view.keys
         where !isHere || known.record.holder?.session.host == self.facts.host {
-            let (state, _) = describer.state(key, known.record)
+            let state = describer.bareState(key, known.record)
             // A frozen holder of a lock is not a paused job.
             let isHeld = known.record.lock != nil && state == .paused
             Self.count(isHeld ? .locked : state, in: &jobs)
@@ -107,7 +108,7 @@ package final class ClusterService: ClusterBackend {
         let quorum = StatusDocument.Quorum(
             have: status.quorum.have, need: status.quorum.need, of: status.quorum.of,
             ok: status.quorum.isThere, lostFor: status.lostFor?.inSeconds)
-        return StatusDocument(
+        var document = StatusDocument(
             cluster: status.configuration?.name ?? "",
             clusterID: status.configuration?.cluster.description, host: self.facts.host.text,
             version: self.facts.version, quorum: quorum,
@@ -117,6 +118,8 @@ package final class ClusterService: ClusterBackend {
             warnings: self.warnings(status) + self.lateness(now), jobs: jobs,
             loop: StatusDocument.Loop(longestWait: self.port.loopFigures.longest.inSeconds),
             summary: self.removal(status) ?? StatusText.summary(status, jobs, isHere: isHere))
+        document.guardPower = self.port.guardPower
+        return document
     }
 
     /// Why this host is out, if it was removed.
@@ -174,7 +177,15 @@ package final class ClusterService: ClusterBackend {
     }
 
     private func warnings(_ status: NodeStatus) -> [String] {
-        var warnings = self.facts.warnings + self.port.view.vitals.warnings
+        var warnings =
+            self.facts.warnings + self.port.view.vitals.warnings
+            + self.port.warnings.values.joined().sorted()
+        let own = self.port.view.members.first { $0.host == self.facts.host }
+        if let key = self.facts.security?.identity, let own, (own.key ?? own.acceptor) != key {
+            warnings.append(
+                "the other hosts don't know the key of this one yet: 'insecure: true' must stay in its "
+                    + "file until they do")
+        }
         switch status.vote {
         case .forming, .voting: break
         case .asking(let answers, let need):
@@ -245,7 +256,7 @@ package final class ClusterService: ClusterBackend {
         subscriber(.opened)
         if since != nil || !follow {
             for entry in self.port.events.entries(above: since ?? 0) {
-                subscriber(.element(Self.document(entry)))
+                subscriber(.element(entry.document))
             }
         }
         guard follow else {
@@ -253,17 +264,14 @@ package final class ClusterService: ClusterBackend {
             return {}
         }
         let listening = self.port.listen()
-        let following = self.port.events.subscribe { subscriber(.element(Self.document($0))) }
+        let following = self.port.events.subscribe { subscriber(.element($0.document)) }
         return {
             following()
             listening()
         }
     }
 
-    private static func document(_ entry: EventLog.Entry) -> EventDocument {
-        EventDocument(
-            index: entry.index, at: Timestamp.text(entry.at), kind: entry.event.kind.rawValue,
-            key: entry.event.key?.text, host: entry.event.host?.text, token: entry.event.token,
-            text: entry.event.text)
+    package func events(_ query: EventQuery, _ answer: @escaping Answer<EventList>) {
+        self.port.events.find(query) { answer(.success($0)) }
     }
 }

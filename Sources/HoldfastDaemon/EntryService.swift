@@ -24,7 +24,7 @@ package final class EntryService: EntryBackend {
         self.log = log
         answers.port.onEntryChange = { entry, before, now in
             // Changes of Holdfast's own would push those of users out.
-            guard entry.bucket != .sequences else { return }
+            guard !entry.bucket.isOwn else { return }
             log.append(entry, before: before, now: now)
         }
     }
@@ -100,7 +100,7 @@ package final class EntryService: EntryBackend {
     /// The entries of users that have a value, as this host last heard (P10).
     var present: [(EntryID, EntryRecord)] {
         self.port.sortedEntries().compactMap { entry in
-            guard entry.bucket != .sequences else { return nil }
+            guard !entry.bucket.isOwn else { return nil }
             return self.value(of: entry).map { (entry, $0) }
         }
     }

@@ -87,6 +87,9 @@ package final class GuardChannel: Sendable {
         self.state.withLock { $0.connection }?.understands(order) ?? true
     }
 
+    /// Whom the guard runs as, in words; `nil` without a connection.
+    var power: String? { self.state.withLock { $0.connection }?.power }
+
     private var isStopped: Bool { self.state.withLock { $0.isStopped } }
 
     private func run() {

@@ -30,6 +30,20 @@ struct HostAnswers {
         self.lookAtAll { isComplete in isComplete ? body() : refuse(self.ignorance(what)) }
     }
 
+    /// For who only looks, with the key that was probably meant; among many it is sought near its place.
+    func unknownKey(_ key: Key) -> APIFailure {
+        let all = self.port.sortedKeys()
+        let place = all.from { $0 < key }.startIndex
+        let near = (all[..<place].suffix(50) + all[place...].prefix(50)).filter {
+            $0 != key && self.port.view.keys[$0]?.record.isKnown == true
+        }
+        var failure = APIFailure.unknownKey(key)
+        if let meant = Suggestion.nearest(to: key.text, among: near.map(\.text)) {
+            failure.document.next = "did you mean '\(meant)'?"
+        }
+        return failure
+    }
+
     /// Why this host doesn't know everything.
     private func ignorance(_ what: String) -> APIFailure {
         let (quorum, voters) = (

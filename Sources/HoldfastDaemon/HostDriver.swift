@@ -53,6 +53,8 @@ package final class HostDriver {
     /// When the oldest write was submitted that is not durable yet, as far as is known.
     private var writingSince: Moment?
     private var newestTicket: UInt64 = 0
+    private var durableTicket: UInt64?
+    private var commitCount: UInt64 = 0
     private var isDiskStalled = false
     private var isDiskWatched = false
     private let stallLimit: Duration
@@ -124,12 +126,7 @@ package final class HostDriver {
     }
 
     private func connect() {
-        let peers = self.members.map { member in
-            ListedPeer(
-                host: member.host, directory: member.acceptor,
-                address: try? PeerAddress(member.address))
-        }
-        self.network?.set(peers: peers, removed: self.removed)
+        self.network?.set(peers: self.members.map(ListedPeer.init), removed: self.removed)
     }
 
     private func note(_ record: HostRecord, of host: HostName) {
@@ -140,7 +137,7 @@ package final class HostDriver {
     }
 
     /// Takes what a host asks that belongs to no cluster; called on the loop.
-    package func take(question: [UInt8], _ answer: @escaping ([UInt8]) -> Void) {
+    package func take(question: StrangerQuestion, _ answer: @escaping ([UInt8]) -> Void) {
         self.lastQuestion += 1
         self.questions[self.lastQuestion] = answer
         self.news.post(.asked(self.lastQuestion, question))
@@ -207,6 +204,7 @@ package final class HostDriver {
         case .launch(let launch, .failure(let failure)):
             self.step(
                 .launchImpossible(launch.name, reason: failure.why, isPassing: failure.isPassing))
+        case .goOn(let launch): self.goOn(with: launch)
         case .answer(let number, let bytes):
             self.questions.removeValue(forKey: number)?(bytes)
         case .suppose(let host, let address): self.network?.suppose(host, at: address)
@@ -216,7 +214,12 @@ package final class HostDriver {
         case .takeUp: self.guardLink?.reconnect()
         case .look(let id, let detail):
             self.news.post(.vitals(self.vitals(detail, Self.now())))
-            if detail == .warnings { self.news.post(.loop(self.loopWatch.figures)) }
+            if detail == .warnings {
+                self.news.post(.loop(self.loopWatch.figures))
+                let waiting = self.newestTicket &- (self.durableTicket ?? self.newestTicket)
+                self.news.post(.disk(commits: self.commitCount, waiting: Int(clamping: waiting)))
+                self.news.post(.guardPower(self.guardLink?.power))
+            }
             self.news.post(.looked(id))
         }
     }
@@ -249,8 +252,8 @@ package final class HostDriver {
         case .askGuard(let request): self.forGuard.append(request)
         case .launch(let name, let epoch, let spec):
             let launch = NumberedLaunch(name: name, epoch: epoch, spec: spec)
-            guard let number = spec.number else { return self.launch(launch, number: nil) }
-            self.news.post(.numberWanted(launch, number))
+            guard case .port? = spec.port?.place else { return self.goOn(with: launch) }
+            self.news.post(.portWanted(launch))
         case .respond(let id, let response):
             if response.isToldWithVitals { self.news.post(.vitals(self.vitals(.nothing, now))) }
             self.news.post(.answered(id, response))
@@ -303,6 +306,8 @@ package final class HostDriver {
 
     /// Takes the committer's report; called on the loop.
     package func didCommit(through number: UInt64) {
+        self.commitCount += 1
+        self.durableTicket = number
         self.writingSince = number >= self.newestTicket ? nil : Clocks.read()
         // A commit proves that the disk answers. Under load there may never be a moment without a
         // write under way.
@@ -374,10 +379,17 @@ package final class HostDriver {
         switch report {
         case .launched(let name, _), .exited(let name, _):
             guard let key = try? Key(name.key) else { return }
-            let policy = self.node.knowledge.keys[key]?.record.job?.spec.logs ?? LogPolicy()
-            self.logs.keep(name, policy: policy, pipe: pipe)
+            let record = self.node.knowledge.keys[key]?.record
+            self.logs.keep(
+                name, policy: record?.job?.spec.logs ?? LogPolicy(),
+                tick: record?.schedule?.run?.tick, pipe: pipe)
         default: break
         }
+    }
+
+    private func goOn(with launch: NumberedLaunch) {
+        guard let number = launch.spec.number else { return self.launch(launch, number: nil) }
+        self.news.post(.numberWanted(launch, number))
     }
 
     private func launch(_ launch: NumberedLaunch, number: UInt64?) {
@@ -411,6 +423,14 @@ package final class HostDriver {
                         + "SIGHUP, which keeps its jobs"))
         }
         return .success(order)
+    }
+}
+
+extension ListedPeer {
+    init(_ member: Member) {
+        self.init(
+            host: member.host, directory: member.acceptor, key: member.key,
+            address: try? PeerAddress(member.address))
     }
 }
 

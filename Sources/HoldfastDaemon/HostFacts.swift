@@ -1,6 +1,7 @@
 package import HoldfastCore
 package import HoldfastSessions
 import HoldfastSpec
+package import HoldfastTransport
 
 /// What a host knows of itself without its node, as far as API answers need it.
 package struct HostFacts: Sendable {
@@ -16,10 +17,15 @@ package struct HostFacts: Sendable {
     package var listen: PeerAddress?
     /// Whether it talks to hosts on other machines, though nobody authenticates them.
     package var isInsecure: Bool
+    /// Where other hosts may be.
+    var discovery: Discovery?
+    /// The key of this host, and how it protects connections; `nil`: without a 'listen'.
+    package var security: PeerSecurity?
 
     package init(
         host: HostName, acceptor: AcceptorID, version: String, users: String,
-        warnings: [String], lease: LeaseSettings, listen: PeerAddress?, isInsecure: Bool = false
+        warnings: [String], lease: LeaseSettings, listen: PeerAddress?, isInsecure: Bool = false,
+        security: PeerSecurity? = nil
     ) {
         self.host = host
         self.acceptor = acceptor
@@ -29,16 +35,24 @@ package struct HostFacts: Sendable {
         self.lease = lease
         self.listen = listen
         self.isInsecure = isInsecure
+        self.security = security
     }
 }
 
 extension HostFacts {
-    init(_ configuration: HostConfiguration, acceptor: AcceptorID) {
+    init(
+        _ configuration: HostConfiguration, acceptor: AcceptorID, security: PeerSecurity?
+    ) {
         self.init(
             host: configuration.name, acceptor: acceptor, version: Version.text,
-            users: Self.text(configuration.users), warnings: Self.warnings(configuration),
+            users: Self.text(configuration.users) + Self.text(configuration.allow)
+                + (configuration.user.map { "; \($0), where a job names none" } ?? ""),
+            warnings: Self.warnings(configuration),
             lease: configuration.lease, listen: configuration.listen,
-            isInsecure: configuration.isInsecure)
+            isInsecure: configuration.isInsecure, security: security)
+        self.discovery = configuration.discover.map {
+            Discovery(source: $0, port: configuration.listen?.port ?? 7411)
+        }
     }
 
     private static func text(_ users: HostConfiguration.AllowedUsers) -> String {
@@ -49,12 +63,21 @@ extension HostFacts {
         }
     }
 
+    private static func text(_ allow: HostConfiguration.Allowance) -> String {
+        var text = allow.root ? "" : ", but not root"
+        if !allow.shell { text += "; no shell" }
+        if let directories = allow.directories {
+            text += "; only in \(directories.joined(separator: ", "))"
+        }
+        return text
+    }
+
     static func warnings(_ configuration: HostConfiguration) -> [String] {
         var warnings: [String] = []
-        if configuration.isInsecure, configuration.listen?.isLoopback == false {
+        if configuration.isInsecure {
             warnings.append(
-                "insecure: true: whoever reaches the peer address can take part in the cluster; "
-                    + "use it on an isolated network only")
+                "insecure: true: whoever reaches the peer address can take part in the cluster, and "
+                    + "start commands; leave it out, and let hosts in by 'holdfast invite'")
         }
         // A missing user is only a warning: no job can run as that user, but the host can vote.
         if case .only(let names) = configuration.users {
@@ -64,7 +87,8 @@ extension HostFacts {
                         + "no job can run as that one")
             }
         }
-        if let group = configuration.access.group, Account.groupID(of: group) == nil {
+        let groups = [configuration.access.group, configuration.access.operators]
+        for group in groups.compactMap(\.self) where Account.groupID(of: group) == nil {
             warnings.append(
                 "'access' names the group '\(group)', and there is no such group on this host")
         }

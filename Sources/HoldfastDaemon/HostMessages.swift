@@ -3,7 +3,7 @@ package import HoldfastGuardCore
 package import HoldfastNode
 package import HoldfastRecords
 
-/// A run that is launched once the number of its host is there.
+/// A run that is launched once its port and the number of its host are there.
 package struct NumberedLaunch: Sendable {
     var name: RunName
     var epoch: Epoch
@@ -22,6 +22,8 @@ package enum HostOrder: Sendable {
     case relay([UInt8], to: HostName, RelayRoom)
     /// The number that a launch waits for, or why there is none.
     case launch(NumberedLaunch, Result<UInt64, LaunchImpossible>)
+    /// A launch has its port now.
+    case goOn(NumberedLaunch)
     /// What a stranger is answered, by the number of its question.
     case answer(UInt64, [UInt8])
     /// A member says on another way where it listens now.
@@ -44,16 +46,22 @@ package enum HostNews: Sendable {
     case answered(RequestID, NodeResponse)
     /// How late that loop was; comes before `looked` where warnings are wanted.
     case loop(LoopWatch.Figures)
+    /// How many commits there were, and how many writes wait for one.
+    case disk(commits: UInt64, waiting: Int)
+    /// Whom the guard runs as, in words.
+    case guardPower(String?)
     case looked(UInt64)
     case observed(ObservedEvent, at: WallTime)
     case lock(LockID, LockNews)
     case relayed([UInt8], from: HostName)
     case members([Member])
     /// A host that belongs to no cluster asks something; the number is for the answer.
-    case asked(UInt64, [UInt8])
+    case asked(UInt64, StrangerQuestion)
     case gaveBack
     case watchProcess(ProcessMark)
     case readZone(String)
+    /// A launch needs a port to listen at.
+    case portWanted(NumberedLaunch)
     /// A launch needs the number of this host.
     case numberWanted(NumberedLaunch, HostNumber)
 }

@@ -1,3 +1,4 @@
+import HoldfastAPI
 package import HoldfastCore
 import HoldfastGuardCore
 package import HoldfastNode
@@ -15,9 +16,13 @@ package final class HostPort {
     package let loop: any EventLoop
     let host: HostName
     package let logs: LogKeeper
-    let events = EventLog()
+    let events: EventLog
     private(set) var view: HostView
     private(set) var loopFigures = LoopWatch.Figures()
+    private(set) var guardPower: String?
+    /// What `status` is to say is wrong beside the node, by what it is about.
+    private(set) var warnings: [String: [String]] = [:]
+    private var tally = HostFigures()
     private let orders: Mailbox<HostOrder>
     private let logger: Logger
 
@@ -30,14 +35,19 @@ package final class HostPort {
     /// Gets what becomes of a request for a lock.
     var onLock: ((LockID, LockNews) -> Void)?
 
+    /// Each gets each newer record of a key, after the one before it.
+    var onKeyChange: [(Key, KeyRecord, KeyRecord) -> Void] = []
+    /// Gets a launch that waits for the port at which it is to listen.
+    var onPortWanted: ((NumberedLaunch) -> Void)?
     /// Gets a launch that waits for the number of this host.
     var onNumberWanted: ((NumberedLaunch, HostNumber) -> Void)?
 
     /// Gets what a host asks that belongs to no cluster, and where the answer goes.
-    var onQuestion: (([UInt8], @escaping ([UInt8]) -> Void) -> Void)?
+    var onQuestion: ((StrangerQuestion, @escaping ([UInt8]) -> Void) -> Void)?
     /// Is called once nothing of this host runs any more, as `giveBack` wants it.
     private var onGivenBack: (() -> Void)?
 
+    private var strangerCount = 0
     private var lastNumber: UInt64 = 0
     private var responders: [RequestID: (NodeResponse) -> Void] = [:]
     private var looks: [UInt64: () -> Void] = [:]
@@ -58,6 +68,7 @@ package final class HostPort {
         self.view = HostView(vitals: vitals)
         self.orders = orders
         self.logs = logs
+        self.events = EventLog(EventArchive(directory: logs.directory, loop: logs.loop), loop: loop)
         self.logger = logger
         self.loop = loop
     }
@@ -75,6 +86,9 @@ package final class HostPort {
     func launch(_ launch: NumberedLaunch, _ number: Result<UInt64, LaunchImpossible>) {
         self.orders.post(.launch(launch, number))
     }
+
+    /// Has a launch go on that waited for a port.
+    func goOn(with launch: NumberedLaunch) { self.orders.post(.goOn(launch)) }
 
     /// Has a member dialled at another address than before, unless it is connected.
     func suppose(_ host: HostName, at address: PeerAddress) {
@@ -121,6 +135,30 @@ package final class HostPort {
         return { task.cancel() }
     }
 
+    /// Whether this host is the first of the voters that are up, as far as it knows.
+    ///
+    /// What one of them has to do, it does. Two may think so for a while.
+    func isFirstVoter(at now: Now) -> Bool {
+        let view = self.view
+        guard self.hearsAll, view.vitals.status.quorum.isThere, view.vitals.openSession != nil
+        else { return false }
+        let first = view.configuration?.voters.map(\.host).sorted().first { host in
+            host == self.host
+                || view.sessions[host]?.record.isOpen == true && view.isHeard(host, at: now)
+        }
+        return first == self.host
+    }
+
+    /// What was counted, and what waits; of the disk as at the last look for warnings.
+    var figures: HostFigures {
+        var figures = self.tally
+        let records = self.view.keys.values.lazy.map(\.record)
+        figures.queues["requests"] = self.responders.count
+        figures.queues["locks"] = records.reduce(0) { $0 + ($1.lock?.waiters.count ?? 0) }
+        figures.queues["ticks"] = records.reduce(0) { $0 + ($1.schedule?.queue.count ?? 0) }
+        return figures
+    }
+
     /// Every key that has a record, in order.
     func sortedKeys() -> [Key] { self.view.sortedKeys() }
     /// Every entry that has a record, in order.
@@ -131,14 +169,24 @@ package final class HostPort {
         switch news {
         case .learned(let news):
             self.view.learn(news)
-            if case .entry(let entry, let before, let now) = news {
+            switch news {
+            case .entry(let entry, let before, let now):
                 self.onEntryChange?(entry, before, now.record)
+            case .key(let key, let before, let now):
+                // Of what is learned at the start nothing has happened now.
+                let before = before ?? now.record
+                self.tally.count(before: before, now.record, self.view.calendars[key])
+                for take in self.onKeyChange { take(key, before, now.record) }
+            case .session, .host, .successor: break
             }
         case .forgotten(let registers): self.view.forget(registers)
         case .scheduled(let key, let calendar): self.view.schedule(key, calendar)
         case .vitals(let vitals): self.view.vitals = vitals
         case .answered(let id, let response): self.responders.removeValue(forKey: id)?(response)
         case .loop(let figures): self.loopFigures = figures
+        case .disk(let commits, let waiting):
+            (self.tally.commits, self.tally.queues["disk"]) = (commits, waiting)
+        case .guardPower(let power): self.guardPower = power
         case .looked(let id): self.looks.removeValue(forKey: id)?()
         case .observed(let event, let time): self.observe(event, at: time)
         case .lock(let id, let news): self.onLock?(id, news)
@@ -151,6 +199,7 @@ package final class HostPort {
             self.onGivenBack = nil
         case .watchProcess(let mark): self.onWatchProcess?(mark)
         case .readZone(let name): self.readZone(name)
+        case .portWanted(let launch): self.onPortWanted?(launch)
         case .numberWanted(let launch, let number): self.onNumberWanted?(launch, number)
         }
     }
@@ -166,8 +215,46 @@ package final class HostPort {
 
     // MARK: Events
 
+    /// Has the events of this host and of the voters say who asked for a change here.
+    func tell(of notice: ChangeNotice) {
+        self.note(notice, from: self.host)
+        for voter in self.view.configuration?.voters ?? [] where voter.host != self.host {
+            self.tell(.relay(notice.bytes, to: voter.host))
+        }
+    }
+
+    /// Has the events of this host say that somebody was not let in.
+    ///
+    /// Strangers cause these as often as they like: of many only the 1st, 2nd, 4th, 8th and so on are
+    /// told.
+    func noteStranger(at address: PeerAddress?, because why: String) {
+        self.strangerCount += 1
+        guard self.strangerCount & (self.strangerCount - 1) == 0 else { return }
+        let place = address.map { "whoever is at \($0.host)" } ?? "somebody"
+        let event = ObservedEvent(
+            kind: .warning, host: self.host,
+            text: "\(place) was not let in (\(self.strangerCount)): \(why)")
+        self.observe(event, at: WallClock.read())
+    }
+
+    /// Has `status` say these instead of what it said about the same, and the events those that are new.
+    func warn(_ texts: [String], about subject: String) {
+        for text in texts where self.warnings[subject]?.contains(text) != true {
+            self.observe(ObservedEvent(kind: .warning, text: text), at: WallClock.read())
+        }
+        self.warnings[subject] = texts.isEmpty ? nil : texts
+    }
+
+    /// Takes in who asked another host for a change.
+    func note(_ notice: ChangeNotice, from host: HostName) {
+        let event = ObservedEvent(
+            kind: .asked, host: host, text: "\(notice.who) asked: \(notice.what)")
+        self.observe(event, at: WallClock.read())
+    }
+
     private func observe(_ event: ObservedEvent, at time: WallTime) {
         self.events.append(event, at: time)
+        self.tally.events[event.kind.rawValue, default: 0] += 1
         let level = Self.level(of: event.kind)
         guard level >= self.logger.logLevel else { return }
         var metadata: Logger.Metadata = ["kind": "\(event.kind.rawValue)"]

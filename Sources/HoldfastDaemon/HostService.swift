@@ -20,10 +20,10 @@ package final class HostService {
     ///   - relay: Reads the logs of this and other hosts.
     ///   - sequences: The way to the sequences of this host.
     ///   - processes: Watches the processes that values are bound to; without it none can be.
-    ///   - beginAnew: Begins the agent anew with an empty data directory.
+    ///   - restart: Begins the agent anew.
     package init(
         port: HostPort, facts: HostFacts, relay: LogRelay, sequences: SequencePort,
-        processes: BoundProcesses? = nil, beginAnew: @escaping () throws -> Void = {}
+        processes: BoundProcesses? = nil, restart: OwnRestart = OwnRestart()
     ) {
         let answers = HostAnswers(port: port, facts: facts)
         let waits = KeyWaits(answers)
@@ -33,7 +33,7 @@ package final class HostService {
         self.entries = EntryService(answers, processes)
         self.cluster = ClusterService(answers)
         self.sequences = SequenceService(answers, sequences)
-        self.membership = MembershipService(answers, beginAnew: beginAnew)
+        self.membership = MembershipService(answers, restart: restart)
         self.recovery = RecoveryService(answers)
     }
 

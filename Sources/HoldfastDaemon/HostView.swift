@@ -23,6 +23,10 @@ struct HostView {
     private(set) var calendars: [Key: TickCalendar] = [:]
     /// Keys whose job gets the number of its host.
     private(set) var numberedKeys: Set<Key> = []
+    /// Keys of whose failures somebody is told.
+    private(set) var watchedKeys: Set<Key> = []
+    /// Of the jobs that have one.
+    private(set) var ports: [Key: JobPort] = [:]
     var vitals: HostVitals
     private var keyOrder = GrowingOrder<Key>()
     private var entryOrder = GrowingOrder<EntryID>()
@@ -39,6 +43,12 @@ struct HostView {
             } else if !self.numberedKeys.isEmpty {
                 self.numberedKeys.remove(key)
             }
+            if now.record.job?.spec.watch.isEmpty == false {
+                self.watchedKeys.insert(key)
+            } else if !self.watchedKeys.isEmpty {
+                self.watchedKeys.remove(key)
+            }
+            self.ports[key] = now.record.job?.spec.port
             if self.keys[key] == nil {
                 self.tidyOrders()
                 self.keyOrder.add(key)
@@ -69,8 +79,9 @@ struct HostView {
             if let entry = EntryID(register) {
                 self.entries[entry] = nil
             } else if let key = try? Key(register.key) {
-                self.keys[key] = nil
+                (self.keys[key], self.ports[key]) = (nil, nil)
                 self.numberedKeys.remove(key)
+                self.watchedKeys.remove(key)
             }
         }
         self.forgottenCount += registers.count

@@ -11,6 +11,7 @@ final class IncomingLog {
     let host: HostName
     private let id: UInt64
     private let key: Key
+    private let filter: LogFilter
     private let follows: Bool
     private let send: (RelayFrame) -> Void
     private let subscriber: Subscriber<LogPart>
@@ -39,16 +40,18 @@ final class IncomingLog {
     private static let pileBytes: UInt64 = 1024 * 1024
 
     init(
-        id: UInt64, _ key: Key, from host: HostName, _ lookBack: LogLookBack, follows: Bool,
+        id: UInt64, _ key: Key, from host: HostName, _ lookBack: LogLookBack,
+        _ filter: LogFilter = LogFilter(), follows: Bool,
         send: @escaping (RelayFrame) -> Void, _ subscriber: @escaping Subscriber<LogPart>
     ) {
         self.id = id
         self.key = key
         self.host = host
+        self.filter = filter
         self.follows = follows
         self.send = send
         self.subscriber = subscriber
-        send(.readLog(id: id, key, lines: lookBack.number, follow: follows))
+        send(.readLog(id: id, key, lines: lookBack.number, follow: follows, filter: filter))
     }
 
     /// Notes that the reader has taken `count` bytes more.
@@ -139,7 +142,9 @@ final class IncomingLog {
                 self.isForgotten = false
             }
             self.send(
-                .readLog(id: self.id, self.key, lines: LogLookBack.presentRun.number, follow: true))
+                .readLog(
+                    id: self.id, self.key, lines: LogLookBack.presentRun.number, follow: true,
+                    filter: self.filter))
         } else if self.way == .parts {
             self.sayRoom(again: true)
         }
@@ -149,7 +154,7 @@ final class IncomingLog {
     private func failure(_ why: String) -> APIFailure {
         APIFailure(
             status: 503, what: "cannot read the log of '\(self.key)'",
-            why: "\(self.host), which has it, \(why)",
+            why: "\(self.host) \(why)",
             next: "try again when the host is back, or read it there", exit: .unavailable)
     }
 }

@@ -231,5 +231,5 @@ final class JobNumbers {
 }
 
 extension NodeResponse {
-    fileprivate var isChosen: Bool { if case .chosen = self { true } else { false } }
+    var isChosen: Bool { if case .chosen = self { true } else { false } }
 }

@@ -19,12 +19,17 @@ package final class JobService: JobBackend {
     private let answers: HostAnswers
     private let waits: KeyWaits
     private let relay: LogRelay
+    private let declarations: Declarations
+    private let runs: RunHistory
     private var port: HostPort { self.answers.port }
 
     init(_ answers: HostAnswers, _ waits: KeyWaits, _ relay: LogRelay) {
         self.answers = answers
         self.waits = waits
         self.relay = relay
+        self.declarations = Declarations(answers.port)
+        self.runs = RunHistory(port: answers.port)
+        self.runs.start()
     }
 
     // MARK: Looking
@@ -38,7 +43,7 @@ package final class JobService: JobBackend {
             self.lookHere(at: key, answer) {
                 let record = self.port.view.keys[key]?.record
                 guard record?.isKnown == true else {
-                    answer(.failure(.unknownKey(key)))
+                    answer(.failure(self.answers.unknownKey(key)))
                     return
                 }
                 answer(.success(self.answers.describer.describe(key, record, basis: .cache)))
@@ -81,7 +86,7 @@ package final class JobService: JobBackend {
             return
         }
         guard let record, record.isKnown else {
-            answer(.failure(.unknownKey(key)))
+            answer(.failure(self.answers.unknownKey(key)))
             return
         }
         let isStartable = record.job?.spec.start == .onDemand && !record.isRunWanted
@@ -122,11 +127,11 @@ package final class JobService: JobBackend {
                     break
                 }
                 (count, last) = (count + 1, key)
-                var document = describer.describe(key, record, basis: .cache)
+                let document = describer.describe(
+                    key, record, basis: .cache, withJob: query.withJobs)
                 guard query.states.isEmpty || query.states.contains(document.state) else {
                     continue
                 }
-                if !query.withJobs { document.job = nil }
                 list.keys.append(document)
             }
             answer(.success(list))
@@ -139,8 +144,13 @@ package final class JobService: JobBackend {
     package func apply(
         _ jobs: [(Key, JobSpec)], _ answer: @escaping Answer<ApplyResult>
     ) -> Cancellation {
-        let run = ApplyRun(jobs: jobs, port: self.port, width: Self.applyWidth) {
-            outcome in
+        if let failure = self.objection(to: jobs) {
+            answer(.failure(failure))
+            return {}
+        }
+        let run = ApplyRun(
+            jobs: jobs, port: self.port, declarations: self.declarations, width: Self.applyWidth
+        ) { outcome in
             let what = jobs.count == 1 ? "the job" : "any of the \(jobs.count) jobs"
             switch outcome {
             case .declared(let rows): answer(.success(ApplyResult(results: rows)))
@@ -155,6 +165,54 @@ package final class JobService: JobBackend {
         return run.abandon
     }
 
+    /// Why jobs can't be declared beside those that this host knows of.
+    private func objection(to jobs: [(Key, JobSpec)]) -> APIFailure? {
+        guard jobs.contains(where: { $0.1.port != nil }) else { return nil }
+        let keys = Set(jobs.map(\.0))
+        var owners: [ExactText: Key] = [:]
+        for (key, port) in self.port.view.ports where !keys.contains(key) {
+            owners[ExactText(port.name)] = key
+        }
+        for (key, job) in jobs {
+            guard let name = job.port?.name else { continue }
+            let other = owners.updateValue(key, forKey: ExactText(name))
+            guard other != nil || owners.count > PortFrame.portLimit else { continue }
+            return APIFailure(
+                status: 409, what: "cannot declare '\(key)'",
+                why: other.map { "'\($0)' is reached at \(name) already" }
+                    ?? "\(PortFrame.portLimit) jobs have a port already",
+                next: "choose another, or delete a job; nothing was changed", exit: .badData)
+        }
+        return nil
+    }
+
+    package func previous(_ key: Key, _ answer: @escaping Answer<PreviousList>) {
+        self.declarations.find(key) { response, found in
+            guard case .entry = response else {
+                let what = "cannot tell how '\(key)' was declared before"
+                return answer(.failure(self.answers.failure(what, response)))
+            }
+            answer(.success(PreviousList(previous: found)))
+        }
+    }
+
+    package func runs(_ key: Key, stale: Bool, _ answer: @escaping Answer<RunList>) {
+        self.runs.find(key, stale: stale) { response, runs in
+            guard case .entry = response else {
+                return answer(
+                    .failure(self.answers.failure("cannot tell the runs of '\(key)'", response)))
+            }
+            let record = self.port.view.keys[key]?.record
+            if let lock = record?.lock {
+                return answer(.failure(.isLock("cannot tell the runs of '\(key)'", lock)))
+            }
+            guard record?.isKnown == true || record?.schedule != nil || !self.port.hearsAll else {
+                return answer(.failure(.unknownKey(key)))
+            }
+            answer(.success(RunList(runs: runs.map(KeyDescriber.describe))))
+        }
+    }
+
     private static func locked(_ what: String, _ locks: [(Key, LockState)]) -> APIFailure {
         let shown = locks.map { "'\($0)' is a lock: \(LockStateDocument.text($1))" }
         return APIFailure(
@@ -167,6 +225,10 @@ package final class JobService: JobBackend {
     package func run(
         _ key: Key, _ job: JobSpec, wait: Duration?, _ answer: @escaping Answer<KeyDocument>
     ) -> Cancellation {
+        if let failure = self.objection(to: [(key, job)]) {
+            answer(.failure(failure))
+            return {}
+        }
         let answer = AwaitedAnswer(answer)
         self.port.ask(.change(key, .run(job))) { response in
             // Another client's run that is still starting has no process number to show yet.
@@ -279,21 +341,21 @@ package final class JobService: JobBackend {
     // MARK: What they write
 
     package func logs(
-        _ key: Key, lines: Int, follow: Bool, refusal: @escaping (_ user: String?) -> APIFailure?,
-        _ subscriber: @escaping Subscriber<[UInt8]>
+        _ key: Key, _ question: LogQuestion, refusal: @escaping (_ user: String?) -> APIFailure?,
+        _ subscriber: @escaping Subscriber<LogPiece>
     ) -> Cancellation {
         guard !self.port.hearsAll else {
-            return self.logsOfKnown(key, lines: lines, follow: follow, refusal, subscriber)
+            return self.logsOfKnown(key, question, refusal, subscriber)
         }
         // Only for as long as it follows the key does this host know where it runs.
-        let following = follow ? self.port.follow(key) : {}
+        let following = question.follow ? self.port.follow(key) : {}
         var (isOver, end) = (false, Cancellation?.none)
         self.port.ask(.read(key)) { response in
             guard !isOver else { return }
             guard case .chosen = response else {
                 return subscriber(.ended(self.answers.failure("cannot find the log", response)))
             }
-            end = self.logsOfKnown(key, lines: lines, follow: follow, refusal, subscriber)
+            end = self.logsOfKnown(key, question, refusal, subscriber)
         }
         return {
             isOver = true
@@ -303,8 +365,8 @@ package final class JobService: JobBackend {
     }
 
     private func logsOfKnown(
-        _ key: Key, lines: Int, follow: Bool, _ refusal: @escaping (_ user: String?) -> APIFailure?,
-        _ subscriber: @escaping Subscriber<[UInt8]>
+        _ key: Key, _ question: LogQuestion, _ refusal: @escaping (_ user: String?) -> APIFailure?,
+        _ subscriber: @escaping Subscriber<LogPiece>
     ) -> Cancellation {
         let record = self.port.view.keys[key]?.record
         guard let record, record.isKnown else {
@@ -323,37 +385,56 @@ package final class JobService: JobBackend {
             subscriber(.ended(failure))
             return {}
         }
-        let source = record.holder?.session.host ?? record.last?.session.host
+        if let host = question.host, !self.port.view.hosts.contains(host) {
+            let failure = APIFailure(
+                status: 409, what: "cannot read the log of '\(key)'",
+                why: "there is no host '\(host)'", next: "see 'holdfast hosts'", exit: .badData)
+            subscriber(.ended(failure))
+            return {}
+        }
+        let source = question.host ?? record.holder?.session.host ?? record.last?.session.host
         // Who may see what runs as the agent's user may see everything.
         let seesAll = refusal(nil) == nil
-        if follow {
+        if question.follow {
             // After a job is deleted, its last output still belongs to the job's user.
             var job = record.job
             let following = LogFollowing(
-                key, loop: self.port.loop, relay: self.relay,
+                key, question.filter, loop: self.port.loop, relay: self.relay,
                 currentHost: { [port] in
-                    port.view.keys[$0]?.record.holder?.session.host
+                    question.host ?? port.view.keys[$0]?.record.holder?.session.host
                 },
                 refusal: { [port] in
                     if let present = port.view.keys[key]?.record.job { job = present }
                     return refusal(job?.spec.user)
                 }, isShown: { seesAll || $0.isAbove(job?.ownRunsAbove ?? 0) }, subscriber)
-            return following.start(from: source, lines: lines) { [events = self.port.events] in
+            return following.start(from: source, lines: question.lines) {
+                [events = self.port.events] in
                 let reconsider = $0
                 return events.subscribe { if $0.event.key == key { reconsider() } }
             }
         }
-        guard let source else {
+        guard source != nil else {
             subscriber(.opened)
             subscriber(.ended(nil))
             return {}
         }
-        let status = self.port.view.vitals.status
-        let silent = status.peers.filter { $0.isSilent(for: status.silence) }.map(\.host)
-        let hosts = self.port.view.hosts.filter { $0 == source || !silent.contains($0) }
-        return LogMerge(
-            hosts, main: source, lines: lines,
-            above: seesAll ? 0 : record.job?.ownRunsAbove ?? 0, subscriber
-        ).start(key, self.relay)
+        var (isOver, end) = (false, Cancellation?.none)
+        // Who is away is known from the present state of the host.
+        self.port.look {
+            guard !isOver else { return }
+            let status = self.port.view.vitals.status
+            let silent = status.peers.filter { $0.isSilent(for: status.silence) }.map(\.host)
+            let hosts = question.host.map { [$0] } ?? self.port.view.hosts
+            // A host without a vote doesn't hear the others that have none.
+            let away = self.port.hearsAll ? hosts.filter(silent.contains) : []
+            end = LogMerge(
+                hosts.filter { !away.contains($0) }, away: away, question,
+                above: seesAll ? 0 : record.job?.ownRunsAbove ?? 0, subscriber
+            ).start(key, self.relay)
+        }
+        return {
+            isOver = true
+            end?()
+        }
     }
 }

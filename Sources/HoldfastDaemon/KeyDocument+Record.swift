@@ -32,16 +32,20 @@ struct KeyDescriber {
         self.candidates = view.candidates(at: now)
     }
 
-    func describe(_ key: Key, _ record: KeyRecord?, basis: KeyDocument.Basis) -> KeyDocument {
+    func describe(_ key: Key, _ record: KeyRecord?, basis: KeyDocument.Basis, withJob: Bool = true)
+        -> KeyDocument
+    {
         guard let record else {
             return KeyDocument(key: key.text, state: .unknown, basis: basis, wanted: .absent)
         }
         let (state, reason) = self.state(key, record)
         var document = KeyDocument(
             key: key.text, state: state, reason: reason, basis: basis,
-            job: record.job.map { JobDocument($0.spec) },
+            job: withJob ? record.job.map { JobDocument($0.spec) } : nil,
             wanted: record.job.map { $0.isWanted ? .running : .stopped } ?? .absent,
             restarts: UInt64(record.restarts), last: record.last.map(Self.describe))
+        document.port = record.job?.spec.port?.name
+        document.zone = record.job?.spec.schedule?.zone
         if let lock = record.lock { self.describe(lock, in: &document) }
         if let holder = record.holder, !self.view.isClosed(holder.session) {
             document.host = holder.session.host.text
@@ -115,6 +119,15 @@ struct KeyDescriber {
         return record.delay - self.now.moment.holderElapsed(since: known.learned)
     }
 
+    /// The state alone: why a key waits takes long to say, for thousands.
+    func bareState(_ key: Key, _ record: KeyRecord) -> KeyDocument.State {
+        let isVacant = record.lock == nil && record.holder == nil
+        guard isVacant, record.rest == .none, record.job?.isWanted == true else {
+            return self.state(key, record).0
+        }
+        return .waiting
+    }
+
     func state(_ key: Key, _ record: KeyRecord) -> (KeyDocument.State, String?) {
         if let lock = record.lock { return self.lockState(lock) }
         guard let holder = record.holder else { return self.vacantState(key, record) }
@@ -149,11 +162,11 @@ struct KeyDescriber {
             return (.waiting, "between two attempts")
         }
         if record.isScheduled, !record.isRunWanted || !self.mayBegin(record) {
-            let timer = TickDescriber(key, record, self.view, at: self.now)?.timer()
+            let timer = TickDescriber(key, record, self.view, at: self.now)
             let next = timer?.left.map {
                 "its next tick comes in \(DurationText.format(.seconds(Int64(max(0, $0).rounded(.up)))))"
             }
-            return (.waiting, timer?.note ?? next ?? "no tick comes any more")
+            return (.waiting, timer?.remark ?? next ?? "no tick comes any more")
         }
         let fitting = Ranking.order(
             self.candidates, for: key, placement: job.spec.placement, last: nil)
@@ -206,7 +219,7 @@ struct KeyDescriber {
         return (.paused, reason)
     }
 
-    private static func describe(_ last: Ending) -> EndingDocument {
+    static func describe(_ last: Ending) -> EndingDocument {
         var document = EndingDocument(
             token: last.token, host: last.session.host.text, how: .lost,
             at: Timestamp.text(last.at), ran: last.ran.inSeconds)
@@ -232,6 +245,7 @@ struct KeyDescriber {
             }
         }
         document.failed = last.outcome == .failed
+        if last.outcome == .interrupted { document.interrupted = true }
         if last.leftOverCount > 0 { document.leftovers = last.leftOverCount }
         switch last.cause {
         case .itself, .stopped: break
@@ -246,7 +260,9 @@ struct KeyDescriber {
     }
 
     static func reason(_ step: UInt8, _ errorNumber: Int32) -> String {
-        let what = LaunchStep(rawValue: step)?.description ?? "take step \(step)"
+        let step = LaunchStep(rawValue: step)
+        var what = step?.description ?? "take an unknown step"
+        if step == .directory { what += " as its user (the job's 'directory' and 'user')" }
         return "cannot \(what): \(SystemError.text(errorNumber))"
     }
 }

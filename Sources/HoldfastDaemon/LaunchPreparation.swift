@@ -19,20 +19,26 @@ package struct LaunchImpossible: Error, Hashable {
 package final class LaunchPreparation {
     private let host: HostName
     private let users: HostConfiguration.AllowedUsers
+    private let user: String?
+    private let allow: HostConfiguration.Allowance
     private let threads: NIOThreadPool
     private let loop: any EventLoop
 
     /// - Parameters:
     ///   - host: For the environment of its jobs.
     ///   - users: The users that jobs may run as here.
+    ///   - user: The one of jobs that name none; `nil`: the one of this process.
+    ///   - allow: What else is expected of them.
     ///   - threads: For lookups, which may take long.
     ///   - loop: The loop on which answers are given.
     package init(
-        host: HostName, users: HostConfiguration.AllowedUsers, threads: NIOThreadPool,
-        loop: any EventLoop
+        host: HostName, users: HostConfiguration.AllowedUsers, user: String? = nil,
+        allow: HostConfiguration.Allowance = .init(), threads: NIOThreadPool, loop: any EventLoop
     ) {
         self.host = host
         self.users = users
+        self.user = user
+        self.allow = allow
         self.threads = threads
         self.loop = loop
     }
@@ -42,16 +48,23 @@ package final class LaunchPreparation {
         _ name: RunName, epoch: Epoch, _ spec: JobSpec, number: UInt64? = nil,
         _ answer: @escaping (Result<LaunchOrder, LaunchImpossible>) -> Void
     ) {
-        let (host, users) = (self.host, self.users)
+        let (host, users, allow) = (self.host, self.users, self.allow)
+        let isSeparate = self.user != nil
+        var named = spec
+        named.user = spec.user ?? self.user
+        let spec = named
         // The job's own PATH may lead to a file system that does not answer.
         let looksElsewhere =
             !spec.command[0].contains("/") && spec.environment.contains { $0.name == "PATH" }
-        guard spec.user != nil || spec.group != nil || users.mustBeLookedUp || looksElsewhere else {
-            answer(Self.order(name, epoch, spec, number, host, users))
+        guard
+            spec.user != nil || spec.group != nil || users.mustBeLookedUp || looksElsewhere
+                || allow.mustLook
+        else {
+            answer(Self.order(name, epoch, spec, number, host, users, allow, isSeparate))
             return
         }
         self.threads.runIfActive(eventLoop: self.loop) {
-            Self.order(name, epoch, spec, number, host, users)
+            Self.order(name, epoch, spec, number, host, users, allow, isSeparate)
         }.assumeIsolated().whenComplete { result in
             switch result {
             case .success(let order): answer(order)
@@ -62,13 +75,27 @@ package final class LaunchPreparation {
 
     private static func order(
         _ name: RunName, _ epoch: Epoch, _ spec: JobSpec, _ number: UInt64?, _ host: HostName,
-        _ users: HostConfiguration.AllowedUsers
+        _ users: HostConfiguration.AllowedUsers, _ allow: HostConfiguration.Allowance,
+        _ isSeparate: Bool
     ) -> Result<LaunchOrder, LaunchImpossible> {
         do throws(LaunchImpossible) {
             let account = try Account.of(user: spec.user, group: spec.group)
             try account.check(users)
+            guard allow.root || !account.hasForeignGroup else {
+                throw LaunchImpossible(
+                    why:
+                        "user '\(account.name)' is not in group \(account.groupID), and 'allow' of "
+                        + "this host lets no job have the rights of root")
+            }
+            guard !isSeparate || !account.isOwn else {
+                throw LaunchImpossible(
+                    why:
+                        "it would run as '\(account.name)', the user of holdfastd, and could act for "
+                        + "the whole cluster; give it another 'user'")
+            }
             let environment = Self.environment(name, spec, number, account, host)
             let executable = try Self.executable(spec)
+            try allow.check(executable, spec, asRoot: account.userID == 0)
             var order = LaunchOrder(
                 name: name, epoch: epoch, executable: executable, arguments: spec.command,
                 environment: environment.map { "\($0.name)=\($0.value)" },

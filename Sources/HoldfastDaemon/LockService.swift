@@ -168,7 +168,7 @@ package final class LockService: LockBackend {
     private static let ancestorCount = 64
 
     /// The process and its ancestors, from child to parent.
-    private static func ancestors(of processID: Int32) -> [Int32] {
+    static func ancestors(of processID: Int32) -> [Int32] {
         var found: [Int32] = []
         var next = processID
         while next > 1, found.count < Self.ancestorCount, let process = ProcessFacts.of(next) {

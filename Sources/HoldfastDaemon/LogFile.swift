@@ -1,4 +1,5 @@
 import Glibc
+import HoldfastCore
 import HoldfastRecords
 
 /// Writes the output of one job into files of bounded size.
@@ -7,14 +8,14 @@ import HoldfastRecords
 /// neither the job nor the agent.
 final class LogFile {
     let files: LogFiles
-    let marks: RunMarks
     var policy: LogPolicy
     private var descriptor: Int32 = -1
     private var size = 0
     private var inode: UInt64 = 0
-    /// The token of the run that writes, and whether the marks have it for the current file.
-    private var run: UInt64 = 0
-    private var isRunMarked = false
+    /// Who writes and when, and whether the marks of the current file say so.
+    private var mark: LogMarks.Mark?
+    private var isMarked = false
+    private var markCount = 0
     /// Whether the next byte is known to begin a line.
     private var isAtLineStart = false
     /// Bytes written since this object was made.
@@ -24,10 +25,11 @@ final class LogFile {
 
     /// How much longer than allowed a file may get to keep its last line whole.
     static let lineBytes = 64 * 1024
+    /// The marks of a file may have as many bytes as the file itself, and at least so many.
+    private static let markBytes: UInt64 = 1024 * 1024
 
     init(_ files: LogFiles, policy: LogPolicy = LogPolicy()) {
         self.files = files
-        self.marks = RunMarks(path: files.marksPath)
         self.policy = policy
     }
 
@@ -36,9 +38,17 @@ final class LogFile {
     }
 
     /// Writes what the run with this token has written.
-    func append(_ bytes: UnsafeRawBufferPointer, of run: UInt64) {
-        self.isRunMarked = self.isRunMarked && run == self.run
-        self.run = run
+    func append(_ bytes: UnsafeRawBufferPointer, of run: Token, at time: WallTime) {
+        let goesOn = self.mark?.run == run
+        if !goesOn || self.mark.map({ $0.time.milliseconds / 1000 }) != time.milliseconds / 1000 {
+            self.mark = LogMarks.Mark(offset: 0, run: run, time: time, goesOn: goesOn)
+            self.isMarked = false
+        }
+        self.append(bytes)
+    }
+
+    /// Writes bytes under the last mark; a file that no run writes has none.
+    func append(_ bytes: UnsafeRawBufferPointer) {
         self.look()
         var rest = bytes
         while !rest.isEmpty {
@@ -54,6 +64,8 @@ final class LogFile {
 
     /// How many of `bytes` go into the current file: whole lines, unless they are too long.
     private func fitting(_ bytes: UnsafeRawBufferPointer) -> Int {
+        let markBytes = self.markCount * LogMarks.Mark.byteCount
+        if markBytes > max(self.policy.fileBytes, Self.markBytes), self.isAtLineStart { return 0 }
         let room = Int(clamping: self.policy.fileBytes) - self.size
         guard bytes.count > room else { return bytes.count }
         if room > 0, let end = bytes[..<room].lastIndex(of: 0x0A) { return end + 1 }
@@ -65,9 +77,12 @@ final class LogFile {
     }
 
     private func write(_ bytes: UnsafeRawBufferPointer) {
-        if !self.isRunMarked, self.descriptor >= 0 {
-            self.marks.add(self.run, at: self.size, of: self.inode)
-            self.isRunMarked = true
+        if !self.isMarked, self.descriptor >= 0, var mark = self.mark {
+            let marks = self.files.marks(of: self.inode, forWriting: true)
+            mark.offset = self.size
+            self.isMarked = marks.add(mark)
+            self.markCount = marks.count
+            self.mark?.goesOn = true
         }
         var rest = bytes
         while !rest.isEmpty {
@@ -88,6 +103,7 @@ final class LogFile {
     private func look() {
         let current = self.files.identity(0)
         if let current, current.isSame(as: LogFiles.Identity(self.descriptor)) {
+            if current.byteCount < self.size { self.isMarked = false }
             self.size = current.byteCount
         } else {
             self.open()
@@ -103,7 +119,8 @@ final class LogFile {
         }
         let file = LogFiles.Identity(self.descriptor)
         (self.size, self.inode) = (file?.byteCount ?? 0, file?.inode ?? 0)
-        self.isRunMarked = false
+        (self.isMarked, self.markCount) = (false, 0)
+        if file?.byteCount == 0 { self.files.tidyMarks() }
         self.isAtLineStart = self.size == 0
     }
 

@@ -39,12 +39,12 @@ struct LogFiles {
     let folder: String
     /// The path of the current file.
     let path: String
-    /// The path of the run marks; the name is hidden because only this program reads them.
-    let marksPath: String
+    /// Has the marks of each file, by its inode; hidden because only this program reads them.
+    private let marksFolder: String
 
     init(folder: String, name: String) {
         self.folder = folder
-        self.marksPath = "\(folder)/.\(name).runs"
+        self.marksFolder = "\(folder)/.\(name).marks"
         self.path = "\(folder)/\(name)"
     }
 
@@ -68,6 +68,59 @@ struct LogFiles {
     func openForWriting() -> Int32 {
         Glibc.open(
             self.path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK, 0o640)
+    }
+
+    /// The marks of a file.
+    func marks(of inode: UInt64, forWriting: Bool = false) -> LogMarks {
+        if forWriting { mkdir(self.marksFolder, 0o750) }
+        let folder = self.openMarksFolder()
+        guard folder >= 0 else { return LogMarks(-1) }
+        defer { close(folder) }
+        let how = forWriting ? O_RDWR | O_CREAT : O_RDONLY
+        return LogMarks(
+            openat(folder, "\(inode)", how | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK, 0o640))
+    }
+
+    private func openMarksFolder() -> Int32 {
+        Glibc.open(self.marksFolder, O_RDONLY | O_DIRECTORY | O_CLOEXEC | O_NOFOLLOW)
+    }
+
+    /// Deletes the marks of files that are none of the log's any more.
+    func tidyMarks() {
+        let names = Self.names(in: self.openMarksFolder())
+        guard !names.isEmpty else { return }
+        let inodes = (0..<Self.limit).compactMap { self.identity($0)?.inode }
+        for name in names where UInt64(name).map(inodes.contains) == false {
+            unlink("\(self.marksFolder)/\(name)")
+        }
+    }
+
+    /// Deletes all of the log.
+    func remove() {
+        for number in 0..<Self.limit { unlink(self.path(number)) }
+        self.tidyMarks()
+        rmdir(self.marksFolder)
+    }
+
+    /// What an open folder has; closes it.
+    static func names(in descriptor: Int32) -> [String] {
+        guard let folder = fdopendir(descriptor) else { return [] }
+        defer { closedir(folder) }
+        var names: [String] = []
+        while let entry = readdir(folder) {
+            names.append(
+                withUnsafeBytes(of: &entry.pointee.d_name) {
+                    String(decoding: $0.prefix { $0 != 0 }, as: UTF8.self)
+                })
+        }
+        return names
+    }
+
+    /// Reads at most so many bytes of an open file.
+    static func bytes(of descriptor: Int32, at offset: Int, _ count: Int) -> [UInt8] {
+        [UInt8](unsafeUninitializedCapacity: count) { buffer, found in
+            found = max(0, pread(descriptor, buffer.baseAddress, count, off_t(offset)))
+        }
     }
 
     /// The present number of a file; `nil` if it is none of the log's any more.

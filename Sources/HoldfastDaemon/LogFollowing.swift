@@ -8,6 +8,7 @@ import NIOCore
 /// Confined to its loop.
 final class LogFollowing {
     private let key: Key
+    private let filter: LogFilter
     private let loop: any EventLoop
     private let relay: LogRelay
     private let currentHost: (Key) -> HostName?
@@ -32,6 +33,7 @@ final class LogFollowing {
 
     /// - Parameters:
     ///   - key: The key of a job.
+    ///   - filter: What of its output is wanted.
     ///   - loop: The loop on which every call is made, and `subscriber` is called.
     ///   - relay: Reads the logs; lives on the same loop.
     ///   - currentHost: The host that has a key now, as far as this host knows.
@@ -39,11 +41,12 @@ final class LogFollowing {
     ///   - isShown: Whether the reader may see a part of the output.
     ///   - subscriber: Gets what the job writes.
     init(
-        _ key: Key, loop: any EventLoop, relay: LogRelay,
+        _ key: Key, _ filter: LogFilter, loop: any EventLoop, relay: LogRelay,
         currentHost: @escaping (Key) -> HostName?, refusal: @escaping () -> APIFailure?,
-        isShown: @escaping (LogPart) -> Bool, _ subscriber: @escaping Subscriber<[UInt8]>
+        isShown: @escaping (LogPart) -> Bool, _ subscriber: @escaping Subscriber<LogPiece>
     ) {
         self.key = key
+        self.filter = filter
         self.loop = loop
         self.relay = relay
         self.currentHost = currentHost
@@ -117,7 +120,8 @@ final class LogFollowing {
         self.round += 1
         let round = self.round
         self.lastHeard = .now()
-        self.reading = self.relay.read(self.key, from: source, lookBack, follow: true) {
+        self.reading = self.relay.read(self.key, from: source, lookBack, self.filter, follow: true)
+        {
             [weak self] signal in
             guard let self, !self.isOver, round == self.round else { return }
             self.receive(signal, lookBack)
@@ -146,12 +150,13 @@ final class LogFollowing {
 
     private func pass(_ part: LogPart) {
         self.lastHeard = .now()
-        guard self.isShown(part) else {
+        guard let source = self.source, self.isShown(part) else {
             self.reading?.took(part.bytes.count)
             return
         }
         self.untaken += part.bytes.count
-        self.outlet.add(part.bytes) { [weak self, reading = self.reading] count in
+        self.outlet.add(.output(part.bytes, host: source, run: part.run)) {
+            [weak self, reading = self.reading] count in
             self?.untaken -= count
             reading?.took(count)
         }

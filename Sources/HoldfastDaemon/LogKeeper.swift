@@ -17,8 +17,9 @@ package final class LogKeeper: Sendable {
     /// The most that a reader gets at a time.
     package static let partBytes = 16 * 1024
 
-    private let directory: String
-    private let loop: any EventLoop
+    let directory: String
+    let loop: any EventLoop
+    private let journal: Journal?
     private let logger: Logger
     private let state: NIOLoopBoundBox<State>
     private let lastReader = Atomic<UInt64>(0)
@@ -26,7 +27,7 @@ package final class LogKeeper: Sendable {
     private struct State {
         /// The logs that are being written or read.
         var files: [ExactText: LogFile] = [:]
-        var pipes: [RunName: any Channel] = [:]
+        var pipes: Set<RunName> = []
         var readers: [ExactText: [UInt64: Reader]] = [:]
         var lostBytes = 0
         /// What the newest run of each key has written.
@@ -60,8 +61,10 @@ package final class LogKeeper: Sendable {
     /// - Parameters:
     ///   - directory: The folder of the logs, which must exist.
     ///   - loop: Used for nothing that is urgent.
+    ///   - journal: Gets the output of jobs that ask for it, too.
     ///   - logger: For output that is lost.
-    package init(directory: String, loop: any EventLoop, logger: Logger) {
+    package init(directory: String, loop: any EventLoop, journal: Journal? = nil, logger: Logger) {
+        self.journal = journal
         self.directory = directory
         self.loop = loop
         self.logger = logger
@@ -69,10 +72,15 @@ package final class LogKeeper: Sendable {
     }
 
     /// Reads a run's pipe until it ends; does nothing if it is being read already.
-    package func keep(_ name: RunName, policy: LogPolicy, pipe: OwnedDescriptor) {
+    package func keep(
+        _ name: RunName, policy: LogPolicy, tick: WallTime? = nil, pipe: OwnedDescriptor
+    ) {
         self.loop.execute {
             self.file(of: name.key).policy = policy
-            guard self.state.value.pipes[name] == nil, let descriptor = pipe.take() else { return }
+            guard !self.state.value.pipes.contains(name), let descriptor = pipe.take() else {
+                return
+            }
+            self.state.value.pipes.insert(name)
             // A guard hands over the pipe once more with the exit, when it may have been read to its end.
             let key = ExactText(name.key)
             if self.state.value.written[key]?.token != name.token {
@@ -82,17 +90,20 @@ package final class LogKeeper: Sendable {
                 .channelInitializer { channel in
                     channel.eventLoop.makeCompletedFuture {
                         try channel.pipeline.syncOperations.addHandler(
-                            LogPipeHandler(keeper: self, name: name))
+                            LogPipeHandler(
+                                keeper: self, name: name,
+                                journal: policy.target == .journal
+                                    ? self.journal?.stream(of: name, tick: tick) : nil))
                     }
                 }
                 .takingOwnershipOfDescriptor(input: descriptor)
                 .whenComplete { result in
                     switch result {
                     case .success(let channel):
-                        self.state.value.pipes[name] = channel
                         channel.closeFuture.whenComplete { _ in self.forget(name) }
                     case .failure(let error):
                         close(descriptor)
+                        self.forget(name)
                         self.logger.warning(
                             "the output of a job cannot be read",
                             metadata: ["key": "\(name.key)", "why": "\(error)"])
@@ -110,8 +121,10 @@ package final class LogKeeper: Sendable {
     }
 
     private func forget(_ name: RunName) {
-        self.state.value.pipes[name] = nil
-        self.closeFile(of: ExactText(name.key))
+        self.state.value.pipes.remove(name)
+        let key = ExactText(name.key)
+        for (id, _) in self.state.value.readers[key] ?? [:] { self.serve(key, id) }
+        self.closeFile(of: key)
         if self.state.value.written.count > self.state.value.files.count + Self.writtenCount {
             let files = self.state.value.files
             self.state.value.written = self.state.value.written.filter { files[$0.key] != nil }
@@ -121,7 +134,7 @@ package final class LogKeeper: Sendable {
     /// Closes a key's log if nobody writes or reads it.
     private func closeFile(of key: ExactText) {
         guard self.state.value.readers[key] == nil,
-            !self.state.value.pipes.keys.contains(where: { ExactText($0.key) == key })
+            !self.state.value.pipes.contains(where: { ExactText($0.key) == key })
         else { return }
         self.state.value.files[key] = nil
     }
@@ -132,7 +145,7 @@ package final class LogKeeper: Sendable {
         guard let file = self.state.value.files[key] else { return }
         let before = file.lostBytes
         self.state.value.written[key]?.byteCount += buffer.readableBytes
-        buffer.withUnsafeReadableBytes { file.append($0, of: name.token) }
+        buffer.withUnsafeReadableBytes { file.append($0, of: name.token, at: WallClock.read()) }
         let lost = file.lostBytes - before
         if lost > 0, self.state.value.lostBytes == 0 {
             self.logger.error(
@@ -148,6 +161,7 @@ package final class LogKeeper: Sendable {
 
     /// Sends a reader the output that could not be written, if it has seen everything before that.
     private func pass(_ buffer: ByteBuffer, _ lost: Int, of run: Token, to reader: Reader) {
+        guard reader.log.filter.runs.contains(run) else { return }
         let isNext = !reader.isAtWork && reader.missed == 0 && lost == buffer.readableBytes
         guard isNext, reader.room >= lost else { return reader.missed += lost }
         reader.room -= lost
@@ -159,13 +173,15 @@ package final class LogKeeper: Sendable {
     /// - Parameters:
     ///   - key: The key of any job, running or not.
     ///   - lookBack: The place to begin from.
+    ///   - filter: What of it is wanted.
     ///   - follow: Whether to go on with new output.
     ///   - room: How many bytes may be delivered until `took` says that there is room for more.
     ///   - deliver: Called on the keeper's loop, with about `partBytes` at most; a part without
     ///     bytes means that the log has ended.
     /// - Returns: The reader's controls, to be called from any thread.
     package func read(
-        _ key: Key, _ lookBack: LogLookBack, follow: Bool, room: Int,
+        _ key: Key, _ lookBack: LogLookBack, _ filter: LogFilter = LogFilter(), follow: Bool,
+        room: Int,
         deliver: @escaping @Sendable (LogPart) -> Void
     ) -> LogReading {
         let id = self.lastReader.add(1, ordering: .relaxed).newValue
@@ -178,8 +194,8 @@ package final class LogKeeper: Sendable {
                 case .presentRun: (Int.max, self.state.value.written[exact]?.byteCount ?? 0)
                 }
             let log = LogReader(
-                file.files, file.marks, lines: lines, bytes: bytes, written: file.writtenBytes,
-                follows: follow)
+                file.files, filter, lines: lines, bytes: bytes, written: file.writtenBytes,
+                follows: follow || filter.awaitsEnd)
             self.state.value.readers[exact, default: [:]][id] = Reader(
                 log, room: room, deliver: deliver)
             self.serve(exact, id)
@@ -218,17 +234,40 @@ package final class LogKeeper: Sendable {
             reader.deliver(part)
         case .searched: break
         case .caughtUp:
-            reader.isAtWork = false
-            guard reader.missed > 0 else { return }
+            guard reader.missed > 0 else {
+                reader.isAtWork = false
+                let last = RunName(key: key.text, token: reader.log.filter.runs.upperBound)
+                guard reader.log.filter.awaitsEnd, !self.state.value.pipes.contains(last) else {
+                    return
+                }
+                fallthrough
+            }
             let note = reader.log.note(reader.missed, "they could not be written to the log")
             reader.missed = 0
             reader.room -= note.bytes.count
-            return reader.deliver(note)
+            reader.deliver(note)
         case .over:
             reader.deliver(LogPart([]))
             return self.endReader(key, id)
         }
         self.loop.scheduleTask(in: TimeAmount(Duration.nextTurn)) { self.go(key, id) }
+    }
+
+    /// Deletes the logs of keys that Holdfast makes up for one use, once nobody has written them for days.
+    package func tidy(prefixes: [String], olderThan age: Duration) {
+        self.loop.execute {
+            let starts = prefixes.map { Self.fileName(of: $0).dropLast(".log".count) }
+            let open = Set(self.state.value.files.values.map(\.files.path))
+            for name in LogFiles.names(
+                in: Glibc.open(self.directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC))
+            where name.hasSuffix(".log") && starts.contains(where: name.hasPrefix) {
+                let files = LogFiles(folder: self.directory, name: name)
+                guard !open.contains(files.path), let changed = files.identity(0)?.changed[0],
+                    .seconds(time(nil) - changed) >= age
+                else { continue }
+                files.remove()
+            }
+        }
     }
 
     /// The file name for a key: bytes but letters, digits, `.`, `-`, `_` and `@` are escaped.
@@ -266,15 +305,21 @@ private final class LogPipeHandler: ChannelInboundHandler {
 
     private let keeper: LogKeeper
     private let name: RunName
+    private var journal: Journal.Stream?
 
-    init(keeper: LogKeeper, name: RunName) {
+    init(keeper: LogKeeper, name: RunName, journal: Journal.Stream?) {
+        self.journal = journal
         self.keeper = keeper
         self.name = name
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        self.keeper.append(self.name, self.unwrapInboundIn(data))
+        let buffer = self.unwrapInboundIn(data)
+        self.keeper.append(self.name, buffer)
+        self.journal?.write(Array(buffer: buffer))
     }
+
+    func channelInactive(context: ChannelHandlerContext) { self.journal?.end() }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
         context.close(promise: nil)

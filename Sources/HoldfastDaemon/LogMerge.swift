@@ -3,7 +3,7 @@ package import HoldfastCore
 
 /// The last lines of a job's output on all hosts, in the order of its runs.
 ///
-/// If several hosts have some of it, a header line names each. Confined to the loop of the relay.
+/// Confined to the loop of the relay.
 package final class LogMerge {
     private struct Source {
         let host: HostName
@@ -12,51 +12,43 @@ package final class LogMerge {
         var isOver = false
     }
 
-    private struct Piece {
-        let bytes: [UInt8]
-        let took: (Int) -> Void
-    }
-
     private let outlet: LogOutlet
-    private let lines: Int
+    private let question: LogQuestion
     /// Runs up to this token are left out.
     private let token: Token
-    /// The host that must answer; the others may be away.
-    private let main: HostName
     private var sources: [Source]
+    private let away: [HostName]
     /// How many lines there are beyond those wanted; known once each source has sent something.
     private var excess: Int?
-    /// The first pieces, kept until it is known whether another host follows; `nil` afterwards.
-    private var held: [Piece]? = []
-    private var last: HostName?
-    private var endsLine = true
     private var isOver = false
-
-    /// This is less than each host sends unasked, so that more always comes.
-    private static let heldBytes = RelayFrame.firstRoom / 2
 
     /// - Parameters:
     ///   - hosts: The hosts to ask, each once.
-    ///   - main: The host that ran the job last.
-    ///   - lines: How many lines are wanted in all.
+    ///   - away: Those that are only named, since they would not answer.
+    ///   - question: How many lines are wanted in all, and which.
     ///   - token: Of the last lines, only those of runs with a higher token are passed on.
     ///   - subscriber: Gets the lines.
     package init(
-        _ hosts: [HostName], main: HostName, lines: Int, above token: Token = 0,
-        _ subscriber: @escaping Subscriber<[UInt8]>
+        _ hosts: [HostName], away: [HostName] = [], _ question: LogQuestion, above token: Token = 0,
+        _ subscriber: @escaping Subscriber<LogPiece>
     ) {
         self.outlet = LogOutlet(subscriber)
-        self.main = main
-        self.lines = lines
+        self.question = question
         self.token = token
         self.sources = hosts.map { Source(host: $0) }
+        self.away = away
     }
 
     /// - Returns: A function by which the reader ends it.
     package func start(_ key: Key, _ relay: LogRelay) -> Cancellation {
+        for host in self.away {
+            self.outlet.add(.missing(host, why: "\(host) does not answer")) { _ in }
+        }
+        if self.sources.isEmpty { self.goOn() }
         for index in self.sources.indices {
             let reading = relay.read(
-                key, from: self.sources[index].host, .lines(self.lines), follow: false
+                key, from: self.sources[index].host, .lines(self.question.lines),
+                self.question.filter, follow: false
             ) { self.receive($0, index) }
             guard !self.isOver else {
                 reading.end()
@@ -78,14 +70,13 @@ package final class LogMerge {
     private func receive(_ signal: StreamSignal<LogPart>, _ index: Int) {
         guard !self.isOver else { return }
         switch signal {
-        case .opened: return
+        case .opened: return self.outlet.open()
         case .element(let part): self.sources[index].parts.append(part)
         case .backlog(let next): while let part = next() { self.sources[index].parts.append(part) }
         case .ended(let failure):
             self.sources[index].isOver = true
-            if let failure, self.sources[index].host == self.main {
-                self.end()
-                return self.outlet.finish(failure)
+            if let failure {
+                self.outlet.add(.missing(self.sources[index].host, why: failure.why)) { _ in }
             }
         }
         self.goOn()
@@ -98,7 +89,6 @@ package final class LogMerge {
             let next = self.sources.indices.filter { !self.sources[$0].parts.isEmpty }
                 .min { self.sources[$0].parts[0].run < self.sources[$1].parts[0].run }
             guard let next else {
-                self.release(from: nil)
                 self.end()
                 return self.outlet.finish(nil)
             }
@@ -109,8 +99,7 @@ package final class LogMerge {
     private func count() {
         guard self.excess == nil else { return }
         let counts = self.sources.compactMap { $0.parts.first.map { Int($0.lineCount) } }
-        self.excess = max(0, counts.reduce(0, +) - self.lines)
-        if counts.count <= 1 { self.release(from: nil) }
+        self.excess = max(0, counts.reduce(0, +) - self.question.lines)
     }
 
     private func pass(_ part: LogPart, of source: Source) {
@@ -126,31 +115,8 @@ package final class LogMerge {
         if !part.isAbove(self.token) { bytes = [] }
         source.reading?.took(part.bytes.count - bytes.count)
         guard !bytes.isEmpty else { return }
-        let piece = Piece(bytes: Array(bytes)) { [reading = source.reading] in
-            reading?.took($0)
+        self.outlet.add(.output(Array(bytes), host: source.host, run: part.run)) {
+            [reading = source.reading] in reading?.took($0)
         }
-        let isNext = self.last != nil && source.host != self.last
-        if let held, !isNext, held.reduce(bytes.count, { $0 + $1.bytes.count }) < Self.heldBytes {
-            self.held?.append(piece)
-        } else {
-            self.release(from: self.last ?? source.host)
-            if isNext { self.show(source.host) }
-            self.outlet.add(piece.bytes, took: piece.took)
-        }
-        self.last = source.host
-        self.endsLine = bytes.last == 0x0A
-    }
-
-    /// - Parameter host: Named in a header before the pieces, if another host follows.
-    private func release(from host: HostName?) {
-        guard let held else { return }
-        self.held = nil
-        if let host { self.outlet.add(Array("==> \(host) <==\n".utf8)) { _ in } }
-        for piece in held { self.outlet.add(piece.bytes, took: piece.took) }
-    }
-
-    private func show(_ host: HostName) {
-        let line = "\(self.endsLine ? "" : "\n")==> \(host) <==\n"
-        self.outlet.add(Array(line.utf8)) { _ in }
     }
 }

@@ -5,9 +5,9 @@ import HoldfastAPI
 /// It holds no more than the logs have room for, because each log is told how much the reader took.
 /// Confined to one loop.
 final class LogOutlet {
-    private let subscriber: Subscriber<[UInt8]>
+    private let subscriber: Subscriber<LogPiece>
     private(set) var hasOpened = false
-    private var parts: [(bytes: [UInt8], took: (Int) -> Void)] = []
+    private var parts: [(piece: LogPiece, took: (Int) -> Void)] = []
     /// How many of `parts` the reader has taken.
     private var next = 0
     /// Whether the reader asks for the next part when it wants one.
@@ -16,7 +16,7 @@ final class LogOutlet {
 
     private static let taken = 64
 
-    init(_ subscriber: @escaping Subscriber<[UInt8]>) {
+    init(_ subscriber: @escaping Subscriber<LogPiece>) {
         self.subscriber = subscriber
     }
 
@@ -27,11 +27,11 @@ final class LogOutlet {
     }
 
     /// - Parameters:
-    ///   - bytes: The next bytes.
-    ///   - took: Called with their number once the reader has taken them.
-    func add(_ bytes: [UInt8], took: @escaping (Int) -> Void) {
+    ///   - piece: What comes next.
+    ///   - took: Called with the number of its bytes once the reader has taken it.
+    func add(_ piece: LogPiece, took: @escaping (Int) -> Void) {
         self.open()
-        self.parts.append((bytes, took))
+        self.parts.append((piece, took))
         guard !self.isRead else { return }
         self.isRead = true
         self.subscriber(.backlog { self.takeNext() })
@@ -43,7 +43,7 @@ final class LogOutlet {
         if !self.isRead { self.subscriber(.ended(failure)) }
     }
 
-    private func takeNext() -> [UInt8]? {
+    private func takeNext() -> LogPiece? {
         guard self.next < self.parts.count else {
             self.parts = []
             self.next = 0
@@ -58,7 +58,7 @@ final class LogOutlet {
             self.parts.removeFirst(self.next)
             self.next = 0
         }
-        part.took(part.bytes.count)
-        return part.bytes
+        part.took(part.piece.bytes.count)
+        return part.piece
     }
 }

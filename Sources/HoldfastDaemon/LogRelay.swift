@@ -52,38 +52,41 @@ package final class LogRelay {
     ///   - key: The key of any job.
     ///   - source: The host that has the log.
     ///   - lookBack: The place to begin from.
+    ///   - filter: What of it is wanted.
     ///   - follow: Whether to go on with new output.
     ///   - subscriber: Called on the loop, never with a backlog.
     /// - Returns: The reader's controls.
     package func read(
-        _ key: Key, from source: HostName, _ lookBack: LogLookBack, follow: Bool,
+        _ key: Key, from source: HostName, _ lookBack: LogLookBack,
+        _ filter: LogFilter = LogFilter(), follow: Bool,
         _ subscriber: @escaping Subscriber<LogPart>
     ) -> LogReading {
         source == self.host
-            ? self.readHere(key, lookBack, follow: follow, subscriber)
-            : self.readThere(key, source, lookBack, follow: follow, subscriber)
+            ? self.readHere(key, lookBack, filter, follow: follow, subscriber)
+            : self.readThere(key, source, lookBack, filter, follow: follow, subscriber)
     }
 
     private func readHere(
-        _ key: Key, _ lookBack: LogLookBack, follow: Bool,
+        _ key: Key, _ lookBack: LogLookBack, _ filter: LogFilter, follow: Bool,
         _ subscriber: @escaping Subscriber<LogPart>
     ) -> LogReading {
         let bound = NIOLoopBound(subscriber, eventLoop: self.loop)
         let loop = self.loop
         subscriber(.opened)
-        return self.logs.read(key, lookBack, follow: follow, room: RelayFrame.firstRoom) { part in
+        return self.logs.read(key, lookBack, filter, follow: follow, room: RelayFrame.firstRoom) {
+            part in
             loop.execute { bound.value(part.bytes.isEmpty ? .ended(nil) : .element(part)) }
         }
     }
 
     private func readThere(
-        _ key: Key, _ source: HostName, _ lookBack: LogLookBack, follow: Bool,
+        _ key: Key, _ source: HostName, _ lookBack: LogLookBack, _ filter: LogFilter, follow: Bool,
         _ subscriber: @escaping Subscriber<LogPart>
     ) -> LogReading {
         self.lastID += 1
         let id = self.lastID
         let log = IncomingLog(
-            id: id, key, from: source, lookBack, follows: follow,
+            id: id, key, from: source, lookBack, filter, follows: follow,
             send: { [weak self] in self?.send($0, to: source) }, subscriber)
         self.incoming[id] = log
         self.lookSoon(at: id)
@@ -111,9 +114,9 @@ package final class LogRelay {
     package func receive(_ bytes: [UInt8], from host: HostName) {
         guard let frame = try? RelayFrame(decoding: bytes) else { return }
         switch frame {
-        case .readLog(let id, let key, let lines, let follow):
+        case .readLog(let id, let key, let lines, let follow, let filter):
             self.serve(
-                OutgoingID(host: host, id: id), key, LogLookBack(lines), follow: follow)
+                OutgoingID(host: host, id: id), key, LogLookBack(lines), filter, follow: follow)
         case .bytes(let id, let bytes):
             self.incoming(id, host)?.receive(all: bytes)
         case .part(let id, let offset, let part, let isLast):
@@ -143,7 +146,9 @@ package final class LogRelay {
 
     // MARK: - For other hosts
 
-    private func serve(_ id: OutgoingID, _ key: Key, _ lookBack: LogLookBack, follow: Bool) {
+    private func serve(
+        _ id: OutgoingID, _ key: Key, _ lookBack: LogLookBack, _ filter: LogFilter, follow: Bool
+    ) {
         for (id, log) in self.outgoing where log.lastHeard + Self.expiry < .now() {
             log.end()
             self.outgoing[id] = nil
@@ -155,14 +160,15 @@ package final class LogRelay {
         guard id.id & RelayFrame.asksForParts != 0 else {
             self.send(.bytes(id: id.id, []), to: id.host)
             self.readings[id] = self.logs.read(
-                key, lookBack, follow: follow, room: Self.blindRoom
+                key, lookBack, filter, follow: follow, room: Self.blindRoom
             ) { part in loop.execute { bound.value.push(part.bytes, to: id) } }
             return
         }
         let log = OutgoingLog(id: id.id) { [weak self] in self?.send($0, to: id.host) }
         self.outgoing[id] = log
         log.begin(
-            self.logs.read(key, lookBack, follow: follow, room: RelayFrame.firstRoom) { part in
+            self.logs.read(key, lookBack, filter, follow: follow, room: RelayFrame.firstRoom) {
+                part in
                 loop.execute { bound.value.outgoing[id]?.add(part) }
             })
     }

@@ -5,6 +5,7 @@ import HoldfastNode
 import HoldfastPaxos
 import HoldfastRecords
 import HoldfastTransport
+import HoldfastTrust
 import NIOCore
 
 /// Answers the API's questions about who belongs to the cluster and who votes, and the questions of
@@ -13,28 +14,27 @@ import NIOCore
 /// Confined to the loop of the API.
 package final class MembershipService: MembershipBackend {
     private let answers: HostAnswers
-    /// Begins the agent anew with an empty data directory; throws why it can't.
-    private let beginAnew: () throws -> Void
-    private var port: HostPort { self.answers.port }
-    private var facts: HostFacts { self.answers.facts }
-    private var view: HostView { self.port.view }
+    private let restart: OwnRestart
+    let invitations: Invitations
+    var port: HostPort { self.answers.port }
+    var facts: HostFacts { self.answers.facts }
+    var view: HostView { self.port.view }
 
     /// Whether a host of the cluster has said that this one was removed: it hears that from nobody if
     /// all that it knew are gone.
-    private var isToldRemoved = false
+    var isToldRemoved = false
 
     /// How long an answer waits for what follows by itself: a session, or votes.
     private static let patience = Duration.seconds(10)
 
-    init(_ answers: HostAnswers, beginAnew: @escaping () throws -> Void) {
+    init(_ answers: HostAnswers, restart: OwnRestart) {
         self.answers = answers
-        self.beginAnew = beginAnew
-        self.port.onQuestion = { [weak self] question, answer in
-            self?.take(question) { answer($0.bytes) }
-        }
+        self.restart = restart
+        self.invitations = Invitations(answers: answers)
+        self.port.onQuestion = { [weak self] question, answer in self?.take(question, answer) }
     }
 
-    private var clusterName: String { self.view.configuration?.name ?? "" }
+    var clusterName: String { self.view.configuration?.name ?? "" }
 
     // MARK: Beginning
 
@@ -52,101 +52,16 @@ package final class MembershipService: MembershipBackend {
             }
             self.settle({ self.isServing }) {
                 let others =
-                    self.facts.listen.map {
-                        "With two more hosts it outlives any one of them: there, "
-                            + "holdfast join \($0)"
+                    self.facts.listen.map { _ in
+                        "With two more hosts it outlives any one of them: holdfast invite"
                     } ?? "It stays alone: its file has no 'listen', where others would reach it"
                 answer(.success(self.document("\(name) runs: 1 host, 1 vote. \(others)")))
             }
         }
     }
 
-    package func join(
-        _ address: PeerAddress, replacing replaced: HostName?,
-        _ answer: @escaping Answer<MembershipDocument>
-    ) {
-        let what = "cannot join"
-        func fail(_ why: String, next: String, _ exit: ExitStatusCode) {
-            answer(.failure(APIFailure(status: 409, what: what, why: why, next: next, exit: exit)))
-        }
-        guard let listen = self.facts.listen else {
-            return fail(
-                "this host's file has no 'listen', where the others would reach it",
-                next: "add 'listen: ADDRESS:PORT' and start holdfastd again", .configuration)
-        }
-        guard self.facts.isInsecure || address.isLoopback else {
-            return fail(
-                "\(address) is not on this machine, and hosts cannot authenticate each other yet",
-                next: "on an isolated test network, 'insecure: true' in both files allows it",
-                .notPermitted)
-        }
-        self.port.look {
-            let question = JoinQuestion(
-                admission: Admission(
-                    host: self.facts.host, acceptor: self.facts.acceptor, address: "\(listen)",
-                    replaces: replaced),
-                term: self.facts.lease.term, cluster: self.view.configuration?.cluster)
-            Inquiry.ask(question.bytes, at: address, on: self.port.loop).assumeIsolated()
-                .whenComplete { result in
-                    switch result.map({ try? JoinAnswer(bytes: $0) }) {
-                    case .success(.welcome(let welcome)?):
-                        self.enter(welcome, replacing: replaced, answer)
-                    case .success(.refused(let refusal)?):
-                        self.isToldRemoved =
-                            refusal.why == self.failure(.wasRemoved(self.facts.host), what).why
-                        fail(
-                            refusal.why, next: refusal.next,
-                            ExitStatusCode(rawValue: refusal.exit) ?? .temporary)
-                    case .success(nil):
-                        fail(
-                            "the host at \(address) answered as no host of this release does",
-                            next: "install the same release on both", .unavailable)
-                    case .failure(Inquiry.Failure.notReached(let why)):
-                        fail(
-                            "no host can be reached at \(address): \(why)",
-                            next: "see that holdfastd runs there, and what 'listen' in its file is",
-                            .unavailable)
-                    case .failure:
-                        fail(
-                            "who is at \(address) does not answer as a host of Holdfast",
-                            next: "take the address that 'listen' has in a file of the cluster, "
-                                + "and try again", .unavailable)
-                    }
-                }
-        }
-    }
-
-    private func enter(
-        _ welcome: Welcome, replacing replaced: HostName?,
-        _ answer: @escaping Answer<MembershipDocument>
-    ) {
-        self.ask(.enter(welcome), "cannot join") { result in
-            if case .failure(let failure) = result { return answer(.failure(failure)) }
-            // The host that was replaced may be listed until this one has learned the records of hosts.
-            func isListed() -> Bool {
-                self.view.hosts.contains { $0 == replaced && $0 != self.facts.host }
-            }
-            self.settle({
-                self.isServing && self.haveVotesFollowed(replacing: replaced) && !isListed()
-            }) {
-                let quorum = self.view.vitals.status.quorum
-                guard quorum.isThere else {
-                    return answer(
-                        .failure(
-                            .noQuorum(
-                                "\(self.facts.host) belongs to \(self.clusterName), but cannot "
-                                    + "work yet", have: quorum.have, of: quorum.of)))
-                }
-                answer(
-                    .success(
-                        self.document(
-                            "\(self.facts.host) belongs to \(self.clusterName)", counts: true)))
-            }
-        }
-    }
-
     /// Whether this host is at work in its cluster, as far as its guard lets it.
-    private var isServing: Bool {
+    var isServing: Bool {
         let status = self.view.vitals.status
         guard status.configuration != nil, status.quorum.isThere else { return false }
         switch status.session {
@@ -157,7 +72,7 @@ package final class MembershipService: MembershipBackend {
 
     /// Whether as many vote as should, with the hosts that there are, and not the one that was
     /// replaced: until then its vote is missing.
-    private func haveVotesFollowed(replacing replaced: HostName?) -> Bool {
+    func haveVotesFollowed(replacing replaced: HostName?) -> Bool {
         guard let configuration = self.view.configuration else { return false }
         // This host may not have heard yet that the old one is gone.
         let votesStill = configuration.voters.contains {
@@ -173,63 +88,50 @@ package final class MembershipService: MembershipBackend {
             && configuration.voters.count >= (count % 2 == 1 ? count : count - 1)
     }
 
-    // MARK: A stranger's question
+    // MARK: The key
 
-    private func take(_ question: [UInt8], _ answer: @escaping (JoinAnswer) -> Void) {
-        func refuse(_ failure: APIFailure) {
+    package func rekey(_ answer: @escaping Answer<MembershipDocument>) {
+        let what = "this host keeps its key"
+        func fail(_ error: any Error) {
             answer(
-                .refused(
-                    JoinRefusal(
-                        why: failure.why, next: failure.next, exit: failure.exitStatus.rawValue)))
+                .failure(
+                    APIFailure(
+                        status: 500, what: what, why: "\(error)",
+                        next: "see that the disk has room, and try again", exit: .inputOutput)))
         }
-        func refuse(_ why: String, next: String, _ exit: ExitStatusCode) {
-            answer(.refused(JoinRefusal(why: why, next: next, exit: exit.rawValue)))
+        do {
+            guard let next = try self.restart.keys?.prepareNext() else { return }
+            self.ask(.rekey(next.identity), what) { result in
+                if case .failure(let failure) = result {
+                    // A key that may have been agreed on must stay; another is made anew next time.
+                    if failure.status != 504 { self.restart.keys?.discardNext() }
+                    return answer(.failure(failure))
+                }
+                do {
+                    try self.restart.withNextKey()
+                    answer(
+                        .success(
+                            self.document(
+                                "\(self.facts.host) has a new key, and the others know it")))
+                } catch {
+                    fail(error)
+                }
+            }
+        } catch {
+            fail(error)
         }
-        guard let question = try? JoinQuestion(bytes: question) else {
-            return refuse(
-                "\(self.facts.host) has another release of Holdfast",
-                next: "install the same release on both", .unavailable)
-        }
+    }
+
+    /// Tells the others the key of this host, if its directory is of a release without keys.
+    ///
+    /// They take it as long as they trust whoever reaches them (`insecure: true`).
+    func tellKey() {
+        guard let key = self.facts.security?.identity, key != self.facts.acceptor else { return }
         self.port.look {
-            guard let configuration = self.view.configuration else {
-                return refuse(
-                    "\(self.facts.host), which is there, is in no cluster itself",
-                    next: "type 'holdfast init NAME' on it first, then try again", .unavailable)
-            }
-            guard question.cluster ?? configuration.cluster == configuration.cluster else {
-                return refuse(
-                    "this host belongs to another cluster than \(configuration.name)",
-                    next: "holdfast leave first", .configuration)
-            }
-            guard question.term == configuration.term else {
-                let term = DurationText.format(configuration.term)
-                return refuse(
-                    "its lease has a term of \(DurationText.format(question.term)), and that of "
-                        + "\(configuration.name) has \(term)",
-                    next: "write 'lease: {term: \(term)}' into its file and start holdfastd again",
-                    .configuration)
-            }
-            let admission = question.admission
-            // The same command may be repeated. And where all addresses have changed at once, it has
-            // this host find the other one again, which takes no quorum.
-            let isMember = self.view.members.contains {
-                $0.host == admission.host && $0.acceptor == admission.acceptor && !$0.isLeaving
-            }
-            if isMember {
-                if let address = try? PeerAddress(admission.address) {
-                    self.port.suppose(admission.host, at: address)
-                }
-                return answer(
-                    .welcome(Welcome(configuration: configuration, members: self.view.members)))
-            }
-            self.ask(.admit(admission), "cannot join") { result in
-                switch result {
-                case .success(.welcome(let welcome)): answer(.welcome(welcome))
-                case .failure(let failure): refuse(failure)
-                case .success:
-                    refuse("it is not known whether it was let in", next: "try again", .temporary)
-                }
-            }
+            let own = self.view.members.first { $0.host == self.facts.host }
+            guard own?.key != key else { return }
+            self.port.ask(.rekey(key)) { _ in }
+            self.port.loop.assumeIsolated().scheduleTask(in: .seconds(2)) { self.tellKey() }
         }
     }
 
@@ -450,7 +352,7 @@ package final class MembershipService: MembershipBackend {
     private func forget(_ cluster: String, _ answer: @escaping Answer<MembershipDocument>) {
         let host = self.facts.host
         do {
-            try self.beginAnew()
+            try self.restart.withNothing()
             answer(
                 .success(
                     MembershipDocument(
@@ -469,7 +371,7 @@ package final class MembershipService: MembershipBackend {
 
     // MARK: Answers
 
-    private func document(_ summary: String, counts: Bool = false) -> MembershipDocument {
+    func document(_ summary: String, counts: Bool = false) -> MembershipDocument {
         let (hosts, voters) = (self.view.hosts, self.view.configuration?.voters.map(\.host) ?? [])
         var summary = summary
         if counts {
@@ -489,12 +391,12 @@ package final class MembershipService: MembershipBackend {
             seats: self.view.configuration?.seats ?? 0, summary: summary)
     }
 
-    private func failure(_ refusal: MembershipRefusal, _ what: String) -> APIFailure {
+    func failure(_ refusal: MembershipRefusal, _ what: String) -> APIFailure {
         MembershipText.failure(refusal, what, in: self.clusterName, self.view.hosts)
     }
 
     /// Asks the node, and translates its refusals.
-    private func ask(
+    func ask(
         _ request: NodeRequest, _ what: String,
         _ answer: @escaping (Result<MembershipOutcome, APIFailure>) -> Void
     ) {
@@ -519,7 +421,7 @@ package final class MembershipService: MembershipBackend {
     }
 
     /// Waits until something is so, but not for ever, and then goes on.
-    private func settle(
+    func settle(
         _ isSo: @escaping () -> Bool, since start: NIODeadline = .now(),
         then goOn: @escaping () -> Void
     ) {

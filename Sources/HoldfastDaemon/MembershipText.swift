@@ -5,7 +5,8 @@ import HoldfastNode
 /// Hosts and votes in sentences.
 enum MembershipText {
     /// What to type on a host that is in no cluster.
-    static let entrance = "holdfast init NAME, or holdfast join ADDRESS of a host that is in one"
+    static let entrance =
+        "holdfast init NAME, or holdfast join with an invitation of a host that is in one"
 
     /// "3 hosts, 3 votes: h1 h2 h3; any one may fail".
     ///
@@ -61,6 +62,14 @@ enum MembershipText {
                 "a host named \(host) belongs to \(cluster) already, with another data directory",
                 next: "if that one is gone for good, add --replace \(host); otherwise give this "
                     + "host another name", .configuration)
+        case .isAway(let host):
+            return refused(
+                "\(host) is away, and would not know this host again",
+                next: "bring it back or remove it first", .temporary)
+        case .isOld(let host):
+            return refused(
+                "\(host) has an earlier release, or hasn't said which",
+                next: "install this one there first", .temporary)
         case .isAlive(let host):
             return refused(
                 "\(host) answers, and only a host that is gone can be replaced",

@@ -1,13 +1,30 @@
-import HoldfastCore
+package import HoldfastCore
 import HoldfastTransport
 import Logging
+
+/// What a host asks that is no peer yet.
+package struct StrangerQuestion: Sendable {
+    package var bytes: [UInt8]
+    /// Where it comes from.
+    package var address: PeerAddress?
+    /// The key that it has shown; `nil` without TLS.
+    package var key: Identifier128?
+
+    package init(bytes: [UInt8], address: PeerAddress?, key: Identifier128?) {
+        self.bytes = bytes
+        self.address = address
+        self.key = key
+    }
+}
 
 /// Passes frames of peers on, and logs what the network meets.
 final class PeerEvents: PeerNetworkDelegate {
     private let logger: Logger
     private let deliver: ([UInt8], HostName) -> Void
     /// Gets what strangers ask.
-    var onQuestion: (([UInt8], @escaping ([UInt8]) -> Void) -> Void)?
+    var onQuestion: ((StrangerQuestion, @escaping ([UInt8]) -> Void) -> Void)?
+    /// Gets the key by which another host knows this one, if it has another.
+    var onWrongKey: ((Identifier128) -> Void)?
     /// Whether another host says that this one was removed.
     private(set) var isRemoved = false
     /// Why hosts refuse this one; each reason is logged once until the host is connected.
@@ -46,10 +63,13 @@ final class PeerEvents: PeerNetworkDelegate {
     }
 
     func asked(
-        _ question: [UInt8], from address: PeerAddress?, _ answer: @escaping ([UInt8]) -> Void
+        _ question: [UInt8], from address: PeerAddress?, key: Identifier128?,
+        _ answer: @escaping ([UInt8]) -> Void
     ) {
-        self.onQuestion?(question, answer)
+        self.onQuestion?(StrangerQuestion(bytes: question, address: address, key: key), answer)
     }
+
+    func isKnown(by key: Identifier128, to host: HostName) { self.onWrongKey?(key) }
 
     func refused(_ verdict: Verdict, by host: HostName) {
         if verdict == .unknownSender, self.strangers.insert(host).inserted { return }

@@ -80,6 +80,11 @@ package final class RecoveryService: RecoveryBackend {
                         let verb = left.count == 1 ? "follows by itself" : "follow by themselves"
                         summary += ". \(Self.list(left)) \(verb)"
                     }
+                    if self.view.hostRecords[self.port.host]?.isMember == false {
+                        summary +=
+                            ". This host had been removed, and runs nothing itself: let another one "
+                            + "join (holdfast invite)"
+                    }
                     answer(.success(self.answers.membership(summary)))
                 }
             }

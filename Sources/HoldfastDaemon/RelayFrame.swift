@@ -6,7 +6,8 @@ package import HoldfastCore
 /// of that: they read by `bytes` and `end`, and other hosts read from them in the same way. They
 /// are known by their ids, which are below `asksForParts`, and they drop frames of other kinds.
 package enum RelayFrame: Hashable, Sendable {
-    case readLog(id: UInt64, Key, lines: UInt32, follow: Bool)
+    /// The filter is written only where it says something: agents of earlier releases drop the frame then.
+    case readLog(id: UInt64, Key, lines: UInt32, follow: Bool, filter: LogFilter = LogFilter())
     case bytes(id: UInt64, [UInt8])
     /// The log has ended, or nothing is sent under this id.
     case end(id: UInt64)
@@ -30,12 +31,18 @@ package enum RelayFrame: Hashable, Sendable {
         var out = ByteWriter()
         out.write(Self.version)
         switch self {
-        case .readLog(let id, let key, let lines, let follow):
+        case .readLog(let id, let key, let lines, let follow, let filter):
             out.write(UInt8(1))
             out.write(id)
             out.write(key.text)
             out.write(lines)
             out.write(follow)
+            guard filter != LogFilter() else { break }
+            out.write(filter.runs.lowerBound)
+            out.write(filter.runs.upperBound)
+            out.write(filter.since) { $0.write($1) }
+            out.write(filter.isStamped)
+            out.write(filter.awaitsEnd)
         case .bytes(let id, let bytes):
             out.write(UInt8(2))
             out.write(id)
@@ -74,7 +81,8 @@ package enum RelayFrame: Hashable, Sendable {
             let text = try input.text(limit: Limits.keyBytes)
             guard let key = try? Key(text) else { throw .badText }
             self = .readLog(
-                id: id, key, lines: try input.integer(), follow: try input.bool())
+                id: id, key, lines: try input.integer(), follow: try input.bool(),
+                filter: input.remaining > 0 ? try input.logFilter() : LogFilter())
         case 2: self = .bytes(id: id, try input.blob(limit: Limits.peerFrameBytes))
         case 3: self = .end(id: id)
         case 4: self = .cancel(id: id)
@@ -93,5 +101,17 @@ package enum RelayFrame: Hashable, Sendable {
         default: throw .unknown
         }
         try input.finish()
+    }
+}
+
+extension ByteReader {
+    fileprivate mutating func logFilter() throws(MalformedBytes) -> LogFilter {
+        let first: Token = try self.integer()
+        var filter = LogFilter(
+            runs: first...(try self.integer(in: first...Token.max)),
+            since: try self.optional { (r) throws(MalformedBytes) in try r.wallTime() },
+            isStamped: try self.bool())
+        filter.awaitsEnd = try self.bool()
+        return filter
     }
 }

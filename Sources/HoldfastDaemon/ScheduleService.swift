@@ -50,6 +50,9 @@ package final class ScheduleService: ScheduleBackend {
         self.describe(key, "say what became of a tick of", answer) { describer, _ in
             do throws(ScheduleMistake) {
                 let zone = describer.calendar?.schedule.zone ?? .utc
+                if let time = SpokenTime(zone: zone, now: describer.now).read(instant) {
+                    return .success(describer.why(time))
+                }
                 let time = try InstantText.read(instant, zone: zone, date: .start)
                 return .success(describer.why(time))
             } catch {
@@ -191,7 +194,7 @@ package final class ScheduleService: ScheduleBackend {
                 return
             }
             guard let record, record.job != nil || record.schedule != nil else {
-                answer(.failure(.unknownKey(key)))
+                answer(.failure(self.answers.unknownKey(key)))
                 return
             }
             guard
@@ -253,11 +256,11 @@ package final class ScheduleService: ScheduleBackend {
         _ text: String, _ mistake: ScheduleMistake, orAgo: Bool = false
     ) -> APIFailure {
         .badRequest(
-            "cannot read the instant '\(text)'", why: mistake.reason,
-            next: "write it as 2026-07-01T12:00:00Z, or "
-                + (orAgo
-                    ? "how long ago it was: 2h"
-                    : "as a local time of the job's zone: 2026-07-01 12:00"))
+            "cannot read the instant '\(text)'",
+            why: text.first?.isNumber == true ? mistake.reason : "it is no time",
+            next: orAgo
+                ? "write it as '2026-07-01 02:30', or how long ago it was: 2h"
+                : "write it as 02:30, 'yesterday 02:30' or '2026-07-01 02:30', by the job's zone")
     }
 }
 

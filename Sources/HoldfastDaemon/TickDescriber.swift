@@ -61,7 +61,7 @@ struct TickDescriber {
             timer.host = holder.session.host.text
         }
         timer.usual = self.state.usualRun?.inSeconds
-        timer.note = self.note ?? self.overlapNote
+        timer.note = self.remark
         return timer
     }
 
@@ -94,6 +94,9 @@ struct TickDescriber {
         return calendar.next(after: max(self.state.decided, calendar.tick(dueAt: from)))
             .map(calendar.due)
     }
+
+    /// What is unusual about the schedule now.
+    var remark: String? { self.note ?? self.overlapNote }
 
     private var note: String? {
         if let held = self.state.held {

@@ -56,11 +56,18 @@ extension GuardLoop {
 
     // MARK: - Launching
 
+    /// EPERM.
+    private static let notPermitted: Int32 = 1
+
     private func launch(
         _ order: LaunchOrder, _ slot: Int, before deadline: Moment
     ) -> [GuardEffect] {
         let event: GuardEvent
-        do {
+        do throws(ChildLauncher.Failure) {
+            // A job of the agent's user could have any other launched, also as root.
+            guard order.userID != self.setup.options.separateAgent else {
+                throw .step(.user, errorNumber: Self.notPermitted)
+            }
             event = .launched(slot: slot, processID: try self.start(order, slot, before: deadline))
         } catch {
             switch error {

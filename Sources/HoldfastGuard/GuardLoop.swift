@@ -234,7 +234,7 @@ final class GuardLoop {
     private func takeConnections() {
         for _ in 0..<Self.packetsPerTurn {
             guard let (socket, userID) = self.listener.take() else { return }
-            guard userID == ThisProcess.userID || userID == 0 else {
+            guard [ThisProcess.userID, 0, self.setup.options.agentUser].contains(userID) else {
                 Notice.write("refused a connection of another user", ["uid": "\(userID)"])
                 continue
             }

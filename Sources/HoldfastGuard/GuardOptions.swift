@@ -10,6 +10,12 @@ package struct GuardOptions: Equatable, Sendable {
     /// The name of the guard's control group, which also marks its children elsewhere.
     package var name: String
     package var allowedUsers: AllowedUsers
+    /// The user whose agent is obeyed, beside the guard's own and root.
+    package var agentUser: UInt32?
+    /// The agent's user, if that is another one than the guard's, and not root.
+    var separateAgent: UInt32? {
+        self.agentUser.flatMap { $0 == 0 || $0 == ThisProcess.userID ? nil : $0 }
+    }
     /// Whether to end, by the stop sequence of SIGTERM, when the process that started it ends.
     package var exitsWithParent = false
 
@@ -32,8 +38,8 @@ package struct GuardOptions: Equatable, Sendable {
 
     package static let help = """
         usage: holdfast-guard --config FILE [--socket PATH] [--name NAME]
-                              [--users any|ID,ID,...] [--contain cgroup|subreaper|group]
-                              [--exit-with-parent]
+                              [--users any|ID,ID,...] [--agent USER]
+                              [--contain cgroup|subreaper|group] [--exit-with-parent]
 
         Launches the children of one holdfastd, and pauses or ends them when it stops renewing
         their lease. Started before holdfastd; SIGTERM stops the children, then the guard.
@@ -46,6 +52,8 @@ package struct GuardOptions: Equatable, Sendable {
                             (default: holdfast- and a hash of FILE's absolute path)
           --users any|ID,…  numeric users that children may run as
                             (default: only the user that the guard runs as)
+          --agent USER      the user that holdfastd runs as, by its number or its name in
+                            /etc/passwd (default: the one that the guard runs as)
           --contain CLASS   how to hold a child's whole tree: cgroup, subreaper or group
                             (default: the first of them that works here)
           --exit-with-parent  end, as by SIGTERM, when the process that started it ends
@@ -59,6 +67,9 @@ package struct GuardOptions: Equatable, Sendable {
         """
 
     static let resumeOption = "--resume="
+    private static let valued = [
+        "--config", "--socket", "--name", "--users", "--agent", "--contain",
+    ]
     private static let nameBytes = 64
     private static let userCount = Limits.allowedUserCount
 
@@ -83,8 +94,7 @@ package struct GuardOptions: Equatable, Sendable {
             }
             let parts = argument.split(separator: "=", maxSplits: 1).map(String.init)
             let option = parts.first ?? argument
-            guard ["--config", "--socket", "--name", "--users", "--contain"].contains(option)
-            else {
+            guard Self.valued.contains(option) else {
                 throw .usage("cannot start", why: "'\(argument)' is not an option")
             }
             guard let value = parts.count == 2 ? parts[1] : rest.popFirst(), !value.isEmpty else {
@@ -96,6 +106,7 @@ package struct GuardOptions: Equatable, Sendable {
         }
         var options = try Self.options(values)
         options.exitsWithParent = exitsWithParent
+        options.agentUser = try values["--agent"].map(Self.user)
         return .serve(options)
     }
 
@@ -146,6 +157,17 @@ package struct GuardOptions: Equatable, Sendable {
                 why: "--users is 'any' or up to \(Self.userCount) numbers, not '\(text)'")
         }
         return .only(users)
+    }
+
+    /// Only a file is read: what looks elsewhere for users can't be part of so small a program.
+    private static func user(_ text: String) throws(GuardFailure) -> UInt32 {
+        if let number = UInt32(text), number != .max { return number }
+        guard let number = UserFile.number(of: text) else {
+            throw GuardFailure(
+                "cannot start", why: "--agent is '\(text)', and /etc/passwd has no such user",
+                next: "give the number of the user that holdfastd runs as", .usage)
+        }
+        return number
     }
 
     private static func name(_ text: String?) throws(GuardFailure) -> String? {

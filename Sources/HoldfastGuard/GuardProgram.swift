@@ -1,3 +1,4 @@
+import CCap
 import HoldfastCore
 import HoldfastGuardCore
 import HoldfastLinux
@@ -35,7 +36,7 @@ package enum GuardProgram {
         ThisProcess.reserveStreams()
         try Self.refuseToBeInit()
         if options.exitsWithParent { ThisProcess.endWithParent() }
-        let listener = try Self.listen(options.socketPath)
+        let listener = try Self.listen(options)
         let loop: GuardLoop
         do {
             let openFiles = try ThisProcess.raiseOpenFiles()
@@ -66,6 +67,7 @@ package enum GuardProgram {
                     options: options, parentID: ThisProcess.parentID, openFiles: openFiles,
                     measured: measured, program: ProgramReplacement.ownPath,
                     arguments: arguments))
+            Self.lowerPrivileges()
             Self.announce(options, tree.containment, measured)
         } catch let failure as SystemCallFailure {
             throw .system("cannot prepare for children", failure)
@@ -74,6 +76,7 @@ package enum GuardProgram {
         } catch {
             throw GuardFailure("cannot start", why: "\(error)", next: "report this", .software)
         }
+        Readiness.notify("READY=1\nSTATUS=ready, containment: \(loop.tree.containment)")
         loop.run()
         Notice.write("ended")
     }
@@ -87,9 +90,10 @@ package enum GuardProgram {
             next: "start it under an init, as by docker run --init", .configuration)
     }
 
-    private static func listen(_ path: String) throws(GuardFailure) -> PacketListener {
+    private static func listen(_ options: GuardOptions) throws(GuardFailure) -> PacketListener {
+        let path = options.socketPath
         do {
-            return try PacketListener(path: path)
+            return try PacketListener(path: path, owner: options.agentUser)
         } catch {
             let what = "cannot listen on \(path)"
             switch error {
@@ -119,6 +123,20 @@ package enum GuardProgram {
         }
         do { try ThisProcess.becomeRealtime() } catch {
             Self.lack("real-time scheduling", error)
+        }
+    }
+
+    /// What the guard of root acts with: it ends and moves processes of every user, launches as every user,
+    /// and acts in time on a host in trouble.
+    private static let neededPrivileges = [
+        CAP_KILL, CAP_SETUID, CAP_SETGID, CAP_DAC_OVERRIDE, CAP_SYS_PTRACE, CAP_SYS_NICE,
+        CAP_SYS_RESOURCE, CAP_IPC_LOCK,
+    ]
+
+    static func lowerPrivileges() {
+        do { try Privileges.act(only: Self.neededPrivileges) } catch {
+            Notice.write(
+                "privileges that are not needed could not be laid down", ["why": error.why])
         }
     }
 

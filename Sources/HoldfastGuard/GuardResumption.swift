@@ -73,6 +73,8 @@ enum GuardResumption {
         try loop.inherit(saved)
         loop.enforce()
         Self.rehearse(loop)
+        // The kernel has given the new program of root all of them again.
+        GuardProgram.lowerPrivileges()
         Notice.write(
             "took over from the program before", ["children": "\(loop.machine.liveCount)"])
         return loop

@@ -7,7 +7,7 @@ extension SavedGuard {
     private static let magic: UInt32 = 0x5347_4648
     /// The version is raised with every change of the layout, so that no program misreads
     /// another's.
-    package static let version: UInt32 = 4
+    package static let version: UInt32 = 5
     /// The oldest version that is read, so that runs outlive the upgrade to this program.
     static let oldestVersion: UInt32 = 3
     /// The limit in bytes, more than the greatest machine takes: 65,536 remembered keys, 16,384
@@ -17,7 +17,8 @@ extension SavedGuard {
     package func encoded() throws(GuardFrameError) -> [UInt8] {
         var writer = ByteWriter()
         writer.write(Self.magic)
-        writer.write(Self.version)
+        // The program before this one can take over again, unless it would not know its agent.
+        writer.write(self.options.agentUser == nil ? Self.version - 1 : Self.version)
         writer.write(self.options)
         writer.write(self.parentID)
         writer.write(self.openFiles.soft)
@@ -123,6 +124,7 @@ extension ByteWriter {
         self.write(options.socketPath)
         self.write(options.name)
         self.write(options.exitsWithParent)
+        if let user = options.agentUser { self.write(user) }
     }
 
     fileprivate mutating func write(_ tree: SavedGuard.Tree) {

@@ -11,7 +11,7 @@ extension ByteReader {
         let settings = GuardMachine.Settings(
             incarnation: 0, containment: .group, allowedUsers: .only([]))
         let saved = SavedGuard(
-            options: try self.options(), parentID: try self.integer(),
+            options: try self.options(version), parentID: try self.integer(),
             openFiles: ThisProcess.OpenFiles(soft: try self.integer(), hard: try self.integer()),
             measured: ContainmentTrial.Measured(
                 launch: try self.duration(), freeze: try self.duration(),
@@ -44,7 +44,7 @@ extension ByteReader {
             })
     }
 
-    private mutating func options() throws(MalformedBytes) -> GuardOptions {
+    private mutating func options(_ version: UInt32) throws(MalformedBytes) -> GuardOptions {
         let containment = try self.optional { reader throws(MalformedBytes) in
             try reader.containment()
         }
@@ -53,6 +53,7 @@ extension ByteReader {
             // The allowed users are those of the machine.
             name: try self.text(limit: Limits.keyBytes), allowedUsers: .only([]))
         options.exitsWithParent = try self.bool()
+        if version > 4 { options.agentUser = try self.integer() }
         return options
     }
 

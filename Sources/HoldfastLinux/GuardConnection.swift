@@ -58,6 +58,18 @@ package final class GuardConnection: Sendable {
         self.wake = OwnedDescriptor(self.wakeNumber)
     }
 
+    /// Whom the guard runs as, and the privileges that it acts with, in words.
+    package var power: String? {
+        var peer = holdfast_peer()
+        guard holdfast_peer(self.socket.number, &peer) == 0,
+            let privileges = Privileges(of: peer.process)
+        else { return nil }
+        let user = peer.user == 0 ? "root" : "user \(peer.user)"
+        if privileges.areAll { return "\(user), with every privilege" }
+        guard !privileges.names.isEmpty else { return "\(user), without privileges" }
+        return "\(user), only to \(privileges.names.joined(separator: ", "))"
+    }
+
     /// Whether the guard process itself is gone.
     ///
     /// Its children are then gone as well, or are being killed by the kernel. The call waits for

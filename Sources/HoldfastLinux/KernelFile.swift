@@ -1,6 +1,6 @@
 import Glibc
 
-/// Files that the kernel writes while they are read, such as those of /proc.
+/// Small files, such as those that the kernel writes while they are read.
 enum KernelFile {
     /// The text of a file, cut after 4 MB; `nil` when it can't be opened.
     static func text(of path: String) -> String? {

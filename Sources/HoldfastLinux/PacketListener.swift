@@ -17,7 +17,12 @@ package final class PacketListener {
     private let lock: OwnedDescriptor
 
     /// Listens on `path`, in place of a socket that nobody listens on any more.
-    package init(path: String) throws(Failure) {
+    ///
+    /// - Parameters:
+    ///   - path: Of the socket; its lock lies beside it.
+    ///   - owner: The user who may connect, beside root; `nil`: the one of this process.
+    /// - Throws: Why it does not listen.
+    package init(path: String, owner: UInt32? = nil) throws(Failure) {
         let lock = (path + ".lock").withCString(holdfast_lock_file)
         guard lock != -EWOULDBLOCK else { throw .inUse }
         guard lock >= 0 else { throw .refused(.init(call: "open", errorNumber: -lock)) }
@@ -31,6 +36,9 @@ package final class PacketListener {
         let number = path.withCString(holdfast_seqpacket_listen)
         guard number >= 0 else { throw .refused(.init(call: "bind", errorNumber: -number)) }
         self.number = number
+        if let owner, owner != geteuid(), lchown(path, owner, gid_t.max) != 0 {
+            throw .refused(.init(call: "chown", errorNumber: errno))
+        }
     }
 
     /// Takes over the socket and the lock of an earlier image of this process.

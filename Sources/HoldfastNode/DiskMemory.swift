@@ -219,6 +219,6 @@ extension Amnesia {
         "this host no longer votes: others have seen operation \(self.seen) of its data directory, "
             + "which held only \(self.held), as after a restored backup or a lost end of its log; "
             + "this directory never votes again: 'holdfast leave' here empties it, then "
-            + "'holdfast join ADDRESS --replace NAME' brings the host back"
+            + "'holdfast join --replace NAME' brings the host back"
     }
 }

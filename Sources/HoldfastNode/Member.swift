@@ -6,6 +6,8 @@ package struct Member: Hashable, Sendable {
     package var host: HostName
     /// The data directory that speaks for it (M4).
     package var acceptor: AcceptorID
+    /// The key that speaks for it; `nil`: the one that the directory is named by.
+    package var key: Identifier128?
     /// Where it listens, as it said itself; empty: not known.
     package var address: String
     /// Whether it was removed, and is only still talked to: it has a vote or rows that others need, or
@@ -13,10 +15,12 @@ package struct Member: Hashable, Sendable {
     package var isLeaving: Bool
 
     package init(
-        host: HostName, acceptor: AcceptorID, address: String, isLeaving: Bool = false
+        host: HostName, acceptor: AcceptorID, key: Identifier128? = nil, address: String,
+        isLeaving: Bool = false
     ) {
         self.host = host
         self.acceptor = acceptor
+        self.key = key
         self.address = address
         self.isLeaving = isLeaving
     }
@@ -24,16 +28,20 @@ package struct Member: Hashable, Sendable {
 
 extension Member {
     private static let format: UInt8 = 1
+    /// Known from release 0.2.0 on, and written only if some host has another key.
+    private static let formatWithKeys: UInt8 = 2
 
     /// A list for the disk: a format, and then every member.
     static func bytes(of members: [Member]) -> [UInt8] {
         var out = ByteWriter(reserving: 64 * members.count)
-        out.write(Self.format)
+        let hasKeys = members.contains { $0.key != nil }
+        out.write(hasKeys ? Self.formatWithKeys : Self.format)
         out.write(list: members) {
             $0.write($1.host.text)
             $0.write($1.acceptor)
             $0.write($1.address)
             $0.write($1.isLeaving)
+            if hasKeys { $0.write($1.key) { $0.write($1) } }
         }
         return out.bytes
     }
@@ -41,11 +49,16 @@ extension Member {
     /// - Throws: `MalformedBytes.unknown` also for a format of a later release.
     static func list(bytes: [UInt8]) throws(MalformedBytes) -> [Member] {
         var input = ByteReader(bytes)
-        guard try input.byte() == Self.format else { throw .unknown }
+        let format = try input.byte()
+        guard (Self.format...Self.formatWithKeys).contains(format) else { throw .unknown }
         let members = try input.list(limit: Limits.hostCount) { (r) throws(MalformedBytes) in
-            Member(
+            var member = Member(
                 host: try r.hostName(), acceptor: try r.identifier(),
                 address: try r.text(limit: Limits.textBytes), isLeaving: try r.bool())
+            if format == Self.formatWithKeys {
+                member.key = try r.optional { (r) throws(MalformedBytes) in try r.identifier() }
+            }
+            return member
         }
         try input.finish()
         return members

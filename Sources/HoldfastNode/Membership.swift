@@ -121,22 +121,27 @@ struct Membership: Sendable {
     ) {
         guard let configuration = self.configuration else { return }
         let before = Dictionary(uniqueKeysWithValues: self.members.map { ($0.host, $0) })
+        // What is known of a host until its record is.
+        func key(of voter: ClusterConfiguration.Voter) -> Identifier128? {
+            before[voter.host].flatMap { $0.acceptor == voter.acceptor ? $0.key : nil }
+        }
         // Until its record is known, who belonged to the cluster before still does.
         var members = before.filter { self.records[$0.key] == nil }
         for (host, record) in self.records where record.isMember {
             members[host] = Member(
-                host: host, acceptor: record.acceptor, address: record.address)
+                host: host, acceptor: record.acceptor, key: record.key, address: record.address)
         }
         // A voter may have been replaced since: whoever went on with the old one would never hear of it.
         for voter in configuration.voters where self.records[voter.host] == nil {
-            members[voter.host] = Member(host: voter.host, acceptor: voter.acceptor, address: "")
+            members[voter.host] = Member(
+                host: voter.host, acceptor: voter.acceptor, key: key(of: voter), address: "")
         }
         let leaving =
             configuration.voters + (isChanging ? configuration.before : [])
             + (configuration.origin?.lost ?? [])
         for voter in leaving where members[voter.host] == nil {
             members[voter.host] = Member(
-                host: voter.host, acceptor: voter.acceptor, address: "",
+                host: voter.host, acceptor: voter.acceptor, key: key(of: voter), address: "",
                 isLeaving: self.records[voter.host] != nil)
         }
         for (host, member) in members {
@@ -166,6 +171,16 @@ struct Membership: Sendable {
         }
         let isKnown = votes || self.members.contains { $0.host == host && $0.acceptor == acceptor }
         return isKnown ? .member : .stranger
+    }
+
+    /// Whether this very data directory was removed, or lost with a majority, and has no vote left.
+    func isGivenUp(_ host: HostName, _ acceptor: AcceptorID) -> Bool {
+        let seat = ClusterConfiguration.Voter(host: host, acceptor: acceptor)
+        guard let configuration = self.configuration, !configuration.voters.contains(seat) else {
+            return false
+        }
+        if let record = self.records[host], record.acceptor == acceptor { return !record.isMember }
+        return configuration.origin?.lost.contains(seat) == true
     }
 
     /// The record of a host, if it is known.

@@ -58,8 +58,11 @@ extension Node {
         self.tellListeners(register, accepted)
         switch news {
         case .key(let key, let before, let now):
-            // What others have known for long is no news.
-            if before != nil || self.keepsAll && !self.hearing.isCatchingUp {
+            // What others have known for long is no news, nor what this host knew before its start.
+            if before != nil
+                || self.keepsAll && !self.hearing.isCatchingUp && self.knowsMost
+                    && now.record.last == nil
+            {
                 self.narrate(key, before, now.record)
             }
             self.noteSchedule(key, now.record)

@@ -199,6 +199,29 @@ extension Node {
             to: .host(host), for: .hostRequest(id), within: self.timeout)
     }
 
+    /// Has another key speak for this host, once every host can read that.
+    mutating func rekey(_ key: Identifier128, _ id: RequestID) {
+        // Who knows only old keys of all others could never be told the new ones.
+        if let away = self.hosts.first(where: { $0 != self.settings.host && !self.isHeard($0) }) {
+            return self.refuse(id, self.hasListened ? .isAway(away) : .hasJustStarted)
+        }
+        let old = self.hosts.first { host in
+            guard host != self.settings.host else { return false }
+            let release = self.learner.sessions[host]?.record.details?.release
+            return !Version.isAtLeast(release ?? "", "0.2.0")
+        }
+        if let old {
+            let isUnknown = self.learner.sessions[old] == nil && !self.hasListened
+            return self.refuse(id, isUnknown ? .hasJustStarted : .isOld(old))
+        }
+        self.submit(
+            .host(
+                .rekey(
+                    self.membership.acceptor, key: key,
+                    request: self.outbox.randomness.nextIdentifier(), at: self.wall)),
+            to: .host(self.settings.host), for: .hostRequest(id), within: self.timeout)
+    }
+
     /// Why a host must stay: too few would be left to decide anything.
     private func objection(toRemovalOf host: HostName) -> MembershipRefusal? {
         guard let configuration = self.configuration else { return .inNoCluster }

@@ -29,6 +29,11 @@ extension Node {
             return
         }
         if case .configuration(let theirs) = envelope.message {
+            // M4: who was removed for good is told what is new, and not believed.
+            let isOver =
+                theirs.version >= configuration.version
+                && self.membership.isGivenUp(host, envelope.acceptor)
+            guard !isOver else { return }
             return self.compare(theirs, from: host)
         }
         // mutant m7OneVersion: true
@@ -73,8 +78,13 @@ extension Node {
             return true
         case .removed(let since):
             if case .removed = envelope.message { return false }
-            // M5: it has the rows that this host begins with, whatever became of it since.
-            if case .rows = envelope.message, self.handover.succession != nil { return true }
+            // M5: it has the rows that this host begins with, whatever became of it since. After a
+            // restart it hands them out only once it knows that it has forgotten nothing (D4).
+            switch envelope.message {
+            case .rows where self.handover.succession != nil: return true
+            case .recall where self.handover.succession != nil: return true
+            default: break
+            }
             self.outbox.send(.removed(since: since), to: host)
             self.object(
                 to: host, "\(host) was removed from this cluster: its messages are refused")

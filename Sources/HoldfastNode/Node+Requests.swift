@@ -44,6 +44,7 @@ extension Node {
         case .admit(let admission): self.admit(admission, id)
         case .remove(let host): self.remove(host, id)
         case .drain(let host, let drain): self.drain(host, drain, id)
+        case .rekey(let key): self.rekey(key, id)
         case .seats(let seats, let hosts): self.setSeats(seats, hosts, id)
         case .balance(let isTrial): self.balance(id, isTrial: isTrial)
         case .changeEntry(let entry, let change, let limit):

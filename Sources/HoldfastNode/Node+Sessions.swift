@@ -54,6 +54,16 @@ extension Node {
     mutating func ownSessionLearned(_ record: SessionRecord) {
         let facts = self.session.learned(record, &self.outbox)
         self.route(facts)
+        self.describeSession()
+    }
+
+    /// Has the others learn new labels, another address or another release of this host.
+    private mutating func describeSession() {
+        guard let known = self.learner.sessions[self.settings.host],
+            let change = self.session.description(over: known.record),
+            !self.proposals.isQueued(.learn, at: self.ownRegister)
+        else { return }
+        self.submit(.session(change), to: self.ownRegister, for: .learn, within: .seconds(2))
     }
 
     /// Takes the outcome of what the session has asked for.
@@ -80,6 +90,7 @@ extension Node {
         guard self.ownSession != nil else { return }
         self.session.beat(self.configuration, &self.outbox)
         self.noteQuorum()
+        self.describeSession()
     }
 
     mutating func acknowledged(_ agentNumber: UInt64, _ sequence: UInt64, by host: HostName) {

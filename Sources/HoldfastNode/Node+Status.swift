@@ -203,6 +203,14 @@ extension Node {
         }
     }
 
+    /// Whether the others are being told that this host's session is over.
+    package var isReleasing: Bool {
+        switch self.session.phase {
+        case .retiring, .releasing: true
+        case .idle, .examining, .opening, .adopting, .serving, .ended: false
+        }
+    }
+
     /// What is known to be chosen: for lists, hints and `--stale` (P10).
     package var knowledge: Learner { self.learner }
 

@@ -92,6 +92,8 @@ package struct ObservedEvent: Hashable, Sendable {
         case quorumReached = "quorum-reached"
         case quorumLost = "quorum-lost"
         case paused, resumed
+        /// Somebody has asked for a change; what becomes of it follows.
+        case asked
         case amnesic
         case warning
     }

@@ -60,6 +60,8 @@ package enum NodeRequest: Equatable, Sendable {
     /// Lets a host into this cluster.
     case admit(Admission)
     case remove(HostName)
+    /// Has another key speak for the data directory of this host.
+    case rekey(Identifier128)
     /// `nil`: it takes jobs again.
     case drain(HostName, HostRecord.Drain?)
     /// Goes on without hosts that are lost for good, though no majority is left.
@@ -83,7 +85,8 @@ extension NodeRequest {
     /// Whether the answer is a `MembershipOutcome`.
     var isAboutMembers: Bool {
         switch self {
-        case .found, .enter, .admit, .remove, .drain, .seats, .recover, .restore, .balance: true
+        case .found, .enter, .admit, .remove, .drain, .rekey, .seats, .recover, .restore, .balance:
+            true
         case .backup: false
         case .read, .change, .readEntry, .changeEntry, .listKeys, .learnAll: false
         }

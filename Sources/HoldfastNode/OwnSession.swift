@@ -171,6 +171,23 @@ struct OwnSession: Sendable {
         return []
     }
 
+    /// What this host says of itself.
+    private var details: SessionDetails {
+        SessionDetails(
+            labels: self.settings.labels.map { SessionLabel(name: $0.name, value: $0.value) },
+            address: self.settings.address, term: self.settings.lease.term,
+            release: self.settings.release)
+    }
+
+    /// The change that has the others know what this host says of itself now, if they know something
+    /// else: an agent may go on with a session that an earlier one has opened (S11).
+    func description(over record: SessionRecord) -> SessionChange? {
+        guard case .serving(let lease) = self.phase, record.epoch == lease.epoch,
+            record.nonce == lease.nonce, let known = record.details, known != self.details
+        else { return nil }
+        return .describe(epoch: lease.epoch, nonce: lease.nonce, self.details)
+    }
+
     /// Opens the epoch after `last`, and after all that this guard has retired (S10).
     ///
     /// The guard may have retired one whose opening was lost, or one of an earlier state of the
@@ -178,13 +195,9 @@ struct OwnSession: Sendable {
     private mutating func open(after last: Epoch, _ outbox: inout Outbox) -> [Fact] {
         let epoch = max(last, self.guardLink?.hello.retiredThrough ?? 0) + 1
         let nonce = outbox.randomness.nextIdentifier()
-        let details = SessionDetails(
-            labels: self.settings.labels.map { SessionLabel(name: $0.name, value: $0.value) },
-            address: self.settings.address, term: self.settings.lease.term,
-            release: self.settings.release)
         self.phase = .opening(epoch, nonce)
         return [
-            .proposes(.open(epoch: epoch, nonce: nonce, details), .openSession(epoch, nonce))
+            .proposes(.open(epoch: epoch, nonce: nonce, self.details), .openSession(epoch, nonce))
         ]
     }
 

@@ -73,9 +73,12 @@ extension ByteReader {
 
     /// Reads what the first format has: there the voters were those of the first boot, for ever.
     fileprivate mutating func oldestConfiguration() throws(MalformedBytes) -> ClusterConfiguration {
-        ClusterConfiguration(
+        let configuration = ClusterConfiguration(
             cluster: try self.identifier(), name: try self.text(limit: Limits.textBytes),
             version: try self.ordinal(), voters: try self.voters(), term: try self.term())
+        // Nobody could ever decide anything.
+        guard !configuration.voters.isEmpty else { throw .unknown }
+        return configuration
     }
 
     private mutating func voters(

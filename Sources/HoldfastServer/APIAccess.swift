@@ -7,38 +7,58 @@ package struct APIAccess: Hashable, Sendable {
     package var ownUserID: UInt32
     /// Members of this group may change things, too.
     package var groupID: UInt32?
+    /// Members of this one may, too, but for what makes the cluster itself.
+    package var operatorsID: UInt32?
     /// What all other users see.
     package var others: HostConfiguration.Access.Others
 
     package init(
-        ownUserID: UInt32, groupID: UInt32? = nil,
+        ownUserID: UInt32, groupID: UInt32? = nil, operatorsID: UInt32? = nil,
         others: HostConfiguration.Access.Others = .state
     ) {
         self.ownUserID = ownUserID
         self.groupID = groupID
+        self.operatorsID = operatorsID
         self.others = others
     }
 
     package func mayChange(_ peer: PeerCredentials) -> Bool {
-        if peer.userID == 0 || peer.userID == self.ownUserID { return true }
-        guard let groupID = self.groupID else { return false }
-        return peer.groupID == groupID || peer.supplementaryGroups.contains(groupID)
+        if let remote = peer.remote { return remote.role == .operate || remote.role == .administer }
+        return self.mayAdminister(peer) || peer.isMember(of: self.operatorsID)
+    }
+
+    /// Whether a client may say who belongs to the cluster, and take or bring back all that it has.
+    package func mayAdminister(_ peer: PeerCredentials) -> Bool {
+        if let remote = peer.remote { return remote.role == .administer }
+        return peer.userID == 0 || peer.userID == self.ownUserID || peer.isMember(of: self.groupID)
     }
 
     package func mayLook(_ peer: PeerCredentials) -> Bool {
-        self.others != .nothing || self.mayChange(peer)
+        if let remote = peer.remote { return remote.role != nil }
+        return self.others != .nothing || self.mayChange(peer)
     }
 
     /// Whether a client sees what may be secret: the jobs of others, and values.
     package func maySeeSecrets(_ peer: PeerCredentials) -> Bool {
-        self.others == .everything || self.mayChange(peer)
+        self.others == .everything && peer.remote == nil || self.mayChange(peer)
     }
 
     /// Advice for a client without permission: who has it.
-    var advice: String {
+    func advice(for peer: PeerCredentials) -> String {
+        guard peer.remote == nil else {
+            return
+                "have this name given a role that may, under 'api: {roles: …}' in the host's file"
+        }
         let group = self.groupID.map { ", or as a member of group \($0)" } ?? ""
         return self.ownUserID == 0
             ? "ask as root, as whom the agent runs\(group)"
             : "ask as root or as user \(self.ownUserID), as whom the agent runs\(group)"
+    }
+}
+
+extension PeerCredentials {
+    fileprivate func isMember(of group: UInt32?) -> Bool {
+        guard let group else { return false }
+        return self.groupID == group || self.supplementaryGroups.contains(group)
     }
 }

@@ -3,20 +3,7 @@ internal import HoldfastCore
 
 /// What a request asks for: method and target, read and checked.
 ///
-///     GET    /v1/keys?prefix=&state=&after=&limit=&brief=
-///                                                GET  /v1/hosts
-///     GET    /v1/keys/KEY?start=&stale=&wait=    GET  /v1/status
-///     DELETE /v1/keys/KEY                        GET  /v1/events?since=&follow=
-///     POST   /v1/keys/KEY/start|stop|restart     GET  /v1/keys/KEY/logs?lines=&follow=
-///     POST   /v1/keys/KEY/run    (body: a job)   GET  /healthz, /readyz
-///     PUT    /v1/jobs            (body: jobs)    POST /v1/delete      (body: keys)
-///     POST   /v1/locks/KEY       (body: a lock)  DELETE /v1/locks/KEY?id=
-///     PUT    /v1/locks/KEY?id=                   POST /v1/locks/KEY/leave?id=
-///     POST   /v1/locks/KEY/break?token=&wait=
-///
-/// `ScheduleCall` has the paths about schedules, `EntryCall` those of the key-value store,
-/// `SequenceCall` those about numbers, `MembershipCall` those about hosts and votes, and
-/// `RecoveryCall` those about backups and what is lost.
+/// `APIRoute` has all paths.
 ///
 /// KEY is percent-encoded, spans are seconds, switches are `1` or `0`.
 enum APICall: Equatable {
@@ -28,12 +15,15 @@ enum APICall: Equatable {
     case stop(Key, wait: Duration?)
     case restart(Key, wait: Duration?)
     case run(Key, wait: Duration?)
+    case previous(Key)
+    case runs(Key, stale: Bool)
     case apply
     case hosts
     case status
     case events(since: UInt64?, follow: Bool)
+    case pastEvents(EventQuery)
     case entries(EntryCall)
-    case logs(Key, lines: Int, follow: Bool)
+    case logs(Key, LogQuestion, inParts: Bool = false)
     /// Any client that may look may ask: the owner of the process decides.
     case lock(Key)
     case takeLock(Key, id: String)
@@ -42,6 +32,7 @@ enum APICall: Equatable {
     case breakLock(Key, token: UInt64, wait: Duration?)
     case health
     case readiness
+    case description
     case schedule(ScheduleCall)
     case sequences(SequenceCall)
     case membership(MembershipCall)
@@ -58,9 +49,28 @@ enum APICall: Equatable {
         case .sequences(let call): call.changesThings
         case .membership(let call): call.changesThings
         case .recovery(let call): call.changesThings
-        case .keys, .key, .hosts, .status, .events, .logs, .lock, .takeLock, .unlock, .leaveLock,
-            .health, .readiness:
+        case .keys, .key, .previous, .runs, .hosts, .status, .events, .pastEvents, .logs, .lock,
+            .takeLock,
+            .unlock,
+            .leaveLock, .health, .readiness, .description:
             false
+        }
+    }
+
+    /// Whether it is about the cluster itself, or all that it has: for those who administer it.
+    var makesCluster: Bool {
+        switch self {
+        case .membership(let call): call.makesCluster
+        case .recovery(let call): call.changesThings
+        default: false
+        }
+    }
+
+    /// Whether events say who asked for it; values and numbers change too often for that.
+    var isOrder: Bool {
+        switch self {
+        case .entries, .sequences: false
+        default: self.changesThings
         }
     }
 
@@ -85,8 +95,9 @@ enum APICall: Equatable {
         case .lock: 16 * 1024
         case .recovery(.restore): RecoveryCall.pieceBytes
         case .delete, .start, .stop, .restart, .takeLock, .unlock, .leaveLock, .breakLock,
-            .schedule, .sequences, .membership, .recovery, .entries, .keys,
-            .key, .hosts, .status, .events, .logs, .health, .readiness:
+            .schedule, .sequences, .membership, .recovery, .entries, .keys, .previous, .runs,
+            .key, .hosts, .status, .events, .pastEvents, .logs, .health, .readiness,
+            .description:
             0
         }
     }
@@ -111,7 +122,7 @@ enum APICall: Equatable {
     var showsValues: Bool {
         switch self {
         case .entries(let call): call.showsValues
-        case .recovery(.backup): true
+        case .recovery(.backup), .previous: true
         default: false
         }
     }
@@ -130,6 +141,7 @@ enum APICall: Equatable {
     var goods: [UserShares.Good] {
         switch self {
         case .logs: [.waits, .logs]
+        case .pastEvents: [.logs]
         case .schedule(.audit): [.waits, .audits]
         default: self.isLong ? [.waits] : []
         }
@@ -165,8 +177,11 @@ enum APICall: Equatable {
             wait
         case .key(_, let question): question.wait
         case .entries(let call): call.wait
-        case .delete, .deleteMany, .apply, .keys, .hosts, .status, .events, .logs, .lock,
-            .takeLock, .unlock, .leaveLock, .health, .readiness, .schedule, .sequences,
+        case .delete, .deleteMany, .apply, .keys, .previous, .runs, .hosts, .status, .events,
+            .pastEvents, .logs,
+            .lock,
+            .takeLock, .unlock, .leaveLock, .health, .readiness, .description, .schedule,
+            .sequences,
             .membership, .recovery:
             nil
         }
@@ -199,152 +214,12 @@ enum APICall: Equatable {
     private static func route(
         _ path: [Substring], _ method: String, _ target: String, _ query: inout Query
     ) throws(APIFailure) -> APICall {
-        if path == ["healthz"] || path == ["readyz"] {
-            try Self.require("GET", method, target)
-            return path == ["healthz"] ? .health : .readiness
+        let found = APIRoute.find(path)
+        guard !found.isEmpty else { throw Self.notFound(target) }
+        guard let (route, values) = found.first(where: { $0.route.method == method }) else {
+            throw Self.wrongMethod(found.map(\.route.method), method, target)
         }
-        guard (2...4).contains(path.count), path[0] == "v1" else { throw Self.notFound(target) }
-        if path[1] == "kv" {
-            guard let call = try EntryCall.read(path.dropFirst(2), method, &query) else {
-                let allowed = path.count == 4 ? ["GET", "PUT", "DELETE"] : ["GET"]
-                throw Self.wrongMethod(allowed, method, target)
-            }
-            return .entries(call)
-        }
-        if path[1] == "sequences" {
-            let rest = path.dropFirst(2)
-            guard let allowed = SequenceCall.method(of: rest) else { throw Self.notFound(target) }
-            try Self.require(allowed, method, target)
-            return .sequences(try SequenceCall.read(rest, &query))
-        }
-        if path.count == 3, path[1] == "cluster", let allowed = RecoveryCall.methods[path[2]] {
-            guard allowed.contains(method) else {
-                throw Self.wrongMethod(allowed, method, target)
-            }
-            return .recovery(
-                try RecoveryCall.read(path[2], isChange: method == "POST", &query))
-        }
-        if path.count > 2, path[1] == "cluster" || path[1] == "hosts" {
-            let allowed = MembershipCall.methods(of: path.dropFirst())
-            guard !allowed.isEmpty else { throw Self.notFound(target) }
-            guard allowed.contains(method) else {
-                throw Self.wrongMethod(allowed, method, target)
-            }
-            return .membership(
-                try MembershipCall.read(path.dropFirst(), isChange: method == "POST", &query))
-        }
-        if path.count == 2 { return try Self.collection(path[1], method, target, &query) }
-        if path[1] == "locks", path.count == 3 {
-            return try Self.lock(Self.key(path[2]), method, &query)
-        }
-        if path[1] == "locks" {
-            return try Self.lockVerb(path[3], Self.key(path[2]), method, target, &query)
-        }
-        guard path[1] == "keys" else { throw Self.notFound(target) }
-        let key = try Self.key(path[2])
-        guard path.count == 4 else { return try Self.one(key, method, target, &query) }
-        return try Self.verb(path[3], key, method, target, &query)
-    }
-
-    private static func collection(
-        _ name: Substring, _ method: String, _ target: String, _ query: inout Query
-    ) throws(APIFailure) -> APICall {
-        if ScheduleCall.collections.contains(name) {
-            try Self.require("GET", method, target)
-            return .schedule(try ScheduleCall.collection(name, &query))
-        }
-        switch name {
-        case "jobs":
-            try Self.require("PUT", method, target)
-            return .apply
-        case "delete":
-            try Self.require("POST", method, target)
-            return .deleteMany
-        case "keys", "hosts", "status", "events":
-            try Self.require("GET", method, target)
-        default:
-            throw Self.notFound(target)
-        }
-        switch name {
-        case "keys": return .keys(try Self.keys(&query))
-        case "hosts": return .hosts
-        case "status": return .status
-        default: return .events(since: try query.index("since"), follow: try query.flag("follow"))
-        }
-    }
-
-    private static func keys(_ query: inout Query) throws(APIFailure) -> KeyQuery {
-        let states = try query.words("state", KeyDocument.State.self)
-        let isBrief = try query.flag("brief")
-        return KeyQuery(try query.range(), states: states, withJobs: !isBrief)
-    }
-
-    private static func one(
-        _ key: Key, _ method: String, _ target: String, _ query: inout Query
-    ) throws(APIFailure) -> APICall {
-        switch method {
-        case "DELETE":
-            return .delete(key)
-        case "GET":
-            let start = try query.flag("start")
-            let stale = try query.flag("stale")
-            let wait = try query.seconds("wait")
-            return .key(key, WhereisQuestion(start: start, stale: stale, wait: wait))
-        default:
-            throw Self.wrongMethod(["GET", "DELETE"], method, target)
-        }
-    }
-
-    private static func lock(
-        _ key: Key, _ method: String, _ query: inout Query
-    ) throws(APIFailure) -> APICall {
-        switch method {
-        case "POST": return .lock(key)
-        case "PUT": return .takeLock(key, id: try query.required("id"))
-        case "DELETE": return .unlock(key, id: try query.required("id"))
-        default:
-            throw Self.wrongMethod(["POST", "PUT", "DELETE"], method, "/v1/locks/\(key)")
-        }
-    }
-
-    private static func lockVerb(
-        _ verb: Substring, _ key: Key, _ method: String, _ target: String, _ query: inout Query
-    ) throws(APIFailure) -> APICall {
-        guard verb == "break" || verb == "leave" else { throw Self.notFound(target) }
-        try Self.require("POST", method, target)
-        guard verb == "break" else { return .leaveLock(key, id: try query.required("id")) }
-        guard let token = try query.index("token") else {
-            throw .badRequest(
-                "cannot read the parameters", why: "'token' is missing",
-                next: "give that of the holder, as 'whereis --json' shows it")
-        }
-        return .breakLock(key, token: token, wait: try query.seconds("wait"))
-    }
-
-    private static func verb(
-        _ verb: Substring, _ key: Key, _ method: String, _ target: String, _ query: inout Query
-    ) throws(APIFailure) -> APICall {
-        if ScheduleCall.verbs.contains(verb) {
-            try Self.require(ScheduleCall.method(of: verb), method, target)
-            return .schedule(try ScheduleCall.verb(verb, key, &query))
-        }
-        switch verb {
-        case "logs":
-            try Self.require("GET", method, target)
-            let lines = try query.count("lines") ?? Self.defaultLogLines
-            return .logs(key, lines: lines, follow: try query.flag("follow"))
-        case "start", "stop", "restart", "run":
-            try Self.require("POST", method, target)
-        default:
-            throw Self.notFound(target)
-        }
-        let wait = try query.seconds("wait")
-        switch verb {
-        case "start": return .start(key, wait: wait)
-        case "stop": return .stop(key, wait: wait)
-        case "restart": return .restart(key, wait: wait)
-        default: return .run(key, wait: wait)
-        }
+        return try route.read(values, &query)
     }
 
     static func key(_ segment: Substring) throws(APIFailure) -> Key {
@@ -359,12 +234,6 @@ enum APICall: Equatable {
             throw .badRequest(
                 "cannot take this key", why: error.reason, next: "choose another key")
         }
-    }
-
-    private static func require(
-        _ allowed: String, _ method: String, _ target: String
-    ) throws(APIFailure) {
-        guard method == allowed else { throw Self.wrongMethod([allowed], method, target) }
     }
 
     private static func wrongMethod(
@@ -382,7 +251,7 @@ enum APICall: Equatable {
     private static func notFound(_ target: String) -> APIFailure {
         .badRequest(
             "cannot find \(Self.shortened(target))", why: "this version has no such path",
-            next: "see the README for the paths there are", status: 404)
+            next: "see /v1/openapi.json for the paths there are", status: 404)
     }
 
     private static func shortened(_ target: String) -> String {

@@ -48,6 +48,8 @@ final class APIConnection: ChannelInboundHandler {
     private var hasPlace = true
     /// The shares that the present request takes up until it is over.
     private var goods: [UserShares.Good] = []
+    /// What the present request asks for, if events are to have it.
+    private var order: String?
     /// Whether the present request may have changed something: then its answer is never refused.
     private var mayHaveChanged = false
     /// How many bytes of the present request's body are counted for its user.
@@ -125,6 +127,7 @@ final class APIConnection: ChannelInboundHandler {
     /// Ends a silent connection to make room for another, and says why.
     func makeRoom(because failure: APIFailure) {
         self.givePlace()
+        guard self.peer.remote == nil else { return self.close() }
         var failure = failure
         // A client that gets this instead of an answer may ask again (RFC 9110, section 15.5.9).
         failure.status = 408
@@ -158,6 +161,7 @@ final class APIConnection: ChannelInboundHandler {
             let call = try self.admit(head)
             try self.check(size ?? 0, of: call)
             self.phase = .receiving(call, body: ByteBuffer())
+            self.order = call.isOrder ? Self.words(head.method, head.uri) : nil
             guard asksFirst else { return }
             self.write(.head(HTTPResponseHead(version: head.version, status: .continue)))
             context.flush()
@@ -186,26 +190,50 @@ final class APIConnection: ChannelInboundHandler {
         let call = try APICall.read(
             method: self.isHead ? "GET" : head.method.rawValue, target: head.uri,
             limits: self.server.limits)
+        let access = self.server.access
         let isPermitted =
-            call.changesThings
-            ? self.server.access.mayChange(self.peer) : self.server.access.mayLook(self.peer)
+            call.makesCluster
+            ? access.mayAdminister(self.peer)
+            : call.changesThings ? access.mayChange(self.peer) : access.mayLook(self.peer)
         guard isPermitted else {
             self.note(.notPermitted)
             throw APIFailure(
                 status: 403, what: "cannot do that here",
-                why: "user \(self.peer.userID) may "
-                    + (call.changesThings ? "look but not change things" : "not look"),
-                next: self.server.access.advice,
+                why: "\(self.peer.title) may "
+                    + (call.makesCluster && access.mayChange(self.peer)
+                        ? "change jobs, but not the cluster"
+                        : access.mayLook(self.peer) ? "look but not change things" : "not look"),
+                next: self.server.access.advice(for: self.peer),
                 exit: .notPermitted)
         }
+        if self.peer.remote != nil { try Self.admitFromAfar(call, head) }
         if call.showsValues, !self.server.access.maySeeSecrets(self.peer) {
             self.note(.notPermitted)
-            throw .secret("cannot show values", self.viewer(), self.server.access, owner: "")
+            throw .secret("cannot show values", self.peer, self.server.access, owner: "")
         }
         guard case .key(let key, var question) = call, question.start else { return call }
         // A client that may only look starts nothing by looking.
         question.start = self.server.access.mayChange(self.peer) && !self.isHead
         return .key(key, question)
+    }
+
+    private static func admitFromAfar(_ call: APICall, _ head: HTTPRequestHead) throws(APIFailure) {
+        // A browser that has the certificate shows it for the pages of any site.
+        guard !head.headers.contains(name: "origin"), !head.headers.contains(name: "sec-fetch-site")
+        else {
+            throw APIFailure(
+                status: 403, what: "cannot do that here", why: "browsers are not answered",
+                next: "use the command or curl; the page is at 'http' of the host's file",
+                exit: .notPermitted)
+        }
+        switch call {
+        case .lock, .takeLock, .unlock, .leaveLock:
+            throw APIFailure(
+                status: 403, what: "cannot hold a lock from another machine",
+                why: "it lasts as long as a process of a host", next: "ask on the socket there",
+                exit: .notPermitted)
+        default: break
+        }
     }
 
     private func receive(_ bytes: ByteBuffer) {
@@ -257,6 +285,7 @@ final class APIConnection: ChannelInboundHandler {
             }
             let limit = self.server.limits.answerWithin + call.timeout
             self.setTimer(limit) { $0.noAnswer(to: call) }
+            self.tellOrder()
             self.perform(call, body)
         case .discarding(let failure, _):
             self.fail(failure)
@@ -265,9 +294,34 @@ final class APIConnection: ChannelInboundHandler {
         }
     }
 
+    /// Has the events say who asks for a change.
+    private func tellOrder() {
+        guard let order = self.order else { return }
+        if let remote = self.peer.remote {
+            return self.server.onChange("\(remote.name) from \(remote.address)", order)
+        }
+        let (user, server) = (self.peer.userID, self.server)
+        server.userNames.find(user) { name in
+            server.onChange(name ?? "user \(user)", order)
+        }
+    }
+
+    /// What a request asks for, in words like those of a command: `stop web`.
+    ///
+    /// Parameters are left out: an invitation may be among them.
+    private static func words(_ method: HTTPMethod, _ target: String) -> String {
+        let path = target.prefix { $0 != "?" }.split(separator: "/").dropFirst()
+        let words = path.map { PercentEncoding.decode($0) ?? String($0) }
+        let last = words.last ?? ""
+        if method == .PUT { return "apply" }
+        if method == .DELETE { return "delete \(last)" }
+        return words.count > 2 ? "\(last) \(words[1])" : last
+    }
+
     private func viewer(_ name: String? = nil) -> Viewer {
         Viewer(
-            seesSecrets: self.server.access.maySeeSecrets(self.peer), userID: self.peer.userID,
+            seesSecrets: self.server.access.maySeeSecrets(self.peer),
+            userID: self.peer.remote == nil ? self.peer.userID : nil,
             name: name)
     }
 

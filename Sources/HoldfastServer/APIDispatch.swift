@@ -38,11 +38,14 @@ struct APIDispatch {
             self.whileAwaited(self.backend.jobs.restart(key, wait: wait, self.reply()))
         case .run(let key, let wait): self.run(key, wait: wait, body)
         case .apply: self.apply(body)
+        case .runs(let key, let stale): self.backend.jobs.runs(key, stale: stale, self.reply())
+        case .previous(let key): self.backend.jobs.previous(key, self.reply())
         case .hosts: self.backend.cluster.hosts(self.reply())
         case .status: self.backend.cluster.status(self.reply())
         case .events(let since, let follow): self.events(since: since, follow: follow)
+        case .pastEvents(let query): self.backend.cluster.events(query, self.reply())
         case .entries(let call): self.perform(call, body)
-        case .logs(let key, let lines, let follow): self.logs(key, lines: lines, follow: follow)
+        case .logs(let key, let question, let inParts): self.logs(key, question, inParts: inParts)
         case .lock(let key): self.lock(key, body)
         case .takeLock(let key, let id): self.backend.locks.takeLock(key, id: id, self.reply())
         case .unlock(let key, let id): self.backend.locks.unlock(key, id: id, self.reply())
@@ -52,6 +55,7 @@ struct APIDispatch {
                 self.backend.locks.breakLock(key, token: token, wait: wait, self.reply()))
         case .health: self.send(status: 200, Array("ok\n".utf8), type: Self.text)
         case .readiness: self.readiness()
+        case .description: self.send(status: 200, OpenAPI.document, type: Self.json)
         case .schedule(let call): self.perform(call)
         case .sequences(let call): self.perform(call)
         case .membership(let call): self.perform(call)
@@ -229,20 +233,25 @@ struct APIDispatch {
         self.connection.onReaderGone(self.number, cancel)
     }
 
-    private func logs(_ key: Key, lines: Int, follow: Bool) {
-        self.stream(type: Self.text) { subscriber in
+    private func logs(_ key: Key, _ question: LogQuestion, inParts: Bool) {
+        var text = LogText()
+        self.stream(type: inParts ? Self.jsonLines : Self.text) { subscriber in
             self.backend.jobs.logs(
-                key, lines: lines, follow: follow, refusal: { self.refusal(of: key, $0) },
-                subscriber)
+                key, question, refusal: { self.refusal(of: key, $0) }, subscriber)
         } encode: {
-            $0
+            inParts ? Self.line(LogDocument($0)) : text.bytes(of: $0)
         }
+    }
+
+    private static func line(_ document: some Encodable) -> [UInt8] {
+        ((try? JSON.encode(document)) ?? []) + [0x0A]
     }
 
     private func refusal(of key: Key, _ user: String?) -> APIFailure? {
         guard !self.viewer.seesSecrets, !self.viewer.owns(jobOf: user) else { return nil }
         return .secret(
-            "cannot show the output of '\(key)'", self.viewer, self.connection.server.access,
+            "cannot show the output of '\(key)'", self.connection.peer,
+            self.connection.server.access,
             owner: ", or as the user of the job")
     }
 
@@ -252,8 +261,8 @@ struct APIDispatch {
             let peer = self.connection.peer
             self.stream(type: Self.jsonLines) { subscriber in
                 self.backend.locks.lock(key, question, by: peer, subscriber)
-            } encode: { line in
-                ((try? JSON.encode(line)) ?? []) + Array("\n".utf8)
+            } encode: {
+                Self.line($0)
             }
         } catch {
             self.fail(error)

@@ -22,6 +22,8 @@ package final class APIServer {
     let userNames: UserNames
     /// Reads long bodies, one after the other in the order in which they came.
     private(set) var reading = NIOThreadPool(numberOfThreads: 1)
+    /// Is told who asks for a change, and for which.
+    let onChange: (_ who: String, _ what: String) -> Void
     private let onIncident: (APIIncidentReport) -> Void
     private var reports = APIIncidentReports()
     private var connections: [ObjectIdentifier: any Channel] = [:]
@@ -38,6 +40,7 @@ package final class APIServer {
     package init(
         path: String, access: APIAccess, limits: APILimits = APILimits(),
         backend: HostBackends, on loop: any EventLoop,
+        onChange: @escaping (_ who: String, _ what: String) -> Void = { _, _ in },
         onIncident: @escaping (APIIncidentReport) -> Void = { _ in }
     ) {
         loop.preconditionInEventLoop()
@@ -48,6 +51,7 @@ package final class APIServer {
         self.backend = backend
         self.loop = loop
         self.userNames = UserNames(loop: loop)
+        self.onChange = onChange
         self.onIncident = onIncident
     }
 
@@ -173,7 +177,18 @@ package final class APIServer {
             return peer
         }
         guard case let peer?? = peer else { throw APIRefusal.unknownPeer }
+        try self.serve(channel, peer)
+    }
 
+    /// Serves a connection that somebody else has taken, once its client has shown who it is.
+    ///
+    /// - Throws: That the client has too many.
+    package func admit(_ channel: any Channel, of peer: PeerCredentials) throws {
+        try self.takePlace(for: peer)
+        try self.serve(channel, peer)
+    }
+
+    private func serve(_ channel: any Channel, _ peer: PeerCredentials) throws {
         let connection = APIConnection(server: self, peer: peer)
         let identity = ObjectIdentifier(channel)
         self.connections[identity] = channel
@@ -192,7 +207,7 @@ package final class APIServer {
         // The answer to HEAD has the length of the answer to GET, but no body.
         var framing = HTTPResponseEncoder.Configuration()
         framing.automaticallySetFramingHeaders = false
-        try pipeline.addHandlers([
+        try channel.pipeline.syncOperations.addHandlers([
             ReadAhead(), HTTPResponseEncoder(configuration: framing),
             ByteToMessageHandler(decoder), HTTPServerPipelineHandler(), connection,
         ])

@@ -4,15 +4,6 @@ internal import HoldfastRecords
 
 /// What a request asks of the key-value store.
 ///
-///     GET    /v1/kv                               buckets
-///     GET    /v1/kv?watch                         every change, as a stream
-///     GET    /v1/kv/BUCKET?prefix=&after=&limit=  keys
-///     GET    /v1/kv/BUCKET?watch&prefix=&since=   their changes
-///     GET    /v1/kv/BUCKET/KEY?stale=&brief=      the value; brief: only what is known of it
-///     GET    /v1/kv/BUCKET/KEY?watch&since=
-///     PUT    /v1/kv/BUCKET/KEY                    (body: EntryPutRequest)
-///     DELETE /v1/kv/BUCKET/KEY?if_token=&fence=
-///
 /// All but lists and watches take `wait`, how long to try even without a quorum, and `timeout`.
 enum EntryCall: Equatable {
     case buckets
@@ -55,22 +46,20 @@ enum EntryCall: Equatable {
     }
 
     /// - Parameters:
-    ///   - path: The segments behind `/v1/kv`.
+    ///   - path: The bucket and the key, as far as the path has them.
     ///   - method: GET, PUT or DELETE.
     ///   - query: The parameters; those that are read are taken out.
-    /// - Returns: `nil` for a method that this path does not take.
+    /// - Returns: What is asked.
     /// - Throws: `APIFailure` with 400 for an invalid name or parameter.
     static func read(
-        _ path: ArraySlice<Substring>, _ method: String, _ query: inout Query
-    ) throws(APIFailure) -> EntryCall? {
+        _ path: [Substring], _ method: String, _ query: inout Query
+    ) throws(APIFailure) -> EntryCall {
         guard let first = path.first else {
-            guard method == "GET" else { return nil }
             return try query.flag("watch")
                 ? .watch(.all, since: query.text("since")) : .buckets
         }
         let bucket = try Self.bucket(first)
         guard path.count == 2, let last = path.last else {
-            guard method == "GET" else { return nil }
             guard try query.flag("watch") else { return .list(bucket, try query.range()) }
             let prefix = query.text("prefix") ?? ""
             return .watch(.prefix(bucket, prefix), since: query.text("since"))
@@ -86,12 +75,11 @@ enum EntryCall: Equatable {
             let isStale = try query.flag("stale")
             return .get(entry, stale: isStale, withValue: try !query.flag("brief"), timeouts)
         case "PUT": return .put(entry, timeouts)
-        case "DELETE":
+        default:
             let token = try query.index("if_token")
             return .delete(
                 entry, token.map { .token($0) } ?? .present, fence: try query.index("fence"),
                 timeouts)
-        default: return nil
         }
     }
 

@@ -2,14 +2,11 @@ internal import HoldfastAPI
 internal import HoldfastCore
 
 /// What a request asks about who belongs to the cluster and who votes.
-///
-///     POST /v1/cluster/init?name=             GET  /v1/cluster/voters
-///     POST /v1/cluster/join?address=&replace= POST /v1/cluster/voters?count=
-///     POST /v1/cluster/leave?destroy=         POST /v1/hosts/HOST/remove|drain?for=|undrain
-///     GET  /v1/cluster/balance                POST /v1/cluster/balance
 enum MembershipCall: Equatable, Sendable {
     case found(String)
-    case join(PeerAddress, replacing: HostName?)
+    case invite(InvitationRequest)
+    case join(JoinRequest)
+    case rekey
     case leave(destroying: String?)
     case vote(Int?)
     case remove(HostName)
@@ -25,7 +22,16 @@ enum MembershipCall: Equatable, Sendable {
     var changesThings: Bool {
         switch self {
         case .vote(nil), .balance(isTrial: true): false
-        case .found, .join, .leave, .vote, .remove, .drain, .undrain, .balance: true
+        case .found, .invite, .join, .rekey, .leave, .vote, .remove, .drain, .undrain, .balance:
+            true
+        }
+    }
+
+    /// Whether it says who belongs to the cluster, and not only where its jobs are.
+    var makesCluster: Bool {
+        switch self {
+        case .drain, .undrain, .balance: false
+        case .found, .invite, .join, .rekey, .leave, .vote, .remove: self.changesThings
         }
     }
 
@@ -34,47 +40,52 @@ enum MembershipCall: Equatable, Sendable {
         switch self {
         // The next voters copy everything first.
         case .vote: .seconds(90)
-        case .found, .join, .leave, .remove, .drain, .undrain, .balance: .seconds(30)
-        }
-    }
-
-    /// The methods that a path takes; none where there is no such path.
-    static func methods(of path: ArraySlice<Substring>) -> [String] {
-        switch (path.first, path.count, path.last) {
-        case ("cluster", 2, "voters"), ("cluster", 2, "balance"): ["GET", "POST"]
-        case ("cluster", 2, "init"), ("cluster", 2, "join"), ("cluster", 2, "leave"),
-            ("hosts", 3, "remove"), ("hosts", 3, "drain"), ("hosts", 3, "undrain"):
-            ["POST"]
-        default: []
+        case .found, .invite, .join, .rekey, .leave, .remove, .drain, .undrain, .balance:
+            .seconds(30)
         }
     }
 
     /// - Parameters:
-    ///   - path: The segments behind `/v1`; there is a method of it.
+    ///   - verb: The last segment of the path.
+    ///   - host: The one that the path names.
     ///   - isChange: Whether the method is POST.
     ///   - query: Its parameters; what is taken is taken out.
     /// - Returns: What is asked.
     /// - Throws: `APIFailure` with 400 for a name or a parameter that can't be.
     static func read(
-        _ path: ArraySlice<Substring>, isChange: Bool, _ query: inout Query
+        _ verb: Substring, host: Substring?, isChange: Bool, _ query: inout Query
     ) throws(APIFailure) -> MembershipCall {
-        if path.first == "hosts" {
-            let host = try Self.host(path.dropFirst().first.map(String.init) ?? "")
-            switch path.last {
+        if let host = try host.map({ segment throws(APIFailure) in try Self.host(String(segment)) })
+        {
+            switch verb {
             case "remove": return .remove(host)
             case "undrain": return .undrain(host)
             default: return .drain(host, for: try query.span("for", upTo: Self.drainLimit))
             }
         }
-        switch path.last {
+        switch verb {
         case "init": return .found(try Self.host(try query.required("name"), "cluster").text)
         case "join":
-            let address = try Self.address(try query.required("address"))
-            return .join(
-                address,
-                replacing: try query.text("replace").map { (name) throws(APIFailure) in
-                    try Self.host(name)
-                })
+            let request = JoinRequest(
+                address: try query.text("address").map(Self.address),
+                invitation: try query.text("invitation").map(Self.invitation),
+                replaces: try query.text("replace").map(Self.anyHost))
+            guard request.address != nil || request.invitation != nil else {
+                throw .badRequest(
+                    "cannot join", why: "there is neither an invitation nor an address",
+                    next: "type 'holdfast invite' on a host of the cluster")
+            }
+            return .join(request)
+        case "invite":
+            return .invite(
+                InvitationRequest(
+                    uses: try query.number("uses", in: 1...Invitation.useLimit) ?? 1,
+                    span: try query.span("for", upTo: Self.invitationLimit)
+                        ?? InvitationRequest.usualSpan,
+                    host: try query.text("host").map(Self.anyHost),
+                    replaces: try query.text("replace").map(Self.anyHost),
+                    accepted: try query.text("accept").map(Self.invitation)))
+        case "rekey": return .rekey
         case "leave": return .leave(destroying: query.text("destroy"))
         case "balance": return .balance(isTrial: !isChange)
         default:
@@ -86,6 +97,23 @@ enum MembershipCall: Equatable, Sendable {
                     next: "an even number of votes protects from no further failure")
             }
             return .vote(count)
+        }
+    }
+
+    private static let invitationLimit = Duration.seconds(30 * 86_400)
+
+    private static func anyHost(_ name: String) throws(APIFailure) -> HostName {
+        try Self.host(name)
+    }
+
+    private static func invitation(_ text: String) throws(APIFailure) -> Invitation {
+        do {
+            return try Invitation(text)
+        } catch {
+            throw APIFailure(
+                status: 400, what: "cannot take the invitation", why: error.why,
+                next: "copy it whole; any host gives another: holdfast invite",
+                exit: .notPermitted)
         }
     }
 
@@ -120,8 +148,9 @@ extension APIDispatch {
         let backend = self.backend.membership
         switch call {
         case .found(let name): backend.found(name, self.reply())
-        case .join(let address, let replaced):
-            backend.join(address, replacing: replaced, self.reply())
+        case .invite(let request): backend.invite(request, self.reply())
+        case .join(let request): backend.join(request, self.reply())
+        case .rekey: backend.rekey(self.reply())
         case .leave(let cluster): backend.leave(destroying: cluster, self.reply())
         case .vote(let seats): backend.vote(seats, self.reply())
         case .remove(let host): backend.remove(host, self.reply())

@@ -45,6 +45,26 @@ struct Query {
         return index
     }
 
+    mutating func time(_ name: String) throws(APIFailure) -> WallTime? {
+        guard let value = self.text(name) else { return nil }
+        guard let time = Timestamp.time(value) else {
+            throw Self.mistake("'\(name)' is a time such as '2026-07-01T12:00:00Z', not '\(value)'")
+        }
+        return time
+    }
+
+    /// Reads the name of a key or a host.
+    mutating func name<Name>(
+        _ name: String, _ read: (String) throws(InvalidName) -> Name
+    ) throws(APIFailure) -> Name? {
+        guard let value = self.text(name) else { return nil }
+        do {
+            return try read(value)
+        } catch {
+            throw Self.mistake("'\(name)' is wrong: \(error.reason)")
+        }
+    }
+
     mutating func required(_ name: String) throws(APIFailure) -> String {
         guard let value = self.values.removeValue(forKey: name), !value.isEmpty else {
             throw Self.mistake("'\(name)' is missing")

@@ -4,12 +4,8 @@ internal import NIOCore
 
 /// What a request asks about a cluster that has lost too many hosts, or is kept in a file.
 ///
-///     GET  /v1/cluster/recover?lost=        POST /v1/cluster/restore?offset=  (body: of a backup)
-///     POST /v1/cluster/recover?lost=&name=  POST /v1/cluster/restore?name=
-///     GET  /v1/cluster/backup
-///
-/// `lost` has names with commas between them. A backup is sent to a host in pieces, whose offsets
-/// say where in the file each begins; at last `name` makes a cluster of it.
+/// A backup is sent to a host in pieces, whose offsets say where in the file each begins; at last `name`
+/// makes a cluster of it.
 enum RecoveryCall: Equatable, Sendable {
     case describeLoss([HostName])
     case recover(lost: [HostName], cluster: String)
@@ -19,11 +15,6 @@ enum RecoveryCall: Equatable, Sendable {
 
     /// The most of a backup that one request brings.
     static let pieceBytes = 1024 * 1024
-
-    /// The methods that each path takes.
-    static let methods: [Substring: [String]] = [
-        "recover": ["GET", "POST"], "backup": ["GET"], "restore": ["POST"],
-    ]
 
     var changesThings: Bool {
         switch self {
@@ -36,7 +27,7 @@ enum RecoveryCall: Equatable, Sendable {
     var timeout: Duration { self == .backup ? .zero : .seconds(30) }
 
     /// - Parameters:
-    ///   - word: The last segment of the path, which `methods` has.
+    ///   - word: The last segment of the path.
     ///   - isChange: Whether the method is POST.
     ///   - query: Its parameters; what is taken is taken out.
     /// - Returns: What is asked.

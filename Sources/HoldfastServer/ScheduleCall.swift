@@ -2,12 +2,6 @@ internal import HoldfastAPI
 internal import HoldfastCore
 
 /// What a request asks about schedules.
-///
-///     GET  /v1/timers                         POST /v1/keys/KEY/run-now
-///     GET  /v1/audit?since=                   POST /v1/keys/KEY/pause?for=&note=
-///     GET  /v1/keys/KEY/next?count=           POST /v1/keys/KEY/resume
-///     GET  /v1/keys/KEY/why?at=               POST /v1/keys/KEY/acknowledge?again=
-///     GET  /v1/keys/KEY/history
 enum ScheduleCall: Equatable, Sendable {
     case timers
     case audit(since: String?)
@@ -16,26 +10,12 @@ enum ScheduleCall: Equatable, Sendable {
     case history(Key)
     case change(Key, TimerChange)
 
-    static let collections: Set<Substring> = ["timers", "audit"]
-    static let verbs: Set<Substring> = [
-        "next", "why", "history", "run-now", "pause", "resume", "acknowledge",
-    ]
     static let defaultNextCount = 10
     static let nextLimit = 1000
     static let pauseLimit = Duration.seconds(366 * 86_400)
 
     var changesThings: Bool {
         if case .change = self { true } else { false }
-    }
-
-    static func method(of verb: Substring) -> String {
-        ["next", "why", "history"].contains(verb) ? "GET" : "POST"
-    }
-
-    static func collection(
-        _ name: Substring, _ query: inout Query
-    ) throws(APIFailure) -> ScheduleCall {
-        name == "timers" ? .timers : .audit(since: query.text("since"))
     }
 
     static func verb(

@@ -2,12 +2,6 @@ internal import HoldfastAPI
 internal import HoldfastCore
 
 /// What a request asks of sequences of numbers.
-///
-///     GET  /v1/sequences                       POST /v1/sequences/NAME/next?count=&agreed=
-///     GET  /v1/sequences/NAME                  POST /v1/sequences/NAME/mine?agreed=
-///     GET  /v1/sequences/NAME/map?number=
-///     GET  /v1/sequences/NAME/changes?reader=
-///     POST /v1/sequences/NAME/acknowledge?through=&reader=
 enum SequenceCall: Equatable, Sendable {
     case list(SequenceName?)
     case next(SequenceName, count: Int, isAgreed: Bool)
@@ -17,9 +11,6 @@ enum SequenceCall: Equatable, Sendable {
     case changes(SequenceName, reader: String)
     case acknowledge(SequenceName, reader: String, through: UInt64)
 
-    private static let lookingVerbs: Set<Substring> = ["map", "changes"]
-    private static let changingVerbs: Set<Substring> = ["next", "mine", "acknowledge"]
-
     var changesThings: Bool {
         switch self {
         // Who may not acknowledge would be told of the same for ever.
@@ -28,25 +19,18 @@ enum SequenceCall: Equatable, Sendable {
         }
     }
 
-    /// The method that a path takes; `nil` where there is no such path.
-    static func method(of path: ArraySlice<Substring>) -> String? {
-        guard path.count == 2, let verb = path.last else { return "GET" }
-        if Self.changingVerbs.contains(verb) { return "POST" }
-        return Self.lookingVerbs.contains(verb) ? "GET" : nil
-    }
-
     /// - Parameters:
-    ///   - path: The segments behind `/v1/sequences`; there is a method of it.
+    ///   - verb: The last segment of the path, or nothing.
+    ///   - name: The sequence; `nil`: all of them.
     ///   - query: Its parameters; what is taken is taken out.
     /// - Returns: What is asked.
     /// - Throws: `APIFailure` with 400 for a name or a parameter that can't be.
     static func read(
-        _ path: ArraySlice<Substring>, _ query: inout Query
+        _ verb: String, _ name: Substring?, _ query: inout Query
     ) throws(APIFailure) -> SequenceCall {
-        guard let first = path.first else { return .list(nil) }
-        let name = try Self.name(first)
-        guard path.count == 2, let verb = path.last else { return .list(name) }
+        guard let name = try name.map(Self.name) else { return .list(nil) }
         switch verb {
+        case "": return .list(name)
         case "next":
             let count = try query.number("count", in: 1...Limits.numbersPerCall)
             return .next(name, count: count ?? 1, isAgreed: try query.flag("agreed"))

@@ -5,12 +5,13 @@ internal import HoldfastCore
 struct Viewer: Equatable {
     /// Whether the client sees everything.
     var seesSecrets: Bool
-    var userID: UInt32
+    /// `nil` for a client on another machine.
+    var userID: UInt32?
     /// `nil` for a user without a name, and where the name makes no difference.
     var name: String?
 
     func owns(jobOf user: String?) -> Bool {
-        guard let user else { return false }
+        guard let user, self.userID != nil else { return false }
         return user == self.name || UInt32(digits: user) == self.userID
     }
 
@@ -18,7 +19,7 @@ struct Viewer: Equatable {
         guard !self.seesSecrets else { return document }
         var document = document
         for (index, holder) in (document.lock?.holders ?? []).enumerated()
-        where holder.command != nil && holder.uid != self.userID {
+        where holder.command != nil && (holder.uid != self.userID || self.userID == nil) {
             document.lock?.holders[index].command = nil
             document.withheld = ["lock.holders.command"]
         }
@@ -31,12 +32,13 @@ struct Viewer: Equatable {
 }
 
 extension APIFailure {
-    static func secret(_ what: String, _ viewer: Viewer, _ access: APIAccess, owner: String) -> Self
+    static func secret(_ what: String, _ peer: PeerCredentials, _ access: APIAccess, owner: String)
+        -> Self
     {
-        APIFailure(
+        let ways = "\(owner); or have 'access: {others: everything}' in this host's file"
+        return APIFailure(
             status: 403, what: what,
-            why: "user \(viewer.userID) sees only the state of things here",
-            next: "\(access.advice)\(owner); or have 'access: {others: everything}' in this host's "
-                + "file", exit: .notPermitted)
+            why: "\(peer.title) sees only the state of things here",
+            next: access.advice(for: peer) + (peer.remote == nil ? ways : ""), exit: .notPermitted)
     }
 }

@@ -4,6 +4,8 @@ package import HoldfastCore
 package enum SessionChange: Hashable, Sendable {
     /// Only the host itself opens, and only over what it knows to be chosen closed (S1).
     case open(epoch: Epoch, nonce: Nonce, SessionDetails)
+    /// The host says something else of itself than when it opened the session.
+    case describe(epoch: Epoch, nonce: Nonce, SessionDetails)
     case close(epoch: Epoch, nonce: Nonce, ClosingReason)
 
     package enum Result: Hashable, Sendable {
@@ -44,6 +46,11 @@ package enum SessionChange: Hashable, Sendable {
             // mutant s1ClosingIsChosen: true
             guard isChosen else { return .keep(.closingNotChosen) }
             return .write(next)
+        case .describe(let epoch, let nonce, let details):
+            guard let record, record.epoch == epoch, record.nonce == nonce, record.isOpen else {
+                return .keep(.wrongEpoch)
+            }
+            return .write(SessionRecord(epoch: epoch, nonce: nonce, phase: .open(details)))
         case .close(let epoch, let nonce, let reason):
             guard let record, record.epoch == epoch, record.nonce == nonce else {
                 return .keep(.wrongEpoch)
@@ -60,6 +67,8 @@ package enum SessionChange: Hashable, Sendable {
         switch self {
         case .open(let epoch, let nonce, _):
             return record.epoch == epoch && record.nonce == nonce && record.isOpen
+        case .describe(let epoch, let nonce, let details):
+            return record.epoch == epoch && record.nonce == nonce && record.details == details
         case .close(let epoch, let nonce, _):
             return record.epoch == epoch && record.nonce == nonce && !record.isOpen
         }

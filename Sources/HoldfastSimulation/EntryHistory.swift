@@ -21,7 +21,8 @@ package struct EntryHistory: Sendable {
     ) {
         let (entry, operation): (EntryID, Model.Operation)
         switch request {
-        case .read, .change, .listKeys, .learnAll, .found, .enter, .admit, .remove, .drain, .seats,
+        case .read, .change, .listKeys, .learnAll, .found, .enter, .admit, .remove, .drain, .rekey,
+            .seats,
             .balance, .recover, .restore, .backup:
             return
         case .readEntry(let asked, _): (entry, operation) = (asked, .get)

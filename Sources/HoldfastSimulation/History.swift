@@ -38,7 +38,8 @@ struct History: Sendable {
         switch request {
         case .read(let asked): register = .key(asked)
         case .seats: waitsForCopies = true
-        case .found, .enter, .admit, .remove, .drain, .balance, .recover, .restore, .backup: break
+        case .found, .enter, .admit, .remove, .drain, .rekey, .balance, .recover, .restore, .backup:
+            break
         case .listKeys: chosen = checker.chosenKeys
         case .learnAll: break
         case .readEntry(let asked, _), .changeEntry(let asked, _, _): register = asked.register

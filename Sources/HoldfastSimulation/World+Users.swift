@@ -95,6 +95,7 @@ extension World {
         case .enter: "enter a cluster"
         case .admit(let admission): "admit \(admission.host)"
         case .remove(let host): "remove \(host)"
+        case .rekey: "take another key"
         case .drain(let host, let drain): "\(drain == nil ? "undrain" : "drain") \(host)"
         case .seats(let seats, let hosts):
             "have \(seats) voters \(hosts.map(\.text).joined(separator: ", "))"

@@ -12,10 +12,8 @@ extension Diagnosis {
         }
     }
 
-    /// Reads an address that other hosts can use, and that `insecure` allows.
-    mutating func address(
-        _ node: YAMLNode, of field: String, isInsecure: Bool
-    ) -> Located<PeerAddress>? {
+    /// Reads an address; one of every interface is for listening only.
+    mutating func address(_ node: YAMLNode, of field: String) -> Located<PeerAddress>? {
         guard let text = self.text(node, of: field) else { return nil }
         let address: PeerAddress
         do throws(InvalidName) {
@@ -26,20 +24,6 @@ extension Diagnosis {
                 "'\(field)' is \(quoted(text.value)), which is not an address such as "
                     + "127.0.0.1:7411: \(error.reason)")
             return nil
-        }
-        if address.isWildcard {
-            self.report(
-                text.position,
-                "'\(field)' is \(quoted(text.value)), which no other host can connect to; "
-                    + "give the address that the others use")
-            return nil
-        }
-        if !address.isLoopback, !isInsecure {
-            self.report(
-                text.position,
-                "'\(field)' is \(quoted(text.value)), which is not a loopback address: hosts "
-                    + "cannot authenticate each other yet, so anyone who reaches the port could "
-                    + "vote; on an isolated test network, 'insecure: true' allows it")
         }
         return Located(value: address, position: text.position)
     }

@@ -4,7 +4,7 @@ internal import HoldfastRecords
 /// The program that a job runs, and its environment.
 extension FieldForm {
     /// The words before the line of `shell:`.
-    private static let shellWords = ["/bin/sh", "-c"]
+    static let shellWords = ["/bin/sh", "-c"]
     /// Variables that Holdfast itself sets.
     private static let reserved = [
         "HOLDFAST_KEY", "HOLDFAST_TOKEN", "HOLDFAST_HOST", "HOLDFAST_TICK",

@@ -104,7 +104,9 @@ extension FieldForm {
         Self(
             read: { node, job, diagnosis in
                 let logs = FieldTable(node, of: "logs", known: ["to", "size", "count"], &diagnosis)
-                if let target = logs["to"] { Self.checkTarget(target, &diagnosis) }
+                let targets = LogPolicy.Target.allCases.map { ($0.rawValue, $0) }
+                job.spec.logs.target =
+                    logs["to"].flatMap { diagnosis.choice($0, of: "to", among: targets) } ?? .file
                 let size = logs["size"]
                     .flatMap { diagnosis.size($0, of: "size", in: LogPolicy.fileByteRange) }
                 let count = logs["count"]
@@ -115,19 +117,11 @@ extension FieldForm {
             write: { spec, isComplete in
                 guard isComplete || spec.logs != LogPolicy() else { return nil }
                 return .mapping([
-                    ("to", .word("file")), ("size", .word(SizeText.format(spec.logs.fileBytes))),
+                    ("to", .word(spec.logs.target.rawValue)),
+                    ("size", .word(SizeText.format(spec.logs.fileBytes))),
                     ("count", .word("\(spec.logs.fileCount)")),
                 ])
             })
-    }
-
-    private static func checkTarget(_ node: YAMLNode, _ diagnosis: inout Diagnosis) {
-        guard let target = diagnosis.text(node, of: "to"), target.value != "file" else { return }
-        diagnosis.report(
-            target.position,
-            target.value == "journal"
-                ? "'journal' is not supported by this version; use 'file'"
-                : "'to' is \(quoted(target.value)), which is not one of file")
     }
 }
 

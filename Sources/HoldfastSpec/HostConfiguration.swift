@@ -16,17 +16,33 @@ package struct HostConfiguration: Equatable, Sendable {
     package var socket: String
     package var guardSocket: String
     /// The address at which other hosts reach this one; `nil`: it stays alone.
+    ///
+    /// In a file it may be every address of the machine: `binds` is that then, once one was chosen.
     package var listen: PeerAddress?
+    /// Where to listen, if that isn't `listen`.
+    package var binds: PeerAddress?
+    /// Where everybody may look at the cluster with a browser; `nil`: nowhere.
+    package var http: PeerAddress?
+    /// The address at which this host answers for the ports of jobs.
+    package var ports = "127.0.0.1"
+    /// `nil`: the API is on its socket only.
+    package var api: RemoteAPI?
     /// Whether to talk to hosts on other machines, though nobody authenticates them.
     package var isInsecure: Bool
+    /// Where to look for other hosts when their addresses aren't known; `nil`: nowhere.
+    package var discover: Discovery?
     package var users: AllowedUsers
+    /// The user of jobs that name none; `nil`: the one that the agent runs as.
+    package var user: String?
+    package var allow: Allowance
     package var access: Access
     package var lease: LeaseSettings
 
     package init(
         name: HostName, labels: [Label] = [], dataDirectory: String, logsDirectory: String,
         socket: String, guardSocket: String, listen: PeerAddress?, isInsecure: Bool = false,
-        users: AllowedUsers = .own, access: Access = Access(),
+        discover: Discovery? = nil, users: AllowedUsers = .own, allow: Allowance = Allowance(),
+        access: Access = Access(),
         lease: LeaseSettings = .defaults()
     ) {
         self.name = name
@@ -37,9 +53,39 @@ package struct HostConfiguration: Equatable, Sendable {
         self.guardSocket = guardSocket
         self.listen = listen
         self.isInsecure = isInsecure
+        self.discover = discover
         self.users = users
+        self.allow = allow
         self.access = access
         self.lease = lease
+    }
+
+    /// The API over TCP, for clients with a certificate.
+    package struct RemoteAPI: Equatable, Sendable {
+        package enum Role: String, Hashable, Sendable, CaseIterable {
+            /// Sees which jobs there are, whether they run, where and since when.
+            case look
+            /// Sees all, and changes jobs and values.
+            case operate
+            /// Says who belongs to the cluster, too.
+            case administer
+        }
+
+        package var listen: PeerAddress
+        /// Paths of PEM files: what this host shows, its key, and who vouches for clients.
+        package var certificate: String
+        package var key: String
+        package var authority: String
+        /// By the common name of a certificate; all others may do nothing.
+        package var roles: [ExactText: Role]
+    }
+
+    /// What knows the addresses of other hosts.
+    package enum Discovery: Equatable, Sendable {
+        /// A name with an address for each.
+        case dns(String)
+        /// A command that prints them, one a line.
+        case exec([String])
     }
 
     /// The users that jobs may run as on this host.
@@ -49,6 +95,22 @@ package struct HostConfiguration: Equatable, Sendable {
         case any
         /// Names or decimal numbers, not empty, each once.
         case only([String])
+    }
+
+    /// What jobs may be on this host, whoever declares them in the cluster.
+    package struct Allowance: Equatable, Sendable {
+        /// Where their programs and working directories lie; `nil`: anywhere.
+        package var directories: [String]?
+        /// Whether they may run as root, if `users` lets them.
+        package var root: Bool
+        /// Whether they may be lines for a shell.
+        package var shell: Bool
+
+        package init(directories: [String]? = nil, root: Bool = true, shell: Bool = true) {
+            self.directories = directories
+            self.root = root
+            self.shell = shell
+        }
     }
 
     /// Who may use the API of this host, and for what.
@@ -65,27 +127,36 @@ package struct HostConfiguration: Equatable, Sendable {
         package var others: Others
         /// The group whose members may do what root may; `nil`: `usualGroup`, if it exists.
         package var group: String?
+        /// The group whose members may change jobs, locks and values, but not the cluster.
+        package var operators: String?
 
         package static let usualGroup = "holdfast"
 
-        package init(others: Others = .state, group: String? = nil) {
+        package init(others: Others = .state, group: String? = nil, operators: String? = nil) {
             self.others = others
             self.group = group
+            self.operators = operators
         }
     }
 
     /// Reads a host's configuration; `file` is its path, to whose folder relative paths are
     /// relative.
     ///
+    /// `machine` is the name of this machine, which a host has whose file gives none.
+    ///
     /// Throws `InvalidFile` with all mistakes at once, also those against S6.
-    package static func read(text: String, file: String) throws(InvalidFile) -> Self {
-        try Self.read(bytes: Array(text.utf8), file: file)
+    package static func read(
+        text: String, file: String, machine: String? = nil
+    ) throws(InvalidFile) -> Self {
+        try Self.read(bytes: Array(text.utf8), file: file, machine: machine)
     }
 
     /// Like `read(text:file:)`, for bytes that may not even be text.
-    package static func read(bytes: [UInt8], file: String) throws(InvalidFile) -> Self {
+    package static func read(
+        bytes: [UInt8], file: String, machine: String? = nil
+    ) throws(InvalidFile) -> Self {
         var diagnosis = Diagnosis(file: file)
-        let configuration = HostConfigurationReader.read(bytes, &diagnosis)
+        let configuration = HostConfigurationReader.read(bytes, machine: machine, &diagnosis)
         let problems = diagnosis.problems()
         guard problems.isEmpty, let configuration else {
             throw InvalidFile(file: file, problems: problems, exitStatus: .configuration)

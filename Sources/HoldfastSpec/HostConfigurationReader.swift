@@ -5,28 +5,34 @@ internal import HoldfastSessions
 /// Reads a host's configuration from a tree.
 struct HostConfigurationReader {
     private static let fields = [
-        "name", "labels", "data", "logs", "socket", "guard_socket", "listen", "insecure", "users",
-        "access", "lease",
+        "name", "labels", "data", "logs", "socket", "guard_socket", "listen", "http", "insecure",
+        "discover", "users", "user", "allow", "access", "api", "ports", "lease",
     ]
     private static let refused: [String: FieldRefusal] = [
         "cluster": .isGone(
-            "leave it out; type 'holdfast init NAME' on the first host, and 'holdfast join "
-                + "ADDRESS' on the others"),
+            "leave it out; type 'holdfast init NAME' and 'holdfast invite' on the first host, and "
+                + "'holdfast join' on the others"),
         "size": .isGone("votes follow the hosts that there are; see 'holdfast voters'"),
-        "hosts": .isGone("each further host enters by 'holdfast join ADDRESS'"),
+        "hosts": .isGone("each further host enters by 'holdfast join'"),
         "term": .belongs(under: "lease"), "heartbeat": .belongs(under: "lease"),
-        "fence": .belongs(under: "lease"), "tls": .unsupported, "discovery": .unsupported,
+        "fence": .belongs(under: "lease"),
+        "tls": .isGone("connections are always protected; hosts know each other by their keys"),
+        "discovery": .means("discover"),
+        "root": .belongs(under: "allow"), "shell": .belongs(under: "allow"),
+        "directories": .belongs(under: "allow"),
         "others": .belongs(under: "access"), "group": .belongs(under: "access"),
+        "metrics": .means("http"),
         "host": .means("name"), "address": .means("listen"), "data_directory": .means("data"),
     ]
 
     private let root: YAMLNode
     private let table: FieldTable
     private let folder: String
+    private let machine: String?
 
     /// - Returns: The configuration; `nil` after a mistake, which was reported.
     static func read(
-        _ bytes: [UInt8], _ diagnosis: inout Diagnosis
+        _ bytes: [UInt8], machine: String?, _ diagnosis: inout Diagnosis
     ) -> HostConfiguration? {
         guard let root = YAMLReader.read(bytes, beginsWith: "name: HOST", &diagnosis) else {
             return nil
@@ -39,7 +45,8 @@ struct HostConfigurationReader {
             root, of: "a host's configuration", known: Self.fields, refused: Self.refused,
             &diagnosis)
         let folder = diagnosis.file.lastIndex(of: "/").map { String(diagnosis.file[...$0]) } ?? ""
-        return Self(root: root, table: table, folder: folder).configuration(&diagnosis)
+        return Self(root: root, table: table, folder: folder, machine: machine)
+            .configuration(&diagnosis)
     }
 
     private func configuration(_ diagnosis: inout Diagnosis) -> HostConfiguration? {
@@ -50,26 +57,49 @@ struct HostConfigurationReader {
         let socket = self.socket("socket", default: "holdfast.sock", &diagnosis)
         let guardSocket = self.socket("guard_socket", default: "guard.sock", &diagnosis)
         let insecure = self.table["insecure"].map { diagnosis.boolean($0, of: "insecure") } ?? false
+        let discover = self.discover(&diagnosis)
         let users = self.users(&diagnosis)
+        let user = self.user(&diagnosis)
+        let allow = self.allow(&diagnosis)
         let access = self.access(&diagnosis)
         let lease = self.lease(&diagnosis)
         let listen = self.table["listen"].flatMap {
-            diagnosis.address($0, of: "listen", isInsecure: insecure ?? true)
+            diagnosis.address($0, of: "listen")
+        }
+        let http = self.table["http"].flatMap { diagnosis.address($0, of: "http") }
+        let api = self.api(&diagnosis)
+        let ports = self.table["ports"].flatMap { diagnosis.text($0, of: "ports") }
+        if let ports, IPLiteral(ports.value) == nil {
+            diagnosis.report(
+                ports.position, "'ports' is an address of this machine, such as 127.0.0.1")
         }
         guard let name, let data, let logs, let socket, let guardSocket, let insecure, let users,
             let lease
         else { return nil }
         self.checkPaths(
             data: data, logs: logs, socket: socket, guardSocket: guardSocket, &diagnosis)
-        return HostConfiguration(
+        var configuration = HostConfiguration(
             name: name.value, labels: labels, dataDirectory: data, logsDirectory: logs,
             socket: socket, guardSocket: guardSocket, listen: listen?.value, isInsecure: insecure,
-            users: users, access: access, lease: lease)
+            discover: discover, users: users, allow: allow, access: access, lease: lease)
+        configuration.user = user
+        configuration.api = api
+        configuration.ports = ports?.value ?? configuration.ports
+        configuration.http = http?.value
+        if let user, users == .own { configuration.users = .only([user]) }
+        return configuration
     }
 
     private func name(_ diagnosis: inout Diagnosis) -> Located<HostName>? {
         guard let node = self.table["name"] else {
-            diagnosis.report(self.root.position, "'name' is missing: the name of this host")
+            // That of `db1.example.org` is db1. Many machines are called localhost.
+            let machine = self.machine?.split(separator: ".").first.map(String.init)
+            if let machine, machine != "localhost", let name = try? HostName(machine) {
+                return Located(value: name, position: self.root.position)
+            }
+            let why = machine.map { ", as '\($0)', the name of this machine, can't be it" } ?? ""
+            diagnosis.report(
+                self.root.position, "'name' is missing: the name of this host\(why)")
             return nil
         }
         guard let text = diagnosis.text(node, of: "name") else { return nil }
@@ -92,6 +122,10 @@ struct HostConfigurationReader {
         _ field: String, default standard: String, _ diagnosis: inout Diagnosis
     ) -> String? {
         guard let node = self.table[field] else { return self.folder + standard }
+        return self.path(node, of: field, &diagnosis)
+    }
+
+    private func path(_ node: YAMLNode, of field: String, _ diagnosis: inout Diagnosis) -> String? {
         guard let text = diagnosis.text(node, of: field) else { return nil }
         guard !node.isOtherThanText else {
             diagnosis.report(
@@ -141,6 +175,57 @@ struct HostConfigurationReader {
         }
     }
 
+    private func api(_ diagnosis: inout Diagnosis) -> HostConfiguration.RemoteAPI? {
+        guard let node = self.table["api"] else { return nil }
+        let files = ["certificate", "key", "authority"]
+        let fields = ["listen"] + files + ["roles"]
+        let table = FieldTable(node, of: "api", known: fields, &diagnosis)
+        for field in fields where table.isSound && table[field] == nil {
+            diagnosis.report(node.position, "'api' has no '\(field)'")
+        }
+        let listen = table["listen"].flatMap { diagnosis.address($0, of: "listen") }
+        let paths = files.compactMap { field in
+            table[field].flatMap { self.path($0, of: field, &diagnosis) }
+        }
+        let words = HostConfiguration.RemoteAPI.Role.allCases.map { ($0.rawValue, $0) }
+        var roles: [ExactText: HostConfiguration.RemoteAPI.Role] = [:]
+        for (name, role) in diagnosis.pairs(table["roles"] ?? .mapping([]), of: "roles") {
+            roles[ExactText(name.value)] = diagnosis.choice(role, of: name.value, among: words)
+        }
+        guard let listen, paths.count == files.count else { return nil }
+        return HostConfiguration.RemoteAPI(
+            listen: listen.value, certificate: paths[0], key: paths[1], authority: paths[2],
+            roles: roles)
+    }
+
+    private func discover(_ diagnosis: inout Diagnosis) -> HostConfiguration.Discovery? {
+        guard let node = self.table["discover"] else { return nil }
+        let table = FieldTable(node, of: "discover", known: ["dns", "exec"], &diagnosis)
+        switch (table["dns"], table["exec"]) {
+        case (let name?, nil): return diagnosis.text(name, of: "dns").map { .dns($0.value) }
+        case (nil, let command?):
+            guard case .sequence(let items) = command.content, !items.isEmpty else {
+                diagnosis.report(command.position, "'exec' is a command as a list of words")
+                return nil
+            }
+            let words = items.compactMap { diagnosis.text($0, of: "exec")?.value }
+            return words.count == items.count ? .exec(words) : nil
+        default:
+            if table.isSound {
+                diagnosis.report(node.position, "'discover' has either 'dns' or 'exec'")
+            }
+            return nil
+        }
+    }
+
+    private func user(_ diagnosis: inout Diagnosis) -> String? {
+        guard let text = self.table["user"].flatMap({ diagnosis.text($0, of: "user") }) else {
+            return nil
+        }
+        diagnosis.checkAccount(text, of: "user")
+        return text.value
+    }
+
     private func users(_ diagnosis: inout Diagnosis) -> HostConfiguration.AllowedUsers? {
         guard let node = self.table["users"] else { return .own }
         guard case .sequence(let items) = node.content else {
@@ -171,10 +256,39 @@ struct HostConfigurationReader {
         return .only(names)
     }
 
+    private func allow(_ diagnosis: inout Diagnosis) -> HostConfiguration.Allowance {
+        var allow = HostConfiguration.Allowance()
+        let table = FieldTable(
+            self.table["allow"] ?? .mapping([]), of: "allow",
+            known: ["directories", "root", "shell"], &diagnosis)
+        if let node = table["root"] {
+            allow.root = diagnosis.boolean(node, of: "root") ?? allow.root
+        }
+        if let node = table["shell"] {
+            allow.shell = diagnosis.boolean(node, of: "shell") ?? allow.shell
+        }
+        guard let node = table["directories"] else { return allow }
+        guard case .sequence(let items) = node.content, !items.isEmpty else {
+            diagnosis.report(node.position, "'directories' is a list of paths, such as [/opt/app]")
+            return allow
+        }
+        allow.directories = items.enumerated().compactMap { index, item in
+            guard let text = diagnosis.text(item, of: "directories[\(index)]") else { return nil }
+            guard text.value.hasPrefix("/"), !holdsControl(text.value) else {
+                diagnosis.report(
+                    text.position, "\(quoted(text.value)) is no absolute path, such as /opt/app")
+                return nil
+            }
+            return text.value
+        }
+        return allow
+    }
+
     private func access(_ diagnosis: inout Diagnosis) -> HostConfiguration.Access {
         var access = HostConfiguration.Access()
         let table = FieldTable(
-            self.table["access"] ?? .mapping([]), of: "access", known: ["others", "group"],
+            self.table["access"] ?? .mapping([]), of: "access",
+            known: ["others", "group", "operators"],
             &diagnosis)
         if let node = table["others"] {
             let words = HostConfiguration.Access.Others.allCases.map { ($0.rawValue, $0) }
@@ -183,6 +297,10 @@ struct HostConfigurationReader {
         if let group = table["group"].flatMap({ diagnosis.text($0, of: "group") }) {
             diagnosis.checkAccount(group, of: "group")
             access.group = group.value
+        }
+        if let group = table["operators"].flatMap({ diagnosis.text($0, of: "operators") }) {
+            diagnosis.checkAccount(group, of: "operators")
+            access.operators = group.value
         }
         return access
     }

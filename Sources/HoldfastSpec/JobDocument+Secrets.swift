@@ -1,6 +1,8 @@
 extension JobDocument {
     /// Fields that may hold passwords, or where to find them; `number` may have a command.
-    private static let secrets = [JobField.command, .shell, .env, .number].map(\.rawValue)
+    private static let secrets = [
+        JobField.command, .shell, .env, .number, .onFailure, .onRecovery,
+    ].map(\.rawValue)
 
     /// The user that the job runs as, by name or number; `nil`: the agent's.
     package var user: String? {

@@ -14,6 +14,8 @@ package enum JobField: String, Hashable, Sendable, CaseIterable {
     case umask
     case nice
     case number
+    case port
+    case socket
     case hosts
     case start
     case schedule
@@ -23,6 +25,9 @@ package enum JobField: String, Hashable, Sendable, CaseIterable {
     case freezeLimit = "freeze_limit"
     case leftovers
     case logs
+    case onFailure = "on_failure"
+    case onRecovery = "on_recovery"
+    case expect
 
     var form: FieldForm {
         switch self {
@@ -35,6 +40,8 @@ package enum JobField: String, Hashable, Sendable, CaseIterable {
         case .umask: .attribute(.umask)
         case .nice: .attribute(.nice)
         case .number: .number
+        case .port: .port
+        case .socket: .socket
         case .hosts: .hosts
         case .start: .choice(self, \.start, by: \.word)
         case .schedule: .schedule
@@ -44,6 +51,9 @@ package enum JobField: String, Hashable, Sendable, CaseIterable {
         case .freezeLimit: .limit(self, \.freezeLimit)
         case .leftovers: .leftOvers
         case .logs: .logs
+        case .onFailure: .teller(self, \.onFailure)
+        case .onRecovery: .teller(self, \.onRecovery)
+        case .expect: .expect
         }
     }
 
@@ -61,6 +71,9 @@ package enum JobField: String, Hashable, Sendable, CaseIterable {
         "working_directory": .means("directory"), "cron": .means("schedule"),
         "placement": .means("hosts"), "labels": .means("hosts"), "log": .means("logs"),
         "renumbered": .belongs(under: "number"), "sequence": .means("number"),
-        "left_overs": .means("leftovers"), "leftover": .means("leftovers"),
+        "mailto": .means("on_failure"), "notify": .means("on_failure"),
+        "alert": .means("on_failure"), "left_overs": .means("leftovers"),
+        "leftover": .means("leftovers"), "ports": .means("port"), "listen": .means("port"),
+        "within": .belongs(under: "port"), "proxy": .belongs(under: "port"),
     ]
 }

@@ -91,7 +91,8 @@ extension JobSpec {
     /// The bytes that count towards `Limits.commandBytes`, with the zero byte that execve(2) wants
     /// after each text.
     var commandBytes: Int {
-        self.environment.reduce(self.command.reduce(0) { $0 + $1.utf8.count + 1 }) {
+        let words = self.command + self.watch.onFailure + self.watch.onRecovery
+        return self.environment.reduce(words.reduce(0) { $0 + $1.utf8.count + 1 }) {
             sum, variable in sum + variable.name.utf8.count + variable.value.utf8.count + 2
         }
     }

@@ -27,6 +27,7 @@ struct JobsFileReader {
     /// The templates by name, which ends in `@`.
     private var templates: [ExactText: Base] = [:]
     private var commandBytes = 0
+    private var ports: [ExactText: Key] = [:]
 
     mutating func read(_ bytes: [UInt8], _ diagnosis: inout Diagnosis) {
         guard let root = YAMLReader.read(bytes, beginsWith: "version: 1", &diagnosis) else {
@@ -121,6 +122,7 @@ struct JobsFileReader {
             let spec = job.completed(at: block.position, &diagnosis)
         else { return }
         self.remark(on: job.schedule, of: block.key, &diagnosis)
+        self.checkPort(of: block.key, job, &diagnosis)
         let bytes = spec.commandBytes
         guard self.commandBytes <= Limits.jobsFileCommandBytes else { return }
         self.commandBytes += bytes
@@ -155,6 +157,23 @@ extension JobsFileReader {
         }
         if let defaults { tree = tree.asJob(over: defaults.block) }
         return JobReader(tree, of: "a job", from: layers, &diagnosis)
+    }
+
+    private mutating func checkPort(of key: Key, _ job: JobReader, _ diagnosis: inout Diagnosis) {
+        guard let port = job.spec.port, let position = job.places[.port] ?? job.places[.socket]
+        else { return }
+        if let other = self.ports.updateValue(key, forKey: ExactText(port.name)) {
+            diagnosis.report(position, "\(quoted(other.text)) is reached at \(port.name) already")
+        }
+        let words = job.spec.command + job.spec.environment.map(\.value)
+        guard case .port(_, to: nil) = port.place,
+            words.contains(where: { $0.split { !$0.isNumber }.contains(port.name[...]) })
+        else { return }
+        self.notes.append(
+            diagnosis.problem(
+                at: position,
+                "every host listens at \(port.name) itself; the job has to listen at $PORT, or at what 'to' names"
+            ))
     }
 
     /// Adds the remarks about a schedule, each once, though several jobs can share it.

@@ -1,9 +1,9 @@
-internal import HoldfastCore
+package import HoldfastCore
 
 /// What an address means, however it is written.
 extension PeerAddress {
     /// Whether the host means "every interface", to which no other host can connect.
-    var isWildcard: Bool {
+    package var isWildcard: Bool {
         switch IPLiteral(self.host) {
         case .version4(let bytes)?: bytes == [0, 0, 0, 0]
         case .version6(let groups)?:

@@ -53,11 +53,13 @@ package final class AcceptorStore {
     /// - Parameters:
     ///   - path: The directory; its parent must exist.
     ///   - host: The host's name; must be the one for which the directory was formatted.
-    ///   - freshIdentity: 128 random bits, for a directory that has no identity yet.
+    ///   - freshIdentity: 128 bits that no other directory has; asked for only if this one has no
+    ///     identity yet.
     /// - Throws: Why the directory cannot be used; nothing in it was changed, unless it was being
     ///   formatted or upgraded.
     package init(
-        directory path: String, host: HostName, freshIdentity: AcceptorID
+        directory path: String, host: HostName,
+        freshIdentity: @autoclosure () throws(StoreFailure) -> AcceptorID
     ) throws(StoreFailure) {
         let directory = try DataDirectory(path)
         let hadLog = directory.logSize > 0
@@ -72,7 +74,7 @@ package final class AcceptorStore {
             // Only a file that holds nothing yet takes this setting.
             try database.run("PRAGMA auto_vacuum = INCREMENTAL")
             try database.configure()
-            try Self.format(database, in: directory, host: host, acceptor: freshIdentity)
+            try Self.format(database, in: directory, host: host, acceptor: try freshIdentity())
         } else {
             guard hadLog else { throw .logMissing(directory: path) }
             try database.configure()

@@ -8,7 +8,7 @@ package enum DepartedDirectory {
     /// What an agent keeps there; the lock stays.
     private static let files = [
         "store.db", "store.db-wal", "store.db-shm", "store.mark", "sequences.db",
-        "sequences.db-wal", "sequences.db-shm",
+        "sequences.db-wal", "sequences.db-shm", "key", "key.next", "key.draft",
     ]
 
     /// Has the next start of the agent begin with nothing.

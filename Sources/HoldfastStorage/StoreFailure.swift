@@ -14,6 +14,8 @@ package enum StoreFailure: OperatorFacing, Hashable {
         case syncDirectory = "make durable the data directory"
         case openStore = "open the store"
         case writeStore = "write to the store"
+        case readKey = "read the key of this host"
+        case writeKey = "write the key of this host"
         case startThread = "start the thread that writes to the store"
     }
 

@@ -11,21 +11,28 @@ internal import NIOCore
 struct EndedByError: RecvByteBufferAllocator {
     /// The socket of the channel, which owns this allocator and closes the socket.
     private let socket: CInt
-    private var sizes = AdaptiveRecvByteBufferAllocator()
+    private var sizes: AdaptiveRecvByteBufferAllocator
+    private let onError: (@Sendable () -> Void)?
 
     /// Guards a channel that is being set up.
     ///
     /// There is one read for each event, so that there is always something to read, and no error
     /// can come between the question and the read.
-    static func guarding(_ channel: any Channel) throws {
+    ///
+    /// `onError` is called on the loop, for who has to tell an error from an end.
+    static func guarding(
+        _ channel: any Channel, readBytes: Int = 64 * 1024, onError: (@Sendable () -> Void)? = nil
+    ) throws {
         let pipeline = channel.pipeline.syncOperations
         let socket = try pipeline.withUnsafeTransportIfAvailable(of: CInt.self) { $0 }
         guard let socket, let options = channel.syncOptions else { return }
-        try options.setOption(.recvAllocator, value: Self(socket: socket))
+        try options.setOption(.recvAllocator, value: Self(socket, readBytes, onError))
         try options.setOption(.maxMessagesPerRead, value: 1)
     }
 
-    private init(socket: CInt) {
+    private init(_ socket: CInt, _ readBytes: Int, _ onError: (@Sendable () -> Void)?) {
+        self.sizes = AdaptiveRecvByteBufferAllocator(minimum: 64, initial: 2048, maximum: readBytes)
+        self.onError = onError
         self.socket = socket
     }
 
@@ -34,6 +41,7 @@ struct EndedByError: RecvByteBufferAllocator {
         var size = socklen_t(MemoryLayout<CInt>.size)
         if getsockopt(self.socket, SOL_SOCKET, SO_ERROR, &error, &size) == 0, error != 0 {
             _ = shutdown(self.socket, CInt(SHUT_RD))
+            self.onError?()
         }
         return self.sizes.nextBufferSize()
     }

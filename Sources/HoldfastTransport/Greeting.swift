@@ -7,7 +7,11 @@ internal import NIOCore
 /// (each 1 byte of length and a host name), where the sender listens (2 bytes of length and an
 /// address), CRC-32C of all that (4); integers are little-endian. "HOLDFAST" and the version come
 /// first in every version.
+///
+/// A host greets with the newest version that it speaks. One that is older says which it speaks itself,
+/// and is greeted with that.
 struct Greeting: Equatable {
+    var version: UInt16 = Self.versions.upperBound
     var sender: HostName
     var receiver: HostName
     var incarnation: UInt64
@@ -17,7 +21,8 @@ struct Greeting: Equatable {
     var address: PeerAddress
 
     static let magic: [UInt8] = Array("HOLDFAST".utf8)
-    static let version: UInt16 = 3
+    /// All that this release speaks.
+    static let versions: ClosedRange<UInt16> = 3...3
     /// "[", "]", ":" and a port beside the name.
     private static let addressBytes = Limits.domainNameBytes + 8
     /// The greatest size of a greeting or an answer, in bytes.
@@ -25,9 +30,10 @@ struct Greeting: Equatable {
         8 + 2 + 8 + 16 + 2 * (1 + Limits.hostNameBytes) + 2 + Self.addressBytes + 4
 
     init(
-        sender: HostName, receiver: HostName, incarnation: UInt64, directory: Identifier128,
-        address: PeerAddress
+        version: UInt16, sender: HostName, receiver: HostName, incarnation: UInt64,
+        directory: Identifier128, address: PeerAddress
     ) {
+        self.version = version
         self.sender = sender
         self.receiver = receiver
         self.incarnation = incarnation
@@ -37,7 +43,7 @@ struct Greeting: Equatable {
 
     var bytes: [UInt8] {
         var buffer = ByteBuffer(bytes: Self.magic)
-        buffer.writeInteger(Self.version, endianness: .little)
+        buffer.writeInteger(self.version, endianness: .little)
         buffer.writeInteger(self.incarnation, endianness: .little)
         buffer.writeInteger(self.directory.low, endianness: .little)
         buffer.writeInteger(self.directory.high, endianness: .little)
@@ -58,12 +64,18 @@ struct Greeting: Equatable {
         case damaged
     }
 
-    init(reading bytes: [UInt8]) throws(Flaw) {
+    /// - Parameters:
+    ///   - bytes: What came.
+    ///   - versions: All that are understood.
+    /// - Throws: Why it is no greeting that can be answered with a welcome.
+    init(
+        reading bytes: [UInt8], versions: ClosedRange<UInt16> = Self.versions
+    ) throws(Flaw) {
         var buffer = ByteBuffer(bytes: bytes)
         guard buffer.readBytes(length: Self.magic.count) == Self.magic,
             let version = buffer.readInteger(endianness: .little, as: UInt16.self)
         else { throw .malformed }
-        guard version == Self.version else { throw .wrongVersion }
+        guard versions.contains(version) else { throw .wrongVersion }
         guard let content = Checksummed.open(bytes) else { throw .damaged }
         buffer.moveWriterIndex(to: content.count)
         guard let incarnation = buffer.readInteger(endianness: .little, as: UInt64.self),
@@ -75,7 +87,7 @@ struct Greeting: Equatable {
             let address = try? PeerAddress(String(decoding: text, as: UTF8.self))
         else { throw .malformed }
         self.init(
-            sender: sender, receiver: receiver, incarnation: incarnation,
+            version: version, sender: sender, receiver: receiver, incarnation: incarnation,
             directory: Identifier128(high: high, low: low), address: address)
     }
 
@@ -88,24 +100,49 @@ struct Greeting: Equatable {
     }
 }
 
-extension Verdict {
-    /// The one frame that goes back on a connection: "HOLDFAST", version, verdict, CRC-32C.
-    var bytes: [UInt8] {
-        let version = Greeting.version
-        return Checksummed.seal(
-            Greeting.magic
-                + [UInt8(truncatingIfNeeded: version), UInt8(version >> 8), self.rawValue])
+/// The one frame that goes back on a connection: "HOLDFAST", version, verdict, CRC-32C.
+///
+/// After `wrongKey` comes the key that was expected (16 bytes), before the checksum.
+struct GreetingAnswer: Equatable {
+    /// The one of the greeting; the newest of the host that answers if it doesn't speak that.
+    var version: UInt16
+    var verdict: Verdict
+    /// With `wrongKey`: the one by which the sender is known.
+    var key: Identifier128?
+
+    init(_ verdict: Verdict, version: UInt16, key: Identifier128? = nil) {
+        self.verdict = verdict
+        self.version = version
+        self.key = verdict == .wrongKey ? key : nil
     }
 
-    /// Reads an answer; one of another version means that the greeting was not understood.
-    init?(reading bytes: [UInt8]) {
+    var bytes: [UInt8] {
+        var out = ByteWriter(reserving: 32)
+        for byte in Greeting.magic { out.write(byte) }
+        out.write(self.version)
+        out.write(self.verdict.rawValue)
+        if let key { out.write(key) }
+        return Checksummed.seal(out.bytes)
+    }
+
+    /// Reads an answer to a greeting of a version; one of another means that it was not understood.
+    init?(reading bytes: [UInt8], to asked: UInt16) {
         guard bytes.count >= 11, bytes.starts(with: Greeting.magic) else { return nil }
-        guard UInt16(bytes[8]) | UInt16(bytes[9]) << 8 == Greeting.version else {
-            self = .wrongVersion
+        self.version = UInt16(bytes[8]) | UInt16(bytes[9]) << 8
+        guard self.version == asked else {
+            self.verdict = .wrongVersion
             return
         }
-        guard let content = Checksummed.open(bytes), content.count == 11 else { return nil }
-        self.init(rawValue: content[10])
+        guard let content = Checksummed.open(bytes), content.count >= 11,
+            let verdict = Verdict(rawValue: content[10])
+        else { return nil }
+        self.verdict = verdict
+        guard content.count > 11 else { return }
+        var rest = ByteReader(Array(content.dropFirst(11)))
+        guard verdict == .wrongKey, let key = try? rest.identifier(), rest.remaining == 0 else {
+            return nil
+        }
+        self.key = key
     }
 }
 

@@ -116,7 +116,10 @@ final class InboundHandler: ChannelInboundHandler {
             bound.value.0.end(with: nil, context: bound.value.1)
         }
         self.phase = .answering(deadline: deadline)
-        let isTaken = self.network.take(question, on: context.channel, from: self.address) {
+        let isTaken = self.network.take(
+            question, on: context.channel, from: self.address,
+            key: context.pipeline.syncOperations.peerIdentity
+        ) {
             bound.value.0.end(with: $0, context: bound.value.1)
         }
         if !isTaken { self.reject(.tooMany, context: context) }
@@ -136,13 +139,16 @@ final class InboundHandler: ChannelInboundHandler {
     }
 
     private func answer(_ frame: [UInt8], context: ChannelHandlerContext) {
-        let verdict: Verdict
+        let answer: GreetingAnswer
         guard frame.count <= Greeting.byteLimit else {
             return self.reject(.noGreeting, context: context)
         }
         do throws(Greeting.Flaw) {
-            let greeting = try Greeting(reading: frame)
-            verdict = self.network.judge(greeting, from: context.channel)
+            let greeting = try Greeting(reading: frame, versions: self.network.versions)
+            let verdict = self.network.judge(
+                greeting, key: context.pipeline.syncOperations.peerIdentity, from: context.channel)
+            answer = GreetingAnswer(
+                verdict, version: greeting.version, key: self.network.key(of: greeting.sender))
             if verdict == .welcome {
                 self.sender = greeting.sender
                 self.phase = .receiving(from: greeting.sender)
@@ -151,13 +157,14 @@ final class InboundHandler: ChannelInboundHandler {
             switch error {
             case .malformed: return self.reject(.noGreeting, context: context)
             case .damaged: return self.reject(.damaged, context: context)
-            case .wrongVersion: verdict = .wrongVersion
+            case .wrongVersion:
+                answer = GreetingAnswer(.wrongVersion, version: self.network.versions.upperBound)
             }
         }
         var buffer = context.channel.allocator.buffer(capacity: 32)
-        buffer.writeOpening(verdict.bytes)
+        buffer.writeOpening(answer.bytes)
         context.writeAndFlush(self.wrapOutboundOut(buffer), promise: nil)
-        if verdict != .welcome { self.reject(.refused(verdict), context: context) }
+        if answer.verdict != .welcome { self.reject(.refused(answer.verdict), context: context) }
     }
 
     private func reject(_ reason: Rejection, context: ChannelHandlerContext) {

@@ -2,6 +2,7 @@ internal import Glibc
 package import HoldfastCore
 package import NIOCore
 internal import NIOPosix
+internal import NIOTLS
 
 /// One question to a host that does not know this one, and one answer; then the connection ends.
 ///
@@ -13,7 +14,7 @@ package enum Inquiry {
     /// The greatest answer, in bytes.
     package static let answerBytes = 64 * 1024
     /// How many questions of strangers a host answers at the same time.
-    static let countLimit = 16
+    static let countLimit = 128
     /// How long an answer may take.
     package static let answerTime = Duration.seconds(10)
 
@@ -25,13 +26,26 @@ package enum Inquiry {
         case noAnswer
     }
 
+    /// What came back, and from whom.
+    package struct Answer: Equatable, Sendable {
+        package var bytes: [UInt8]
+        /// The key that the other end has shown; `nil` without TLS.
+        package var key: Identifier128?
+    }
+
     /// Asks whoever listens at an address.
     ///
+    /// - Parameters:
+    ///   - address: Where.
+    ///   - security: How the connection is protected; `nil`: not at all.
+    ///   - loop: The event loop of the connection.
+    ///   - question: Makes the question, once the other end has shown its key.
     /// - Returns: The answer, or fails with `Failure`.
     package static func ask(
-        _ question: [UInt8], at address: PeerAddress, on loop: any EventLoop
-    ) -> EventLoopFuture<[UInt8]> {
-        let promise = loop.makePromise(of: [UInt8].self)
+        at address: PeerAddress, with security: PeerSecurity?, on loop: any EventLoop,
+        _ question: @escaping @Sendable (Identifier128?) -> [UInt8]
+    ) -> EventLoopFuture<Answer> {
+        let promise = loop.makePromise(of: Answer.self)
         let limit = TimeAmount(Self.answerTime + .seconds(1))
         let timeout = loop.scheduleTask(in: limit) { promise.fail(Failure.noAnswer) }
         promise.futureResult.whenComplete { _ in timeout.cancel() }
@@ -40,15 +54,15 @@ package enum Inquiry {
             .channelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
                     try EndedByError.guarding(channel)
-                    try channel.pipeline.syncOperations.addHandler(AnswerHandler(promise))
+                    let pipeline = channel.pipeline.syncOperations
+                    if let security { try pipeline.addHandler(security.clientHandler()) }
+                    try pipeline.addHandler(
+                        AnswerHandler(promise, isPlain: security == nil, question))
                 }
             }
         bootstrap.connect(host: address.host, port: Int(address.port)).whenComplete { result in
             switch result {
             case .success(let channel):
-                var buffer = ByteBuffer()
-                buffer.writeOpening(Self.frame(question))
-                channel.writeAndFlush(buffer, promise: nil)
                 promise.futureResult.whenComplete { _ in channel.close(promise: nil) }
             case .failure(let error):
                 promise.fail(Failure.notReached(why: Self.text(error)))
@@ -82,11 +96,38 @@ package enum Inquiry {
 /// Waits for the one frame that answers a question.
 private final class AnswerHandler: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
+    typealias OutboundOut = ByteBuffer
 
-    private let promise: EventLoopPromise<[UInt8]>
+    private let promise: EventLoopPromise<Inquiry.Answer>
+    private let isPlain: Bool
+    private let question: (Identifier128?) -> [UInt8]
     private var splitter = FrameSplitter()
 
-    init(_ promise: EventLoopPromise<[UInt8]>) { self.promise = promise }
+    init(
+        _ promise: EventLoopPromise<Inquiry.Answer>, isPlain: Bool,
+        _ question: @escaping (Identifier128?) -> [UInt8]
+    ) {
+        self.promise = promise
+        self.isPlain = isPlain
+        self.question = question
+    }
+
+    func channelActive(context: ChannelHandlerContext) {
+        if self.isPlain { self.ask(context) }
+        context.fireChannelActive()
+    }
+
+    func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
+        if case .handshakeCompleted? = event as? TLSUserEvent { self.ask(context) }
+        context.fireUserInboundEventTriggered(event)
+    }
+
+    private func ask(_ context: ChannelHandlerContext) {
+        var buffer = ByteBuffer()
+        buffer.writeOpening(
+            Inquiry.frame(self.question(context.pipeline.syncOperations.peerIdentity)))
+        context.writeAndFlush(self.wrapOutboundOut(buffer), promise: nil)
+    }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         self.splitter.append(self.unwrapInboundIn(data))
@@ -97,7 +138,8 @@ private final class AnswerHandler: ChannelInboundHandler {
             guard let answer = Inquiry.content(of: frame) else {
                 return self.promise.fail(Inquiry.Failure.noAnswer)
             }
-            self.promise.succeed(answer)
+            self.promise.succeed(
+                Inquiry.Answer(bytes: answer, key: context.pipeline.syncOperations.peerIdentity))
         } catch {
             self.promise.fail(Inquiry.Failure.noAnswer)
         }

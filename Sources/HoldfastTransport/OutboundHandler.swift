@@ -1,4 +1,5 @@
 internal import NIOCore
+internal import NIOTLS
 
 /// The reading side of a connection that this host dialled: one answer, then the end.
 final class OutboundHandler: ChannelInboundHandler {
@@ -22,16 +23,28 @@ final class OutboundHandler: ChannelInboundHandler {
             guard let frame = try self.splitter.nextOpening(limit: Greeting.byteLimit) else {
                 return
             }
-            guard let verdict = Verdict(reading: frame), !self.splitter.isAmidFrame else {
+            guard let answer = GreetingAnswer(reading: frame, to: self.link.version),
+                !self.splitter.isAmidFrame
+            else {
                 return self.reject(context: context)
             }
             self.isAnswered = true
-            guard self.link.answered(verdict, attempt: self.attempt) else {
+            guard self.link.answered(answer, attempt: self.attempt) else {
                 return context.close(promise: nil)
             }
         } catch {
             self.reject(context: context)
         }
+    }
+
+    func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
+        if case .handshakeCompleted? = event as? TLSUserEvent {
+            let key = context.pipeline.syncOperations.peerIdentity
+            if !self.link.shookHands(with: key, attempt: self.attempt) {
+                context.close(promise: nil)
+            }
+        }
+        context.fireUserInboundEventTriggered(event)
     }
 
     func channelInactive(context: ChannelHandlerContext) {

@@ -26,7 +26,7 @@ final class PeerLink {
     private(set) var droppedFrameCount: UInt64 = 0
 
     /// `nil` until the peer has said where it listens.
-    private var address: PeerAddress?
+    private(set) var address: PeerAddress?
     private let loop: any EventLoop
     private var network: PeerNetwork?
     private var phase = Phase.idle
@@ -76,6 +76,8 @@ final class PeerLink {
 
     func start(reportingTo network: PeerNetwork) {
         self.network = network
+        self.isPlain = network.security?.allowsPlain ?? true
+        self.version = network.versions.upperBound
         self.dial()
     }
 
@@ -190,12 +192,18 @@ final class PeerLink {
         }
     }
 
+    /// The version of the protocol that the other host is greeted with.
+    private(set) var version = Greeting.versions.upperBound
+    /// Whether the present try goes without TLS.
+    private var isPlain = false
+
     private func dial() {
         if case .stopped = self.phase { return }
         guard let address = self.address else { return self.phase = .idle }
         self.attempt += 1
         self.phase = .dialling(since: .now())
         let attempt = self.attempt
+        let security = self.isPlain ? nil : self.network?.security
         let this = NIOLoopBound(self, eventLoop: self.loop)
         let bootstrap = ClientBootstrap(group: self.loop)
             .connectTimeout(Self.connectTime)
@@ -213,6 +221,9 @@ final class PeerLink {
                     // again.
                     try? channel.syncOptions?.setOption(
                         .tcpOption(.retransmissionLimit), value: 1000)
+                    if let security {
+                        try channel.pipeline.syncOperations.addHandler(security.clientHandler())
+                    }
                     try channel.pipeline.syncOperations.addHandler(
                         OutboundHandler(link: this.value, attempt: attempt))
                 }
@@ -236,7 +247,7 @@ final class PeerLink {
 
     private func connected(_ channel: any Channel, attempt: UInt64) {
         guard attempt == self.attempt, case .dialling = self.phase, channel.isActive,
-            let greeting = self.network?.greeting(to: self.host)
+            let greeting = self.network?.greeting(to: self.host, version: self.version)
         else {
             channel.close(promise: nil)
             return
@@ -245,6 +256,11 @@ final class PeerLink {
             if attempt == self.attempt { channel.close(promise: nil) }
         }
         self.phase = .greeting(channel, deadline: deadline)
+        // Otherwise nothing is said until the other end has shown its key.
+        if self.isPlain { self.greet(greeting, on: channel) }
+    }
+
+    private func greet(_ greeting: Greeting, on channel: any Channel) {
         var buffer = ByteBuffer()
         buffer.writeOpening(greeting.bytes)
         channel.writeAndFlush(buffer, promise: nil)
@@ -253,13 +269,35 @@ final class PeerLink {
 
 /// Reports of a connection's handler.
 extension PeerLink {
+    /// The handshake is over; greets the other end, if it is who it should be.
+    ///
     /// - Returns: Whether the connection may go on.
-    func answered(_ verdict: Verdict, attempt: UInt64) -> Bool {
+    func shookHands(with key: Identifier128?, attempt: UInt64) -> Bool {
+        guard attempt == self.attempt, case .greeting(let channel, _) = self.phase,
+            let network = self.network
+        else { return false }
+        guard let key, key == network.key(of: self.host) else {
+            network.linkRefused(.impostor, by: self.host)
+            return false
+        }
+        self.greet(network.greeting(to: self.host, version: self.version), on: channel)
+        return true
+    }
+
+    /// - Returns: Whether the connection may go on.
+    func answered(_ answer: GreetingAnswer, attempt: UInt64) -> Bool {
         guard attempt == self.attempt, case .greeting(let channel, let deadline) = self.phase
         else { return false }
         deadline.cancel()
-        guard verdict == .welcome else {
-            self.network?.linkRefused(verdict, by: self.host)
+        guard answer.verdict == .welcome else {
+            if answer.verdict == .wrongVersion, answer.version < self.version,
+                self.network?.versions.contains(answer.version) == true
+            {
+                // The next try goes in the version of that host.
+                self.version = answer.version
+            } else {
+                self.network?.linkRefused(answer.verdict, by: self.host, knowing: answer.key)
+            }
             return false
         }
         self.phase = .up(channel, since: .now())
@@ -291,9 +329,14 @@ extension PeerLink {
         var wasUp = false
         switch self.phase {
         case .stopped: return
-        case .greeting(_, let deadline): deadline.cancel()
+        case .greeting(_, let deadline):
+            deadline.cancel()
+            // The other host may speak only the other way.
+            if self.network?.security?.allowsPlain == true { self.isPlain.toggle() }
         case .up(_, let since):
             wasUp = true
+            // It may come back with another release.
+            self.version = self.network?.versions.upperBound ?? self.version
             self.dropUnsent()
             if since + Self.provenTime <= .now() { self.backoff = Backoff() }
         case .idle, .dialling, .waiting: break

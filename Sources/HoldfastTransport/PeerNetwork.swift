@@ -16,16 +16,25 @@ package final class PeerNetwork {
     package private(set) var localAddress: PeerAddress?
     /// Connections that were closed because of what they sent, or did not send.
     package private(set) var rejectionCount: UInt64 = 0
+    /// Gets each socket that asks for streams, for a `Switchboard`; nobody has shown a key on it yet.
+    package var onStreams: ((CInt) -> Void)?
 
     private let incarnation: UInt64
     private let directory: Identifier128
     private let silence: TimeAmount
+    /// `nil`: nothing is protected.
+    let security: PeerSecurity?
+    /// The versions of the protocol that this host speaks.
+    let versions: ClosedRange<UInt16>
+    private var measure = HandshakeMeasure()
     private let listen: PeerAddress
+    private let address: PeerAddress?
     private let loop: any EventLoop
     private var peers: [HostName: Peer] = [:]
     /// Hosts that were removed, and are told so.
     private var removed: Set<HostName> = []
-    private var ungreeted: [ObjectIdentifier: any Channel] = [:]
+    /// Connections that have not greeted yet.
+    private var ungreeted = Strangers()
     /// Connections of strangers that wait for an answer.
     private var inquiries: [ObjectIdentifier: any Channel] = [:]
     private var listener: (any Channel)?
@@ -39,6 +48,8 @@ package final class PeerNetwork {
         var inbound: (any Channel)?
         /// The process at the other end of `inbound`.
         var incarnation: UInt64?
+        /// Where that connection came from, which may be another address than the host gives.
+        var origin: String?
         /// When the last frame came.
         var heard = NIODeadline.uptimeNanoseconds(0)
     }
@@ -49,19 +60,26 @@ package final class PeerNetwork {
     ///     hosts under one name.
     ///   - directory: The data directory that speaks for this host.
     ///   - listen: The address to listen at; port 0 means any free port.
+    ///   - address: The one to tell others, if it is another one.
     ///   - silence: A process that lives is heard more often than this.
+    ///   - security: How connections are protected; without it they are open to all.
+    ///   - versions: The versions of the protocol to speak; by default all that are known.
     ///   - loop: The event loop of all calls, this one included.
     ///   - delegate: Gets all callbacks; kept until `stop`.
     package init(
         local: HostName, incarnation: UInt64, directory: Identifier128, listen: PeerAddress,
-        silence: Duration, loop: any EventLoop, delegate: any PeerNetworkDelegate
+        address: PeerAddress? = nil, silence: Duration, security: PeerSecurity? = nil,
+        versions: ClosedRange<UInt16>? = nil, loop: any EventLoop, delegate: any PeerNetworkDelegate
     ) {
         loop.preconditionInEventLoop()
         self.local = local
         self.incarnation = incarnation
         self.directory = directory
         self.silence = TimeAmount(silence)
+        self.security = security
+        self.versions = versions ?? Greeting.versions
         self.listen = listen
+        self.address = address
         self.loop = loop
         self.delegate = delegate
     }
@@ -81,8 +99,10 @@ package final class PeerNetwork {
         let names = Set(peers.map(\.host))
         for name in self.peers.keys.sorted() where !names.contains(name) { self.drop(name) }
         for peer in peers where peer.host != self.local {
-            // Another directory is another host under the same name.
-            if let known = self.peers[peer.host], known.listed.directory != peer.directory {
+            // Another directory is another host under the same name. An old key must not speak on.
+            if let known = self.peers[peer.host],
+                known.listed.directory != peer.directory || known.listed.key != peer.key
+            {
                 self.drop(peer.host)
             }
             if let known = self.peers[peer.host] {
@@ -128,6 +148,10 @@ package final class PeerNetwork {
             .childChannelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
                     try EndedByError.guarding(channel)
+                    if let security = this.value.security {
+                        try channel.pipeline.syncOperations.addHandler(
+                            DoorHandler(network: this.value, security: security))
+                    }
                     try channel.pipeline.syncOperations.addHandler(
                         InboundHandler(network: this.value))
                 }
@@ -150,7 +174,7 @@ package final class PeerNetwork {
             closings.append(peer.link.stop())
             if let channel = peer.inbound { closings.append(channel.close()) }
         }
-        closings += self.ungreeted.values.map { $0.close() }
+        closings += self.ungreeted.channels.map { $0.close() }
         closings += self.inquiries.values.map { $0.close() }
         if let listener = self.listener { closings.append(listener.close()) }
         return EventLoopFuture.andAllComplete(closings, on: self.loop)
@@ -216,11 +240,24 @@ package final class PeerNetwork {
 extension PeerNetwork {
     /// Whether a new connection may stay until it has greeted.
     func mayStay(_ channel: any Channel) -> Bool {
-        guard !self.isStopped, self.ungreeted.count < Limits.ungreetedConnectionCount else {
-            return false
+        guard !self.isStopped else { return false }
+        if let oldest = self.ungreeted.add(channel) {
+            self.reject(.tooMany, from: oldest.remoteAddress.flatMap(PeerAddress.init(socket:)))
+            oldest.close(promise: nil)
         }
-        self.ungreeted[ObjectIdentifier(channel)] = channel
         return true
+    }
+
+    private func letGo(_ channel: any Channel) { self.ungreeted.remove(channel) }
+
+    /// Whether one more handshake may begin now.
+    func mayShakeHands(from address: PeerAddress?) -> Bool {
+        let host = address?.host ?? ""
+        let isKnown = self.peers.values.contains {
+            $0.link.address?.host == host || $0.origin == host
+        }
+        let second = Int64(NIODeadline.now().uptimeNanoseconds / 1_000_000_000)
+        return self.measure.take(from: host, isKnown: isKnown, in: second)
     }
 
     /// Answers a greeting, and if all is well makes `channel` the connection from that host.
@@ -231,12 +268,24 @@ extension PeerNetwork {
     /// the system closes the connection; but not while that still has bytes which the network did
     /// not let through, so that a host whose agent is started anew after a cut would be shut out for
     /// seconds.
-    func judge(_ greeting: Greeting, from channel: any Channel) -> Verdict {
+    ///
+    /// - Parameters:
+    ///   - greeting: What the other end says.
+    ///   - key: What it has shown; `nil` without TLS.
+    ///   - channel: The connection.
+    /// - Returns: The answer.
+    func judge(
+        _ greeting: Greeting, key: Identifier128?, from channel: any Channel
+    ) -> Verdict {
         guard greeting.receiver == self.local else { return .wrongReceiver }
         guard var peer = self.peers[greeting.sender] else {
             return self.removed.contains(greeting.sender) ? .removed : .unknownSender
         }
         guard peer.listed.directory == greeting.directory else { return .removed }
+        // Without TLS nobody would be here, unless that is allowed.
+        guard key == peer.listed.key || key == nil && self.security?.allowsPlain != false else {
+            return .wrongKey
+        }
         guard
             peer.inbound == nil || peer.incarnation == greeting.incarnation
                 || peer.heard + self.silence <= .now()
@@ -244,9 +293,10 @@ extension PeerNetwork {
         let earlier = peer.inbound
         peer.incarnation = greeting.incarnation
         peer.inbound = channel
+        peer.origin = channel.origin
         peer.heard = .now()
         self.peers[greeting.sender] = peer
-        self.ungreeted[ObjectIdentifier(channel)] = nil
+        self.letGo(channel)
         earlier?.close(promise: nil)
         peer.link.redirect(to: greeting.address)
         peer.link.hurry()
@@ -258,12 +308,16 @@ extension PeerNetwork {
     /// - Returns: Whether there is room for one more question.
     func take(
         _ question: [UInt8], on channel: any Channel, from address: PeerAddress?,
-        _ answer: @escaping ([UInt8]) -> Void
+        key: Identifier128?, _ answer: @escaping ([UInt8]) -> Void
     ) -> Bool {
-        self.ungreeted[ObjectIdentifier(channel)] = nil
-        guard self.inquiries.count < Inquiry.countLimit, !question.isEmpty else { return false }
+        self.letGo(channel)
+        let origin = channel.origin
+        let others = self.inquiries.values.count { $0.origin == origin }
+        guard self.inquiries.count < Inquiry.countLimit, others < Inquiry.countLimit / 2,
+            !question.isEmpty
+        else { return false }
         self.inquiries[ObjectIdentifier(channel)] = channel
-        self.delegate?.asked(question, from: address, answer)
+        self.delegate?.asked(question, from: address, key: key, answer)
         return true
     }
 
@@ -278,7 +332,7 @@ extension PeerNetwork {
     }
 
     func ended(_ channel: any Channel, of host: HostName?) {
-        self.ungreeted[ObjectIdentifier(channel)] = nil
+        self.letGo(channel)
         self.inquiries[ObjectIdentifier(channel)] = nil
         if let host, self.peers[host]?.inbound === channel { self.peers[host]?.inbound = nil }
     }
@@ -291,17 +345,23 @@ extension PeerNetwork {
 
 /// Reports of connections that this host dialled.
 extension PeerNetwork {
-    func greeting(to host: HostName) -> Greeting {
+    func greeting(to host: HostName, version: UInt16) -> Greeting {
         // Port 0 stands for the one that the system has chosen.
-        let address = self.listen.port == 0 ? self.localAddress ?? self.listen : self.listen
+        let bound = self.listen.port == 0 ? self.localAddress ?? self.listen : self.listen
         return Greeting(
-            sender: self.local, receiver: host, incarnation: self.incarnation,
-            directory: self.directory, address: address)
+            version: version, sender: self.local, receiver: host, incarnation: self.incarnation,
+            directory: self.directory, address: self.address ?? bound)
     }
+
+    /// The key that a peer must show.
+    func key(of host: HostName) -> Identifier128? { self.peers[host]?.listed.key }
 
     func linkIsUp(to host: HostName) { self.delegate?.peerUp(host) }
     func linkIsDown(to host: HostName) { self.delegate?.peerDown(host) }
-    func linkRefused(_ verdict: Verdict, by host: HostName) {
+    func linkRefused(
+        _ verdict: Verdict, by host: HostName, knowing key: Identifier128? = nil
+    ) {
+        if let key { self.delegate?.isKnown(by: key, to: host) }
         self.delegate?.refused(verdict, by: host)
     }
 }

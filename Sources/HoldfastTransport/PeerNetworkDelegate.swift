@@ -17,12 +17,16 @@ package protocol PeerNetworkDelegate: AnyObject {
     func rejected(_ reason: Rejection, from address: PeerAddress?, count: UInt64)
     /// The host at the address of `host` refused our greeting; it is greeted again with each try.
     func refused(_ verdict: Verdict, by host: HostName)
+    /// Another host knows this one by another key than it has.
+    func isKnown(by key: Identifier128, to host: HostName)
     /// A host that belongs to no cluster asks something.
     ///
     /// - Parameters:
     ///   - question: 1 to `Inquiry.questionBytes` bytes, as a stranger sent them.
     ///   - address: The address of the other end.
+    ///   - key: The key that it has shown; `nil` without TLS.
     ///   - answer: Takes up to `Inquiry.answerBytes` bytes, once, on the event loop.
     func asked(
-        _ question: [UInt8], from address: PeerAddress?, _ answer: @escaping ([UInt8]) -> Void)
+        _ question: [UInt8], from address: PeerAddress?, key: Identifier128?,
+        _ answer: @escaping ([UInt8]) -> Void)
 }

@@ -4,6 +4,8 @@ package enum Rejection: Hashable, Sendable, CustomStringConvertible {
     case noGreeting
     /// There are too many connections that have not greeted yet.
     case tooMany
+    /// It did not begin with TLS.
+    case notProtected
     /// The greeting was refused for this reason.
     case refused(Verdict)
     /// A frame was empty or longer than allowed.
@@ -19,6 +21,7 @@ package enum Rejection: Hashable, Sendable, CustomStringConvertible {
         switch self {
         case .noGreeting: "it did not greet as a holdfast peer"
         case .tooMany: "too many connections that have not greeted"
+        case .notProtected: "it is not protected by TLS, which 'insecure: true' alone would allow"
         case .refused(let verdict): verdict.description
         case .badLength(let length): "it announced a frame of \(length) bytes"
         case .damaged: "a frame was damaged on its way: its checksum is wrong"

@@ -10,6 +10,10 @@ package enum Verdict: UInt8, Hashable, Sendable, CaseIterable, CustomStringConve
     case nameTaken = 4
     /// The sender's data directory belonged to the cluster, and was removed or replaced.
     case removed = 5
+    /// The sender has shown another key than that of the host it says it is.
+    case wrongKey = 6
+    /// Whoever took the connection has shown another key than the host that was dialled; never sent.
+    case impostor = 7
 
     package var description: String {
         switch self {
@@ -18,6 +22,8 @@ package enum Verdict: UInt8, Hashable, Sendable, CaseIterable, CustomStringConve
         case .wrongReceiver: "it was meant for a host of another name at this address"
         case .unknownSender: "it knows no host of that name"
         case .nameTaken: "another process speaks for that host: two hosts have one name"
+        case .wrongKey: "it knows this host by another key"
+        case .impostor: "whoever is at its address has another key than that host"
         case .removed: "its data directory was removed from the cluster"
         }
     }

@@ -16,11 +16,32 @@ extension TestBackend {
         self.take("found \(name)", answer)
     }
 
-    package func join(
-        _ address: PeerAddress, replacing replaced: HostName?,
-        _ answer: @escaping Answer<MembershipDocument>
+    package func invite(
+        _ request: InvitationRequest, _ answer: @escaping Answer<InvitationDocument>
     ) {
-        self.take("join \(address) for \(replaced?.text ?? "nobody")", answer)
+        self.membershipOrders.append(
+            "invite \(request.uses) for \(request.span.inSeconds), \(request.host?.text ?? "any"), "
+                + "\(request.replaces?.text ?? "nobody"), \(request.accepted?.number ?? 0)")
+        answer(
+            .success(
+                InvitationDocument(
+                    invitation: Self.invitation.text, uses: request.uses,
+                    until: "2026-12-24T17:00:00Z")))
+    }
+
+    package static let invitation = Invitation(
+        number: 7, secret: Identifier128(high: 1, low: 2),
+        addresses: (try? PeerAddress("127.0.0.1:7411")).map { [$0] } ?? [])
+
+    package func join(_ request: JoinRequest, _ answer: @escaping Answer<MembershipDocument>) {
+        let place = request.address.map { "\($0)" } ?? "there"
+        self.take(
+            "join \(place) for \(request.replaces?.text ?? "nobody") "
+                + "by \(request.invitation?.number ?? 0)", answer)
+    }
+
+    package func rekey(_ answer: @escaping Answer<MembershipDocument>) {
+        self.take("rekey", answer)
     }
 
     package func leave(

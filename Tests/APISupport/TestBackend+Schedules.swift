@@ -10,7 +10,7 @@ extension TestBackend {
 
     package func next(_ key: Key, count: Int, _ answer: @escaping Answer<NextTicks>) {
         let row = NextTicks.Row(
-            tick: "2026-07-01T02:30:00+02:00", runs: nil, left: 60,
+            tick: "2020-07-01T02:30:00+02:00", runs: nil, left: 60,
             note: "the first of two: the clock is set back later")
         self.known(key, answer) {
             NextTicks(

@@ -11,7 +11,7 @@ package final class TestBackend: JobBackend, LockBackend, ScheduleBackend, Entry
 
     package private(set) var documents: [String: KeyDocument] = [:]
     package private(set) var eventSubscribers: [Int: Subscriber<EventDocument>] = [:]
-    package private(set) var logSubscribers: [Int: Subscriber<[UInt8]>] = [:]
+    package private(set) var logSubscribers: [Int: Subscriber<LogPiece>] = [:]
     package private(set) var questions: [WhereisQuestion] = []
     package private(set) var queries: [KeyQuery] = []
     private var events: [EventDocument] = []
@@ -140,6 +140,22 @@ package final class TestBackend: JobBackend, LockBackend, ScheduleBackend, Entry
                     summary: self.hasQuorum ? "3 of 3 hosts; 1 job runs" : "no quorum: 1 of 3")))
     }
 
+    package func runs(_ key: Key, stale: Bool, _ answer: @escaping Answer<RunList>) {
+        guard self.documents[key.text] != nil else { return answer(.failure(.unknownKey(key))) }
+        var ending = EndingDocument(
+            token: 1, host: "h1", how: .exited, code: 3, at: Self.at, ran: 90)
+        ending.failed = true
+        answer(.success(RunList(runs: [ending])))
+    }
+
+    package func previous(_ key: Key, _ answer: @escaping Answer<PreviousList>) {
+        answer(
+            .success(
+                PreviousList(
+                    previous: self.documents[key.text]?.job.map { [.init(until: Self.at, job: $0)] }
+                        ?? [])))
+    }
+
     @discardableResult
     package func apply(
         _ jobs: [(Key, JobSpec)], _ answer: @escaping Answer<ApplyResult>
@@ -228,9 +244,20 @@ package final class TestBackend: JobBackend, LockBackend, ScheduleBackend, Entry
         return { self.eventSubscribers[number] = nil }
     }
 
+    package func events(_ query: EventQuery, _ answer: @escaping Answer<EventList>) {
+        let events = self.events.filter { query.key == nil || $0.key == query.key?.text }
+        answer(
+            .success(EventList(events: events.suffix(query.count), index: self.events.last?.index)))
+    }
+
+    private static func send(_ bytes: [UInt8], to subscriber: Subscriber<LogPiece>) {
+        guard let host = try? HostName("h1") else { return }
+        subscriber(.element(.output(bytes, host: host, run: 0)))
+    }
+
     package func logs(
-        _ key: Key, lines: Int, follow: Bool, refusal: @escaping (_ user: String?) -> APIFailure?,
-        _ subscriber: @escaping Subscriber<[UInt8]>
+        _ key: Key, _ question: LogQuestion, refusal: @escaping (_ user: String?) -> APIFailure?,
+        _ subscriber: @escaping Subscriber<LogPiece>
     ) -> Cancellation {
         guard let document = self.documents[key.text] else {
             subscriber(.ended(.unknownKey(key)))
@@ -241,8 +268,8 @@ package final class TestBackend: JobBackend, LockBackend, ScheduleBackend, Entry
             return {}
         }
         subscriber(.opened)
-        for _ in 0..<lines { subscriber(.element(self.logLine)) }
-        guard follow else {
+        for _ in 0..<question.lines { Self.send(self.logLine, to: subscriber) }
+        guard question.follow else {
             subscriber(.ended(nil))
             return {}
         }
@@ -265,7 +292,7 @@ package final class TestBackend: JobBackend, LockBackend, ScheduleBackend, Entry
     }
 
     package func write(_ bytes: [UInt8]) {
-        for subscriber in self.logSubscribers.values { subscriber(.element(bytes)) }
+        for subscriber in self.logSubscribers.values { Self.send(bytes, to: subscriber) }
     }
 
     package func endLogs(_ failure: APIFailure?) {

@@ -5,7 +5,8 @@ import Glibc
 ///     holdfast-benchmark DIRECTORY [PART…]
 ///
 /// DIRECTORY must be empty, on the disk to be measured, and its path short. A PART is one of
-/// `guard`, `changes`, `locks`, `child`, `host`, `crowd`, `sizes`, `schedules`, `sequences`, `votes`;
+/// `guard`, `changes`, `locks`, `child`, `host`, `crowd`, `sizes`, `schedules`, `sequences`, `votes`,
+/// `failures`, `forgetting`;
 /// without one, all are measured. The table goes to standard output; exit status 0 if every target was met, 1 if not,
 /// 70 when something could not be measured.
 ///
@@ -14,7 +15,7 @@ import Glibc
 enum Benchmark {
     private static let parts = [
         "sizes", "guard", "changes", "locks", "child", "crowd", "host", "schedules",
-        "sequences", "votes",
+        "sequences", "votes", "failures", "forgetting",
     ]
     private static let fastTerm = 2.0
     private static let usualTerm = 6.0
@@ -69,7 +70,7 @@ enum Benchmark {
     ) throws {
         var measured = report
         defer { report = measured }
-        if !parts.isSubset(of: ["sizes", "guard", "schedules", "sequences", "votes"]) {
+        if !parts.isDisjoint(with: ["changes", "locks", "child", "host", "crowd"]) {
             try Self.measureUsual(directory, parts, floors, &measured)
         }
         if parts.contains("schedules") {
@@ -87,6 +88,14 @@ enum Benchmark {
                 try VoteFigures.measure(cluster, values: 10_000, target: 0.05, &measured)
                 try VoteFigures.measure(
                     cluster, values: 200_000, target: Self.usualTerm / 3, &measured)
+            }
+        }
+        let apart = [
+            ("failures", FailureFigures.measure), ("forgetting", ForgettingFigures.measure),
+        ]
+        for (name, measure) in apart where parts.contains(name) {
+            try Cluster.run("\(directory)/\(name)", term: Self.usualTerm) {
+                try measure($0, &measured)
             }
         }
         guard parts.contains("host") else { return }

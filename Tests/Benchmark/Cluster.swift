@@ -28,19 +28,27 @@ final class Cluster {
         self.term = term
         self.signposts = try Signposts(directory + "/signposts")
         var hosts: [Host] = []
-        for (index, port) in try FreePorts.take(3).enumerated() {
-            hosts.append(try Host("h\(index + 1)", in: directory, port: port))
+        let ports = try FreePorts.take(6)
+        for index in 0..<3 {
+            hosts.append(
+                try Host(
+                    "h\(index + 1)", in: directory, port: ports[index], pagePort: ports[3 + index]))
         }
         self.hosts = hosts
         for host in hosts { try self.configure(host) }
     }
+
+    /// Whether hosts talk without TLS, to see what that costs.
+    private static let isPlain = getenv("HOLDFAST_PLAIN") != nil
 
     private func configure(_ host: Host) throws(Trouble) {
         let text = """
             name: \(host.name)
             listen: 127.0.0.1:\(host.port)
             \(getuid() == 0 ? "users: any" : "")
+            http: 127.0.0.1:\(host.pagePort)
             lease: {term: \(Int(self.term))s}
+            \(Self.isPlain ? "insecure: true" : "")
 
             """
         let file = open(host.file, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o644)
@@ -59,7 +67,10 @@ final class Cluster {
         }
         _ = try first.api.found("benchmark")
         for host in self.hosts.dropFirst() {
-            _ = try host.api.join("127.0.0.1:\(first.port)")
+            _ =
+                try Self.isPlain
+                ? host.api.join(at: "127.0.0.1:\(first.port)")
+                : host.api.join(first.api.invite().invitation)
         }
         try Clock.wait(30, until: "all vote") { (try? first.api.voters().voters.count) == 3 }
     }
@@ -85,8 +96,13 @@ final class Cluster {
     func job(host: String? = nil, more: String = "") throws -> JobDocument {
         let command = self.signposts.command.map { "'\($0)'" }.joined(separator: ", ")
         let place = host.map { "hosts: {require: {host: \($0)}}, " } ?? ""
+        return try Self.job("command: [\(command)], \(place)\(more)")
+    }
+
+    /// A job of these fields, as YAML.
+    static func job(_ fields: String) throws -> JobDocument {
         let file = try JobsFile.read(
-            text: "version: 1\njobs:\n  job: {command: [\(command)], \(place)\(more)}\n",
+            text: "version: 1\njobs:\n  job: {\(fields)}\n",
             file: "jobs.yaml")
         guard let job = file.jobs.first else { throw Trouble("there is no job") }
         return JobDocument(job.spec)

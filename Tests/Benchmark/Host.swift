@@ -7,15 +7,17 @@ final class Host {
     let name: String
     let folder: String
     let port: UInt16
+    let pagePort: UInt16
     /// Of the guard's control group.
     let guardName: String
     private(set) var agent: Spawned?
     private(set) var guardProcess: Spawned?
 
-    init(_ name: String, in directory: String, port: UInt16) throws(Trouble) {
+    init(_ name: String, in directory: String, port: UInt16, pagePort: UInt16) throws(Trouble) {
         self.name = name
         self.folder = directory + "/" + name
         self.port = port
+        self.pagePort = pagePort
         let place = directory.split(separator: "/").suffix(2).joined(separator: "-")
         self.guardName = "\(place)-\(name)"
         guard mkdir(self.folder, 0o755) == 0 else { throw .system("make \(self.folder)") }
@@ -44,6 +46,11 @@ final class Host {
         self.guardProcess?.signal(SIGKILL)
         self.agent?.kill()
         self.guardProcess?.kill()
+    }
+
+    /// In megabytes that are resident.
+    func agentSize() throws(Trouble) -> Double {
+        try ProcessFacts.memory(self.agent?.processID ?? 0, "Rss") / 1000
     }
 
     var isAlive: Bool { self.agent?.isAlive ?? false && self.guardProcess?.isAlive ?? false }

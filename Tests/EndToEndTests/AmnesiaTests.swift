@@ -133,12 +133,12 @@ extension EndToEndTests {
                     try first.api.status().quorum.have == 2
                 }
 
-                let taken = #expect(throws: APIFailure.self) { try third.api.join(first.address) }
+                let taken = #expect(throws: APIFailure.self) { try third.join(first) }
                 #expect(taken?.exitStatus == .configuration)
                 #expect(taken?.next.contains("--replace h3") == true)
                 // Once its old session is over.
                 Instant.pause(cluster.term + 1)
-                let document = try third.api.join(first.address, replacing: "h3")
+                let document = try third.join(first, replacing: "h3")
                 #expect(document.voters == ["h1", "h2", "h3"])
                 try self.waitUntilVoting(third)
                 cluster.hosts[1].kill()

@@ -32,7 +32,7 @@ extension EndToEndTests {
                     guard let status = try? holder.api.status() else { return false }
                     return status.clusterID == nil
                 }
-                let back = try holder.api.join(other.address)
+                let back = try holder.join(other)
                 #expect(back.hosts.count == 4 && back.voters == left.voters)
                 try cluster.waitUntilServing()
                 log.look()
@@ -42,7 +42,7 @@ extension EndToEndTests {
         }
 
         @Test(
-            "A host that was off while all voters were replaced comes back by 'join', and one that was removed meanwhile can leave",
+            "A host that was off while all voters were replaced comes back by an invitation, and one that was removed meanwhile can leave",
             .timeLimit(.minutes(4)))
         func replacingAll() throws {
             try Cluster.runFormed(Cluster.Options(size: 5, seats: 3)) { cluster in
@@ -51,7 +51,7 @@ extension EndToEndTests {
                 fifth.kill()
                 var others: [TestHost] = []
                 defer { for host in others { host.destroy() } }
-                var known = cluster.hosts[0].address
+                var known = cluster.hosts[0]
                 for (index, host) in cluster.hosts.prefix(3).enumerated() {
                     let other = try TestHost(
                         "n\(index)", in: cluster.scratch, port: FreePorts.take(1)[0])
@@ -59,31 +59,31 @@ extension EndToEndTests {
                     try TestFile.write(cluster.configuration(of: other), to: other.file)
                     try other.start()
                     try other.waitUntilAnswering()
-                    if index == 0 { known = cluster.hosts[1].address }
+                    if index == 0 { known = cluster.hosts[1] }
                     host.kill()
                     Instant.pause(cluster.term + 1)
-                    _ = try other.api.join(known, replacing: host.name)
-                    known = other.address
+                    try other.join(known, replacing: host.name)
+                    known = other
                 }
                 _ = try others[0].api.remove(fifth.name)
 
                 try fourth.start()
                 try fourth.waitUntilAnswering()
                 Instant.pause(2)
-                let back = try fourth.api.join(known)
+                let back = try fourth.join(known)
                 #expect(back.voters == ["n0", "n1", "n2"])
                 try cluster.waitUntilServing([fourth])
 
                 try fifth.start()
                 try fifth.waitUntilAnswering()
-                let refused = #expect(throws: APIFailure.self) { try fifth.api.join(known) }
+                let refused = #expect(throws: APIFailure.self) { try fifth.join(known) }
                 #expect(refused?.next == "holdfast leave, then join")
                 _ = try fifth.api.leave()
                 try Instant.wait(10, until: "h5 to have forgotten the cluster") {
                     guard let status = try? fifth.api.status() else { return false }
                     return status.clusterID == nil
                 }
-                #expect(try fifth.api.join(known).hosts.contains("h5"))
+                #expect(try fifth.join(known).hosts.contains("h5"))
             }
         }
 
@@ -109,7 +109,7 @@ extension EndToEndTests {
                 let left = try CommandRun.of(["leave"], socket: third.socket, cluster.scratch)
                 #expect(
                     left.status == 0 && left.output == "h3 has left test, and is in no cluster\n")
-                #expect(try third.api.join(first.address).voters == ["h1", "h2", "h3"])
+                #expect(try third.join(first).voters == ["h1", "h2", "h3"])
             }
         }
 

@@ -23,11 +23,11 @@ extension EndToEndTests {
                 try TestFile.write(text, to: twin.file)
                 try twin.start()
                 try twin.waitUntilAnswering()
-                let address = cluster.hosts[1].address
-                let taken = #expect(throws: APIFailure.self) { try twin.api.join(address) }
+                let other = cluster.hosts[1]
+                let taken = #expect(throws: APIFailure.self) { try twin.join(other) }
                 #expect(taken?.why.contains("a host named h1 belongs to test") == true)
                 let alive = #expect(throws: APIFailure.self) {
-                    try twin.api.join(address, replacing: "h1")
+                    try twin.join(other, replacing: "h1")
                 }
                 #expect(alive?.exitStatus == .temporary)
                 #expect(try twin.api.status().clusterID == nil)
@@ -58,7 +58,7 @@ extension EndToEndTests {
                 _ = try stray.api.found("other")
                 let rest = cluster.hosts.filter { $0.name != stray.name }
                 let refused = #expect(throws: APIFailure.self) {
-                    try stray.api.join(rest[0].address)
+                    try stray.join(rest[0])
                 }
                 #expect(refused?.exitStatus == .configuration)
                 #expect(refused?.why == "this host belongs to another cluster than test")
@@ -112,7 +112,7 @@ extension EndToEndTests {
         }
 
         @Test(
-            "A file with unsafe timers, an open address or a mistake starts nothing and says where",
+            "A file with unsafe timers, a useless address or a mistake starts nothing and says where",
             .timeLimit(.minutes(3)),
             arguments: [
                 (
@@ -120,7 +120,7 @@ extension EndToEndTests {
                     "fence + wake_up + kill ≤ term × (1 − ρ) / (1 + ρ)"
                 ),
                 ("lease: {term: 100ms}", "term must be 1s to 10m"),
-                ("listen: 10.1.2.3:7411", "insecure"),
+                ("listen: 127.0.0.1", "this has no port"),
                 ("lissen: 127.0.0.1:7411", "did you mean 'listen'"),
                 ("cluster: {size: 3}", "holdfast init NAME"),
                 ("users: [1, 1]", "given twice"),

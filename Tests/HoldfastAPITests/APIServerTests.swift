@@ -201,6 +201,12 @@ struct APIServerTests {
         #expect(!may(7, 1) && !may(7, 5, [3]))
         #expect(!access.mayLook(PeerCredentials(userID: 7, groupID: 1)))
         #expect(APIAccess(ownUserID: 5).mayLook(PeerCredentials(userID: 7, groupID: 1)))
+        let both = APIAccess(ownUserID: 5, groupID: 9, operatorsID: 8)
+        let (operating, administering) = (
+            PeerCredentials(userID: 7, groupID: 8), PeerCredentials(userID: 7, groupID: 9)
+        )
+        #expect(both.mayChange(operating) && !both.mayAdminister(operating))
+        #expect(both.mayChange(administering) && both.mayAdminister(administering))
     }
 
     // MARK: - The socket
@@ -307,17 +313,17 @@ struct APIServerTests {
         let key = try Key("x")
         let client = server.client
         let unknown = #expect(throws: APIFailure.self) {
-            try client.logs(key, lines: 3, follow: false) { _ in }
+            try client.logs(key, LogQuestion(lines: 3)) { _ in }
         }
         #expect(unknown == .unknownKey(key))
 
         _ = try client.run(key, Self.job, wait: nil)
         let heard = Mutex<[UInt8]>([])
-        try client.logs(key, lines: 3, follow: false) { bytes in heard.withLock { $0 += bytes } }
+        try client.logs(key, LogQuestion(lines: 3)) { part in heard.withLock { $0 += part.bytes } }
         #expect(heard.withLock { $0 } == Array("a line\na line\na line\n".utf8))
 
         let failure = #expect(throws: APIFailure.self) {
-            try client.logs(key, lines: 1, follow: true) { _ in
+            try client.logs(key, LogQuestion(lines: 1, follow: true)) { _ in
                 // On the client's own thread, while the server still streams.
                 server.later { $0.backend.endLogs(.unknownKey(key)) }
             }

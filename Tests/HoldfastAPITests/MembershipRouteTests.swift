@@ -13,13 +13,25 @@ struct MembershipRouteTests {
     @Test("each path is what it says")
     func paths() throws {
         let (host, address) = (try HostName("h2"), try PeerAddress("127.0.0.1:7411"))
+        let invitation = Invitation(number: 7, secret: Identifier128(high: 1, low: 2))
         let rows: [(String, String, MembershipCall)] = [
             ("POST", "/v1/cluster/init?name=prod", .found("prod")),
-            ("POST", "/v1/cluster/join?address=127.0.0.1:7411", .join(address, replacing: nil)),
             (
-                "POST", "/v1/cluster/join?address=127.0.0.1:7411&replace=h2",
-                .join(address, replacing: host)
+                "POST", "/v1/cluster/join?address=127.0.0.1:7411",
+                .join(JoinRequest(address: address))
             ),
+            (
+                "POST", "/v1/cluster/join?invitation=\(invitation.text)&replace=h2",
+                .join(JoinRequest(invitation: invitation, replaces: host))
+            ),
+            ("POST", "/v1/cluster/invite", .invite(InvitationRequest())),
+            (
+                "POST", "/v1/cluster/invite?uses=5&for=60&host=h2&accept=\(invitation.text)",
+                .invite(
+                    InvitationRequest(uses: 5, span: .seconds(60), host: host, accepted: invitation)
+                )
+            ),
+            ("POST", "/v1/cluster/rekey", .rekey),
             ("POST", "/v1/cluster/leave", .leave(destroying: nil)),
             ("POST", "/v1/cluster/leave?destroy=prod", .leave(destroying: "prod")),
             ("GET", "/v1/cluster/voters", .vote(nil)),
@@ -46,6 +58,9 @@ struct MembershipRouteTests {
             ("GET", "/v1/hosts/h2", 404), ("POST", "/v1/cluster/init", 400),
             ("POST", "/v1/cluster/init?name=A", 400), ("POST", "/v1/cluster/join", 400),
             ("POST", "/v1/cluster/join?address=h1", 400),
+            ("POST", "/v1/cluster/join?invitation=hf1-aaaa", 400),
+            ("POST", "/v1/cluster/invite?uses=0", 400),
+            ("POST", "/v1/cluster/invite?host=H", 400),
             ("POST", "/v1/cluster/join?address=h1:1&replace=H", 400),
             ("POST", "/v1/cluster/voters", 400), ("POST", "/v1/cluster/voters?count=2", 400),
             ("POST", "/v1/hosts/H2/remove", 400), ("POST", "/v1/hosts/h2/drain?for=0", 400),
@@ -53,5 +68,18 @@ struct MembershipRouteTests {
     func refused(method: String, target: String, status: Int) {
         let failure = #expect(throws: APIFailure.self) { try self.read(method, target) }
         #expect(failure?.status == status)
+    }
+
+    @Test("who operates changes jobs and drains hosts, and lets no host in or out")
+    func operators() throws {
+        let orders = [
+            ("POST", "/v1/hosts/h2/drain", true), ("POST", "/v1/keys/web/stop", true),
+            ("POST", "/v1/hosts/h2/remove", false), ("POST", "/v1/cluster/invite", false),
+            ("POST", "/v1/cluster/voters?count=5", false),
+        ]
+        for (method, target, isOperation) in orders {
+            let call = try APICall.read(method: method, target: target, limits: APILimits())
+            #expect(call.changesThings && call.makesCluster == !isOperation, "\(target)")
+        }
     }
 }

@@ -180,7 +180,7 @@ struct SharesTests {
         }
         #expect(shares.take(1, .logs, for: 20) == .ofAll)
         for _ in 0..<200 { #expect(shares.take(1, .logs, for: 0) == nil) }
-        #expect(APICall.logs(key, lines: 1, follow: false).goods == [.waits, .logs])
+        #expect(APICall.logs(key, LogQuestion(lines: 1)).goods == [.waits, .logs])
     }
 
     @Test("jobs are declared in the order of coming, and not for those who have gone away")

@@ -29,7 +29,8 @@ struct CommandTests {
     @Test("whereis prints host and process of a running key")
     func whereis() throws {
         try Self.withServer { server in
-            _ = try Command.holdfast(["apply", "-"], socket: server.socket, input: Self.jobs)
+            _ = try Command.holdfast(
+                ["apply", "-", "--no-wait"], socket: server.socket, input: Self.jobs)
             let found = try Command.holdfast(["whereis", "billing-worker"], socket: server.socket)
             #expect(found.output == "h1 4121\n" && found.errors == "" && found.status == 0)
             let json = try Command.holdfast(
@@ -42,7 +43,8 @@ struct CommandTests {
     @Test("whereis asks as its options say")
     func whereisOptions() throws {
         try Self.withServer { server in
-            _ = try Command.holdfast(["apply", "-"], socket: server.socket, input: Self.jobs)
+            _ = try Command.holdfast(
+                ["apply", "-", "--no-wait"], socket: server.socket, input: Self.jobs)
             let asked: [([String], WhereisQuestion)] = [
                 ([], WhereisQuestion(start: true)),
                 (["--no-start"], WhereisQuestion()),
@@ -263,9 +265,9 @@ struct CommandTests {
                 ["apply", "-"], socket: server.socket, input: Self.jobs)
             #expect(
                 first.output == """
-                    KEY             OUTCOME
-                    billing-worker  created
-                    'odd key'       created
+                    KEY             OUTCOME    NOTE
+                    billing-worker  created    runs on h1 (pid 4121)
+                    'odd key'       created    runs on h1 (pid 4121)
 
                     """)
             #expect(first.status == 0)
@@ -362,7 +364,8 @@ struct CommandTests {
     @Test("stop, start, restart and delete change the key")
     func changes() throws {
         try Self.withServer { server in
-            _ = try Command.holdfast(["apply", "-"], socket: server.socket, input: Self.jobs)
+            _ = try Command.holdfast(
+                ["apply", "-", "--no-wait"], socket: server.socket, input: Self.jobs)
             let socket = server.socket
             let stopped = try Command.holdfast(["stop", "odd key"], socket: socket)
             #expect(stopped.status == 0 && stopped.output == "" && stopped.errors == "")
@@ -390,21 +393,23 @@ struct CommandTests {
         try Self.withServer { server in
             let none = try Command.holdfast(["ps"], socket: server.socket)
             #expect(none.output == "" && none.errors.contains("no keys are declared"))
-            _ = try Command.holdfast(["apply", "-"], socket: server.socket, input: Self.jobs)
+            _ = try Command.holdfast(
+                ["apply", "-", "--no-wait"], socket: server.socket, input: Self.jobs)
             let listed = try Command.holdfast(["ps"], socket: server.socket)
             let lines = listed.output.split(separator: "\n").map(String.init)
             #expect(lines[0].hasPrefix("KEY             STATE    HOST   PID"))
             #expect(lines[1].hasPrefix("billing-worker  running  h1    4121"))
             #expect(lines[2].hasPrefix("'odd key'       running  h1    4121"))
             #expect(!listed.output.contains("\u{1B}"))
-            let hosts = try Command.holdfast(["hosts"], socket: server.socket)
+            let hosts = try Command.holdfast(
+                ["hosts"], socket: server.socket, environment: ["TZ": "UTC"])
             #expect(
                 hosts.output.hasPrefix(
                     """
                     HOST  VOTES  SEEN      ADDRESS         JOBS  VERSION  LABELS   NOTE
                     h1 *  yes    now       127.0.0.1:7411     1  1.2      zone=eu
                     h2    yes    2m5s ago  127.0.0.1:7412     0  1.1               gone; takes no jobs
-                    h9                     127.0.0.1:7419     0                    removed 2026-07-01
+                    h9                     127.0.0.1:7419     0                    removed 12:00
                     """))
             let status = try Command.holdfast(["status"], socket: server.socket)
             #expect(status.output.hasPrefix("3 of 3 hosts; 1 job runs\ncluster      dev\n"))
@@ -415,7 +420,8 @@ struct CommandTests {
     @Test("get prints a jobs file that apply takes again")
     func get() throws {
         try Self.withServer { server in
-            _ = try Command.holdfast(["apply", "-"], socket: server.socket, input: Self.jobs)
+            _ = try Command.holdfast(
+                ["apply", "-", "--no-wait"], socket: server.socket, input: Self.jobs)
             let all = try Command.holdfast(["get", "-o", "yaml"], socket: server.socket)
             let read = try JobsFile.read(text: all.output, file: "output")
             #expect(read.jobs.map(\.key.text) == ["billing-worker", "odd key"])
@@ -430,7 +436,8 @@ struct CommandTests {
     @Test("get reads by a quorum, says when it did not, and takes no lock for a job")
     func getWithoutQuorum() throws {
         try Self.withServer { server in
-            _ = try Command.holdfast(["apply", "-"], socket: server.socket, input: Self.jobs)
+            _ = try Command.holdfast(
+                ["apply", "-", "--no-wait"], socket: server.socket, input: Self.jobs)
             try server.with { parts in
                 parts.backend.set(
                     KeyDocument(
@@ -454,7 +461,8 @@ struct CommandTests {
     @Test("logs prints what was written, byte by byte")
     func logs() throws {
         try Self.withServer { server in
-            _ = try Command.holdfast(["apply", "-"], socket: server.socket, input: Self.jobs)
+            _ = try Command.holdfast(
+                ["apply", "-", "--no-wait"], socket: server.socket, input: Self.jobs)
             let found = try Command.holdfast(
                 ["logs", "billing-worker", "-n", "2"], socket: server.socket)
             #expect(found.output == "a line\na line\n" && found.status == 0)

@@ -10,8 +10,10 @@ struct MembershipCommandTests {
     func orders() throws {
         try CommandTests.withServer { server in
             let rows: [([String], String)] = [
-                (["join", "127.0.0.1:7411"], "join 127.0.0.1:7411 for nobody"),
-                (["join", "[::1]:1", "--replace", "h3"], "join [::1]:1 for h3"),
+                (["join", "127.0.0.1:7411"], "join 127.0.0.1:7411 for nobody by 0"),
+                (["join", "[::1]:1", "--replace", "h3"], "join [::1]:1 for h3 by 0"),
+                (["reach", "127.0.0.1:7411"], "join 127.0.0.1:7411 for nobody by 0"),
+                (["rekey"], "rekey"),
                 (["voters"], "vote 0"), (["voters", "5"], "vote 5"),
                 (["drain", "h2", "--for", "30m"], "drain h2 for 1800.0"),
                 (["drain", "h2"], "drain h2 for 0.0"), (["undrain", "h2"], "undrain h2"),
@@ -63,7 +65,9 @@ struct MembershipCommandTests {
     @Test(
         "what can't be meant is refused before anybody is asked",
         arguments: [
-            ["voters", "2"], ["voters", "9"], ["drain", "h2", "--for", "0s"], ["init"], ["join"],
+            ["voters", "2"], ["voters", "9"], ["drain", "h2", "--for", "0s"], ["init"],
+            ["join", "127.0.0.1:1", "--at", "127.0.0.1:1"], ["invite", "--uses", "0"],
+            ["invite", "--new", "--uses", "2"], ["init", "prod", "--uses", "2"], ["reach"],
             ["remove"],
         ])
     func wrong(words: [String]) throws {

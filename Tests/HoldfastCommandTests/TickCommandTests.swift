@@ -12,7 +12,8 @@ struct TickCommandTests {
     ) throws -> Command {
         let server = try TestServer()
         defer { server.stop() }
-        _ = try Command.holdfast(["apply", "-"], socket: server.socket, input: CommandTests.jobs)
+        _ = try Command.holdfast(
+            ["apply", "-", "--no-wait"], socket: server.socket, input: CommandTests.jobs)
         try server.with { prepare($0.backend) }
         return try Command.holdfast(
             arguments, socket: server.socket, environment: ["TZ": "UTC"])
@@ -39,9 +40,9 @@ struct TickCommandTests {
     @Test("timers says when each is next, and what became of its last tick")
     func timers() throws {
         let waiting = Self.timer("nightly job", .waiting) {
-            $0.next = "2026-07-02T00:30:00.000Z"
+            $0.next = "2020-07-02T00:30:00.000Z"
             $0.left = 45_000
-            $0.last = "2026-07-01T00:30:00.000Z"
+            $0.last = "2020-07-01T00:30:00.000Z"
             $0.passed = 41_400
             $0.result = "exited 0"
             $0.host = "h2"
@@ -55,22 +56,11 @@ struct TickCommandTests {
         }
         let lines = Self.cells(found.output)
         #expect(found.status == 0 && found.errors == "")
-        #expect(lines[0] == TimersHeads.all)
-        #expect(
-            lines[1] == [
-                "'nightly job'", "2026-07-02 00:30:00", "12h30m", "2026-07-01 00:30:00", "11h30m",
-                "exited 0", "h2", "30 2 * * * (Europe/Berlin)",
-            ])
-        // Nothing is left to wait for.
-        #expect(lines[2].prefix(3) == ["held", "held", "30 2 * * * (Europe/Berlin)"])
+        #expect(lines[0] == ["KEY", "NEXT", "LAST", "RESULT"])
+        #expect(lines[1] == ["'nightly job'", "00:30 2 Jul 2020", "00:30 1 Jul 2020", "exited 0"])
+        #expect(lines[2].prefix(2) == ["held", "held"])
         #expect(lines[2].last?.contains("acknowledge") == true)
         #expect(lines[3][1] == "stopped")
-    }
-
-    private enum TimersHeads {
-        static let all = [
-            "KEY", "NEXT", "LEFT", "LAST", "PASSED", "RESULT", "HOST", "SCHEDULE", "NOTE",
-        ]
     }
 
     @Test("start of what has a schedule says when it runs, which is no failure")
@@ -100,7 +90,7 @@ struct TickCommandTests {
         #expect(lines[0] == ["TICK", "LEFT", "RUNS", "NOTE"])
         #expect(
             lines[1] == [
-                "2026-07-01T02:30:00+02:00", "1m", "the first of two: the clock is set back later",
+                "02:30 1 Jul 2020", "1m", "the first of two: the clock is set back later",
             ])
         for count in ["0", "1001", "x"] {
             let wrong = try Self.holdfast(["next", "billing-worker", "-n", count])
@@ -111,32 +101,34 @@ struct TickCommandTests {
     @Test("history tells each tick, how often, where, how late and why")
     func history() throws {
         var ran = TickDocument(
-            tick: "2026-07-01T02:30:00+02:00", fate: .ran, text: "ran on h2: exited 0")
+            tick: "2020-07-01T02:30:00+02:00", fate: .ran, text: "ran on h2: exited 0")
         ran.host = "h2"
         ran.late = 0.0123
+        (ran.started, ran.ended) = ("2020-07-01T00:30:00.012Z", "2020-07-01T00:31:30.012Z")
+        (ran.token, ran.result) = (1, "exited 0")
         var byHand = ran
+        (byHand.token, byHand.fate, byHand.result) = (2, .failed, "exited 3")
         byHand.byHand = true
         let missed = TickDocument(
-            tick: "2026-06-30T02:30:00+02:00", fate: .missed, text: "missed: paused", count: 7)
+            tick: "2020-06-30T02:30:00+02:00", fate: .missed, text: "missed: paused", count: 7)
         let ticks = [missed, ran, byHand]
         let found = try Self.holdfast(["history", "billing-worker"]) {
             $0.tickHistory = TickHistory(
                 key: "billing-worker", decided: TestBackend.at, ticks: ticks)
         }
         let lines = Self.cells(found.output)
-        #expect(lines[0] == ["TICK", "COUNT", "FATE", "HOST", "LATE", "WHAT"])
-        #expect(lines[1] == ["2026-06-30T02:30:00+02:00", "7", "missed", "missed: paused"])
-        #expect(
-            lines[2] == ["2026-07-01T02:30:00+02:00", "ran", "h2", "12ms", "ran on h2: exited 0"])
-        #expect(lines[3][0] == "2026-07-01T02:30:00+02:00 (by hand)")
+        #expect(lines[0] == ["STARTED", "LATE", "HOST", "RAN", "TOKEN", "END"])
+        #expect(lines[1] == ["00:30:00 30 Jun 2020", "7 ticks missed: paused"])
+        #expect(lines[2] == ["00:30:00 1 Jul 2020", "12ms", "h2", "1m30s", "1", "exited 0"])
         // A run by hand is late for nothing.
-        #expect(!lines[3].contains("12ms"))
-        let none = try Self.holdfast(["history", "billing-worker"]) {
-            $0.tickHistory = TickHistory(
-                key: "billing-worker", decided: TestBackend.at, ticks: [])
+        #expect(
+            lines[3] == ["00:30:00 1 Jul 2020", "h2", "1m30s", "2", "failed: exited 3 (by hand)"])
+        #expect(found.output.split(separator: "\n").allSatisfy { $0.count <= 80 })
+        let forgotten = try Self.holdfast(["history", "billing-worker"]) {
+            $0.tickHistory = TickHistory(key: "billing-worker", decided: TestBackend.at, ticks: [])
         }
-        #expect(none.status == 0 && none.output == "")
-        #expect(none.errors.contains("no tick of 'billing-worker' has come"))
+        // A run is known for longer than the fate of its tick.
+        #expect(Self.cells(forgotten.output)[1].suffix(2) == ["1", "failed: exited 3"])
     }
 
     @Test(
@@ -151,7 +143,9 @@ struct TickCommandTests {
             case .forgotten, .none: 3
             }
         #expect(found.status == status)
-        #expect(found.output == "\(fate.rawValue): became \(fate.rawValue)\n")
+        #expect(
+            found.output.replacing("failed: it ", with: "")
+                == "\(fate.rawValue): became \(fate.rawValue)\n")
     }
 
     @Test("audit counts what it looked at, names what it found, and ends with 1 for it")
@@ -226,7 +220,7 @@ struct TickCommandTests {
     @Test(
         "of a key that nobody declared each says so, and ends with 4",
         arguments: [
-            ["next", "x"], ["history", "x"], ["why", "x", "--at", "2026-07-01"],
+            ["next", "x"], ["history", "x"], ["why", "x", "--at", "2020-07-01"],
             ["run-now", "x"], ["pause", "x"], ["resume", "x"], ["acknowledge", "x"],
         ])
     func unknownKey(arguments: [String]) throws {
@@ -239,7 +233,7 @@ struct TickCommandTests {
         "what makes no sense is refused before anybody is asked",
         arguments: [
             ["pause", "a", "--for", "0s"], ["pause", "a", "--for", "-1h"],
-            ["pause", "a", "--for", "2 fortnights"], ["why", "a"], ["next"], ["audit", "a"],
+            ["pause", "a", "--for", "2 fortnights"], ["next"], ["audit", "a"],
         ])
     func wrong(arguments: [String]) throws {
         let found = try Command.holdfast(arguments, socket: "/nonexistent/holdfast.sock")

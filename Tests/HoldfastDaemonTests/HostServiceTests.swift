@@ -180,7 +180,7 @@ struct HostServiceTests {
             var told: [String] = []
             func follow() {
                 _ = service.jobs.logs(
-                    key, lines: 1, follow: true,
+                    key, LogQuestion(lines: 1, follow: true),
                     refusal: { $0 == "app" ? nil : .unknownKey(key) }
                 ) { signal in
                     switch signal {
@@ -242,9 +242,12 @@ struct HostServiceTests {
                 }, sequences: SequencePort(orders: Mailbox(to: port.loop)))
             var text: [UInt8] = []
             _ = service.jobs.logs(
-                key, lines: 10, follow: follow, refusal: { $0 == "app" ? nil : .unknownKey(key) }
+                key, LogQuestion(lines: 10, follow: follow),
+                refusal: { $0 == "app" ? nil : .unknownKey(key) }
             ) { signal in
-                if case .backlog(let next) = signal { while let bytes = next() { text += bytes } }
+                if case .backlog(let next) = signal {
+                    while let piece = next() { text += piece.bytes }
+                }
                 if text.count >= 6 { promise.succeed(String(decoding: text, as: UTF8.self)) }
             }
         }

@@ -11,7 +11,8 @@ import Testing
 @Suite("Preparing a launch")
 struct LaunchPreparationTests {
     private func prepare(
-        _ spec: JobSpec, users: HostConfiguration.AllowedUsers = .own
+        _ spec: JobSpec, users: HostConfiguration.AllowedUsers = .own,
+        allow: HostConfiguration.Allowance = .init()
     ) throws -> Result<LaunchOrder, LaunchImpossible> {
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         let threads = NIOThreadPool(numberOfThreads: 1)
@@ -20,7 +21,7 @@ struct LaunchPreparationTests {
         let promise = loop.makePromise(of: Result<LaunchOrder, LaunchImpossible>.self)
         loop.execute {
             let preparation = LaunchPreparation(
-                host: LoneHost.host, users: users, threads: threads, loop: loop)
+                host: LoneHost.host, users: users, allow: allow, threads: threads, loop: loop)
             preparation.prepare(RunName(key: "k", token: 1), epoch: 1, spec) {
                 promise.succeed($0)
             }
@@ -68,6 +69,45 @@ struct LaunchPreparationTests {
         #expect(!self.isPossible(try self.prepare(other, users: .any)))
         // The agent's own user is not in that list.
         #expect(!self.isPossible(try self.prepare(own, users: .only(["\(getuid() + 4242)"]))))
+    }
+
+    @Test("what else a job may be is what the host's own file says, whoever declares it")
+    func allowance() throws {
+        func why(
+            _ command: [String], in directory: String? = nil, as user: String? = nil,
+            _ allow: HostConfiguration.Allowance
+        ) throws -> String {
+            let spec = JobSpec(command: command, directory: directory, user: user)
+            switch try self.prepare(spec, users: .any, allow: allow) {
+            case .success: return ""
+            case .failure(let failure): return failure.why
+            }
+        }
+        let noShell = HostConfiguration.Allowance(shell: false)
+        #expect(try why(["/bin/true"], noShell) == "")
+        #expect(try why(["/bin/sh", "-c", "true"], noShell).contains("a line for a shell"))
+        #expect(try why(["bash", "-c", "true"], noShell).contains("a line for a shell"))
+        #expect(try why(["./sh", "-c", "true"], in: "/bin", noShell).contains("line for a shell"))
+        let noRoot = HostConfiguration.Allowance(root: false)
+        #expect(try why(["/bin/true"], as: "4242", noRoot) == "")
+        #expect(try why(["/bin/true"], as: "0", noRoot).contains("no job run as root"))
+
+        // A link leads out, and a name that only begins alike isn't inside.
+        let folder = try TemporaryFolder.make("allow")
+        let (inner, other) = (folder + "/app", folder + "/application")
+        defer {
+            unlink(inner + "/link")
+            for path in [inner, other, folder] { rmdir(path) }
+        }
+        for path in [inner, other] { #expect(mkdir(path, 0o755) == 0) }
+        #expect(symlink("/bin/true", inner + "/link") == 0)
+        let only = HostConfiguration.Allowance(directories: [inner, "/usr/bin"])
+        #expect(try why(["/usr/bin/env"], only) == "")
+        #expect(try why(["/usr/bin/env"], in: inner, only) == "")
+        #expect(try why(["/usr/bin/env"], in: other, only).contains("no job work in"))
+        #expect(try why(["/usr/bin/../sbin/../../etc/passwd"], only).contains("/etc/passwd"))
+        let alone = HostConfiguration.Allowance(directories: [inner])
+        #expect(try why([inner + "/link"], alone).contains("in none of the directories"))
     }
 
     @Test("a job gets no group that its user is not in")

@@ -18,23 +18,30 @@ final class LogFolder: Sendable {
 
     struct NotInTime: Error {}
 
-    init() throws {
+    init(journal: Journal? = nil) throws {
         self.path = try TemporaryFolder.make("log-test")
         self.loop = self.group.next()
         self.keeper = LogKeeper(
-            directory: self.path, loop: self.loop,
+            directory: self.path, loop: self.loop, journal: journal,
             logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() })
     }
 
     func end() throws {
         try self.group.syncShutdownGracefully()
-        for name in self.names { unlink("\(self.path)/\(name)") }
-        rmdir(self.path)
+        Self.remove(self.path)
+    }
+
+    private static func remove(_ path: String) {
+        guard unlink(path) != 0 else { return }
+        for name in Self.names(in: path) { Self.remove("\(path)/\(name)") }
+        rmdir(path)
     }
 
     /// Of the files there, sorted.
-    var names: [String] {
-        guard let folder = opendir(self.path) else { return [] }
+    var names: [String] { Self.names(in: self.path) }
+
+    static func names(in path: String) -> [String] {
+        guard let folder = opendir(path) else { return [] }
         defer { closedir(folder) }
         var names: [String] = []
         while let entry = readdir(folder) {
@@ -78,10 +85,11 @@ final class LogFolder: Sendable {
         try self.wait { try self.read(.lines(1)) == text[start...] }
     }
 
-    func read(_ lookBack: LogLookBack) throws -> String {
+    func read(_ lookBack: LogLookBack, _ filter: LogFilter = LogFilter()) throws -> String {
         let promise = self.loop.makePromise(of: String.self)
         let text = Mutex([UInt8]())
-        _ = self.keeper.read(try Key("job"), lookBack, follow: false, room: 1 << 40) { part in
+        _ = self.keeper.read(try Key("job"), lookBack, filter, follow: false, room: 1 << 40) {
+            part in
             text.withLock { $0 += part.bytes }
             guard part.bytes.isEmpty else { return }
             promise.succeed(String(decoding: text.withLock { $0 }, as: UTF8.self))

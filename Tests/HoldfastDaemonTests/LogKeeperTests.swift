@@ -84,24 +84,6 @@ struct LogKeeperTests {
         try folder.end()
     }
 
-    @Test("the newest of many runs is known to the next agent, however long its numbers are")
-    func manyMarks() throws {
-        let path = "/tmp/holdfast-marks-\(getpid())"
-        defer { unlink(path) }
-        let (inode, first) = (UInt64.max - 1, UInt64.max - 4000)
-        let marks = RunMarks(path: path)
-        for number in 0..<4000 { marks.add(first + UInt64(number), at: number * 10, of: inode) }
-        #expect(RunMarks(path: path).run(at: 39_995, of: inode).run == UInt64.max - 1)
-        // Cut in the middle of its last number, a line would name another run.
-        truncate(path, try #require(Self.size(of: path)) - 3)
-        #expect(RunMarks(path: path).run(at: 39_995, of: inode).run == UInt64.max - 2)
-    }
-
-    private static func size(of path: String) -> Int? {
-        var status = stat()
-        return stat(path, &status) == 0 ? Int(status.st_size) : nil
-    }
-
     @Test("look-backs reach another host as they are, and an older one as all that it has")
     func lookBacks() {
         #expect(LogLookBack(LogLookBack.presentRun.number) == .presentRun)
@@ -122,6 +104,10 @@ struct LogKeeperTests {
         let followed = Mutex<[UInt8]>([])
         let reading = keeper.read(try Key("job"), .lines(0), follow: true, room: 1 << 40) { part in
             followed.withLock { $0 += part.bytes }
+        }
+        // Each of these comes after one more step of the reader, which has to be at the end of the log.
+        for _ in 0..<20 {
+            try group.next().scheduleTask(in: .milliseconds(1)) {}.futureResult.wait()
         }
         let pipe = try LogPipe.make()
         keeper.keep(RunName(key: "job", token: 1), policy: LogPolicy(), pipe: pipe.reading)

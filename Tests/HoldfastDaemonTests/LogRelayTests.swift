@@ -1,4 +1,5 @@
 import Glibc
+import HoldfastAPI
 import HoldfastCore
 import HoldfastRecords
 import NIOCore
@@ -44,17 +45,20 @@ struct LogRelayTests {
         }
 
         /// What `a` shows of both hosts.
-        func merge(_ lines: Int) throws -> String {
+        func merge(_ lines: Int, _ filter: LogFilter = LogFilter()) throws -> String {
             let promise = self.folder.loop.makePromise(of: String.self)
             let key = try Key("job")
             self.folder.loop.execute {
                 guard let relay = self.relays.value[self.a] else { return }
                 var text: [UInt8] = []
-                _ = LogMerge([self.a, self.b], main: self.b, lines: lines) { signal in
+                var plain = LogText()
+                _ = LogMerge([self.a, self.b], LogQuestion(lines: lines, filter: filter)) {
+                    signal in
                     switch signal {
                     case .opened: break
-                    case .element(let bytes): text += bytes
-                    case .backlog(let next): while let bytes = next() { text += bytes }
+                    case .element(let piece): text += plain.bytes(of: piece)
+                    case .backlog(let next):
+                        while let piece = next() { text += plain.bytes(of: piece) }
                     case .ended(nil): promise.succeed(String(decoding: text, as: UTF8.self))
                     case .ended(let failure?): promise.succeed(failure.why)
                     }
@@ -159,7 +163,7 @@ struct LogRelayTests {
         let told = Followed()
         let reading = try pair.read(follow: true, takesAll: false, told) {}
         try pair.folder.wait { told.count == RelayFrame.firstRoom }
-        guard case .readLog(let id, _, _, _)? = pair.sent.first?.frame else {
+        guard case .readLog(let id, _, _, _, _)? = pair.sent.first?.frame else {
             Issue.record("nothing was asked for")
             return
         }
@@ -202,14 +206,18 @@ struct LogRelayTests {
         try run(2, on: pair.ownFolder)
         try run(3, on: pair.ownFolder)
         try run(4, on: pair.folder)
-        let end = "run 3 ends\n==> b <==\nrun 4 begins\nrun 4 ends\n"
-        let middle = "==> a <==\nrun 2 begins\nrun 2 ends\nrun 3 begins\n"
+        let end = "run 3 ends\n==> run 4 on b <==\nrun 4 begins\nrun 4 ends\n"
+        let middle =
+            "==> run 2 on a <==\nrun 2 begins\nrun 2 ends\n==> run 3 on a <==\nrun 3 begins\n"
         #expect(
-            try pair.merge(9) == "==> b <==\nrun 1 begins\nrun 1 ends\n" + middle + end)
-        #expect(try pair.merge(3) == "==> a <==\n" + end)
+            try pair.merge(9) == "run 1 begins\nrun 1 ends\n" + middle + end)
+        #expect(try pair.merge(3) == end)
+        #expect(
+            try pair.merge(3, LogFilter(runs: 1...2))
+                == "run 1 ends\n==> run 2 on a <==\nrun 2 begins\nrun 2 ends\n")
         #expect(try pair.merge(2) == "run 4 begins\nrun 4 ends\n")
         pair.lose { _ in true }
-        #expect(try pair.merge(3) == "b, which has it, does not answer")
+        #expect(try pair.merge(1) == "[holdfast: b does not answer]\nrun 3 ends\n")
         try pair.end()
     }
 
@@ -244,6 +252,9 @@ struct LogRelayTests {
     func frames() throws {
         let frames: [RelayFrame] = [
             .readLog(id: 1, try Key("job"), lines: 7, follow: true), .bytes(id: 2, [1, 2]),
+            .readLog(
+                id: 1, try Key("job"), lines: 7, follow: false,
+                filter: LogFilter(runs: 2...3, since: WallTime(milliseconds: 4), isStamped: true)),
             .end(id: 3), .cancel(id: 4),
             .part(id: 5, offset: 6, LogPart([7], run: 8, lineCount: 9), isLast: true),
             .room(id: 8, offset: 9, room: 10, again: true),

@@ -43,8 +43,8 @@ struct StatusTextTests {
             text: "the disk does not answer; 2 jobs paused; resumes by itself"),
         SummaryRow(
             have: 0, of: 0, session: .forming,
-            text: "this host is in no cluster: holdfast init NAME, or holdfast join ADDRESS of a "
-                + "host that is in one"),
+            text: "this host is in no cluster: holdfast init NAME, or holdfast join with an "
+                + "invitation of a host that is in one"),
         SummaryRow(
             session: .noGuard,
             text: "no guard: start holdfast-guard; nothing can be launched here"),

@@ -197,6 +197,23 @@ struct GuardProcessTests {
     }
 
     @Test(
+        "no child runs as the agent's own user, who could have any other launched",
+        .enabled(if: GuardHarness.isRoot, "only root may launch as other users"))
+    func agentUser() throws {
+        try self.withGuard(nil, ["--users", "any", "--agent", "4242"]) { _, agent in
+            try agent.begin()
+            let order = Orders.shell("a", "exit 0", user: 4242)
+            try agent.send(.launch(order))
+            try agent.wait { report in
+                report == .launchFailed(order.name, step: .user, errorNumber: EPERM)
+            }
+            let other = Orders.shell("b", "exit 0", user: 4243)
+            try agent.send(.launch(other))
+            #expect(try agent.end(of: other.name).status == .exited(code: 0))
+        }
+    }
+
+    @Test(
         "a child of another user has that user's identity and nothing of the guard's",
         .enabled(if: GuardHarness.isRoot, "only root may launch as other users"))
     func otherUser() throws {
@@ -337,7 +354,7 @@ struct GuardProcessTests {
 
     /// Launches under rising tokens until the main process has `number`, which others may take.
     private func launch(as number: Int32, by agent: Agent) throws -> RunName {
-        for token in Token(1)...200 {
+        for token in Token(1)...5000 {
             let order = Orders.shell("again", token: token, "exec sleep 100")
             try "\(number - 1)".write(toFile: Self.lastNumber, atomically: false, encoding: .utf8)
             try agent.send(.launch(order))

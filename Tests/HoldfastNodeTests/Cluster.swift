@@ -48,6 +48,8 @@ struct Cluster {
     var zoneReads: [String] = []
     private(set) var failures: [NodeFailure] = []
     private(set) var released: Set<HostName> = []
+    /// Of hosts that have another one than the rest.
+    var releases: [HostName: String] = [:]
     private(set) var environments: [RunName: [String]] = [:]
     private(set) var launches: [(host: HostName, name: RunName)] = []
     /// The most that one step of a node looked at, and the most that it asked for.
@@ -128,6 +130,7 @@ struct Cluster {
             labels: [Label(name: "zone", value: host.text)], address: "\(host):1",
             lease: self.lease, clusterName: "test", hosts: self.formers)
         settings.machine = self.machine
+        settings.release = self.releases[host] ?? Version.text
         settings.idleLimit = self.idleLimit
         settings.stepLimit = self.stepLimit
         settings.sweepCount = self.sweepCount

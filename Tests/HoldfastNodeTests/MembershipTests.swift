@@ -170,6 +170,40 @@ struct MembershipTests {
         _ = old
     }
 
+    @Test("another key speaks for a host once all hosts can read that, also when all begin anew")
+    func rekeying() throws {
+        let names = [self.a, self.b, self.c]
+        var cluster = try self.founded(names)
+        cluster.releases[self.c] = "0.1.0"
+        cluster.crashAgent(self.c)
+        cluster.start(self.c)
+        for host in names.dropFirst() { self.join(host, &cluster, through: self.a) }
+        self.expectVoters(names, &cluster)
+        let key = Identifier128(high: 9, low: 9)
+        #expect(
+            cluster.answer(.rekey(key), at: self.b) == .membership(.refused(.isOld(self.c))))
+
+        // Its session stays, and says what the new agent is.
+        cluster.releases[self.c] = nil
+        cluster.crashAgent(self.c)
+        cluster.start(self.c)
+        cluster.run(for: .seconds(2))
+        guard case .membership(.done) = cluster.answer(.rekey(key), at: self.b) else {
+            Issue.record("it was not done")
+            return
+        }
+        func keys(_ cluster: Cluster) -> [Identifier128?] {
+            names.map { cluster.hosts[$0]?.node?.members.first { $0.host == self.b }?.key }
+        }
+        let isKnown = cluster.run(until: { keys($0) == [key, key, key] }, within: .seconds(5))
+        #expect(isKnown)
+        cluster.run(for: .seconds(1))
+        for host in names { cluster.crashMachine(host) }
+        for host in names { cluster.start(host) }
+        // Before anybody has said anything.
+        #expect(keys(cluster) == [key, key, key])
+    }
+
     @Test("a host that was removed loses its vote to another, and its keys to the others")
     func removing() throws {
         let names = [self.a, self.b, self.c, self.d]
@@ -194,6 +228,31 @@ struct MembershipTests {
             until: { $0.runners(of: key("job")).contains { rest.contains($0) } },
             within: .seconds(20))
         #expect(runsAgain)
+    }
+
+    @Test("M4: nobody believes the configuration of a host that was removed for good")
+    func givenUp() throws {
+        let names = [self.a, self.b, self.c, self.d]
+        var cluster = try self.founded(names)
+        for host in names.dropFirst() { self.join(host, &cluster, through: self.a) }
+        self.expectVoters([self.a, self.b, self.c], &cluster)
+        guard case .membership(.done) = cluster.answer(.remove(self.d), at: self.a) else {
+            Issue.record("it was not removed")
+            return
+        }
+        cluster.run(for: .seconds(1))
+        let own = try #require(cluster.hosts[self.a]?.node?.configuration)
+        let acceptor = try #require(cluster.hosts[self.d]?.disk.acceptor)
+        let usurper = ClusterConfiguration.Voter(host: self.d, acceptor: acceptor)
+        // A newer one with itself as the only voter, and another one of the same number.
+        var other = own
+        other.voters = [usurper]
+        for configuration in [own.next(voters: [usurper], seats: 1), other] {
+            cluster.say(.configuration(configuration), from: self.d, to: self.a)
+            cluster.run(for: .seconds(1))
+            #expect(cluster.hosts[self.a]?.node?.configuration == own)
+        }
+        self.put("value", &cluster, at: self.a)
     }
 
     @Test("a host without which no majority would answer stays")

@@ -8,6 +8,8 @@ struct SessionChangeTests {
     private static let other = Nonce(high: 2, low: 2)
     private static let details = SessionDetails(labels: [], address: "x", term: .seconds(6))
 
+    private static let news = SessionDetails(labels: [], address: "y", term: .seconds(6))
+
     private static func open(_ epoch: Epoch, _ nonce: Nonce = nonce) -> SessionRecord {
         SessionRecord(epoch: epoch, nonce: nonce, phase: .open(details))
     }
@@ -50,6 +52,18 @@ struct SessionChangeTests {
         Row(
             title: "S12: not over one of the same epoch by another process",
             change: .open(epoch: 3, nonce: other, details), record: open(3), result: .keep(.open)),
+        Row(
+            title: "S1: an open session may be described anew",
+            change: .describe(epoch: 3, nonce: nonce, news), record: open(3),
+            result: .write(SessionRecord(epoch: 3, nonce: nonce, phase: .open(news)))),
+        Row(
+            title: "S2: a closed one is not opened by that",
+            change: .describe(epoch: 3, nonce: nonce, news), record: closed(3),
+            result: .keep(.wrongEpoch)),
+        Row(
+            title: "S12: another process's is not described",
+            change: .describe(epoch: 3, nonce: other, news), record: open(3),
+            result: .keep(.wrongEpoch)),
         Row(
             title: "P9: one's own opening, found again, is known",
             change: .open(epoch: 3, nonce: nonce, details), record: open(3),

@@ -56,13 +56,14 @@ import Testing
     // 500, 693: a deleted record that some had forgotten was told of once more. 660: messages about
     // versions begot each other. 551, 665: a host that took the place of a voter got no answers, because
     // that one was back. 798: so did a voter that was to begin with the rows of such a one. 741: a host
-    // that was asked for everything lost its vote, and forgot it again.
+    // that was asked for everything lost its vote, and forgot it again. 048500: the only voter was removed
+    // and started anew, and nobody told it whether it had forgotten something: its rows stayed with it.
     @Test(
         "worlds whose members change that broke a promise once",
         arguments: [
             660, 126_166_053_089_461, 126_166_053_089_500, 126_166_053_089_687,
             126_166_053_089_693, 126_166_053_089_736, 100_906_897_311_551, 100_906_897_311_665,
-            100_906_897_311_798, 19_574_633_514_741,
+            100_906_897_311_798, 19_574_633_514_741, 258_101_051_048_500,
         ] as [UInt64])
     func members(seed: UInt64) {
         var world = World(Weather.members.settings(seed: seed))

@@ -51,7 +51,7 @@ struct HostConfigurationTests {
             found == [
                 [
                     "f:3:1: 'cluster' is no longer set here: leave it out; type 'holdfast init NAME' "
-                        + "on the first host, and 'holdfast join ADDRESS' on the others"
+                        + "and 'holdfast invite' on the first host, and 'holdfast join' on the others"
                 ],
                 [
                     "f:3:1: 'size' is no longer set here: votes follow the hosts that there are; see "
@@ -59,7 +59,7 @@ struct HostConfigurationTests {
                 ],
                 [
                     "f:3:1: 'hosts' is no longer set here: each further host enters by 'holdfast "
-                        + "join ADDRESS'"
+                        + "join'"
                 ],
             ])
     }
@@ -123,7 +123,13 @@ struct HostConfigurationTests {
                 ["f:3:1: unknown field 'nam' in a host's configuration (did you mean 'name'?)"]
             ),
             ("fence: 3s", ["f:3:1: 'fence' belongs under 'lease'"]),
-            ("tls: {}", ["f:3:1: 'tls' is not supported by this version"]),
+            (
+                "tls: {}",
+                [
+                    "f:3:1: 'tls' is no longer set here: connections are always protected; hosts "
+                        + "know each other by their keys"
+                ]
+            ),
             ("labels: {host: h1}", ["f:3:16: the label 'host' is always the host's own name"]),
             ("data: \"\"", ["f:3:7: 'data' is '', which is no path"]),
             ("data: logs", ["f:3:7: 'data' and 'logs' are both 'logs'"]),
@@ -142,6 +148,23 @@ struct HostConfigurationTests {
             (
                 "access: {other: state}",
                 ["f:3:10: unknown field 'other' in access (did you mean 'others'?)"]
+            ),
+            ("discover: {}", ["f:3:11: 'discover' has either 'dns' or 'exec'"]),
+            (
+                "discover: {exec: /bin/peers}",
+                ["f:3:18: 'exec' is a command as a list of words"]
+            ),
+            ("root: false", ["f:3:1: 'root' belongs under 'allow'"]),
+            (
+                "allow: {directories: /opt, shell: no}",
+                [
+                    "f:3:22: 'directories' is a list of paths, such as [/opt/app]",
+                    "f:3:35: 'shell' is 'no', which is not true or false (did you mean false?)",
+                ]
+            ),
+            (
+                "allow: {directories: [opt]}",
+                ["f:3:23: 'opt' is no absolute path, such as /opt/app"]
             ),
             ("others: state", ["f:3:1: 'others' belongs under 'access'"]),
             ("access: state", ["f:3:9: access is a mapping, not a single value"]),
@@ -200,37 +223,42 @@ struct HostConfigurationTests {
                 ]
             ),
             (
-                "name: h1\nlisten: 10.0.0.1:1",
-                [
-                    "f:2:9: 'listen' is '10.0.0.1:1', which is not a loopback address: hosts "
-                        + "cannot authenticate each other yet, so anyone who reaches the port "
-                        + "could vote; on an isolated test network, 'insecure: true' allows it"
-                ]
-            ),
-            (
                 "name: h1\nlisten: 127.0.0.1",
                 [
                     "f:2:9: 'listen' is '127.0.0.1', which is not an address such as "
                         + "127.0.0.1:7411: an address is HOST:PORT; this has no port"
                 ]
             ),
-            (
-                "name: h1\ninsecure: true\nlisten: \"[::]:1\"",
-                [
-                    "f:3:9: 'listen' is '[::]:1', which no other host can connect to; give "
-                        + "the address that the others use"
-                ]
-            ),
-            (
-                "name: h1\ninsecure: true\nlisten: 0.0.0.0:1",
-                [
-                    "f:3:9: 'listen' is '0.0.0.0:1', which no other host can connect to; give "
-                        + "the address that the others use"
-                ]
-            ),
         ])
     func fit(text: String, expected: [String]) {
         #expect(Self.mistakes(text) == expected)
+    }
+
+    @Test("a host whose file gives no name has that of its machine, if it can be one")
+    func machine() throws {
+        func name(_ machine: String?) throws -> String {
+            try HostConfiguration.read(text: "labels: {}", file: "f", machine: machine).name.text
+        }
+        #expect(try name("db1") == "db1")
+        #expect(try name("db1.example.org") == "db1")
+        let failure = try #require(throws: InvalidFile.self) { try name("localhost") }
+        #expect(failure.description.contains("as 'localhost', the name of this machine, can't be"))
+        #expect(throws: InvalidFile.self) { try name("_") }
+        #expect(throws: InvalidFile.self) { try name(nil) }
+    }
+
+    @Test(
+        "jobs that name no user have one of their own, which is the only one unless others are named"
+    )
+    func user() throws {
+        func read(_ text: String) throws -> HostConfiguration {
+            try HostConfiguration.read(text: "name: h1\n" + text, file: "f")
+        }
+        #expect(try read("").user == nil)
+        let alone = try read("user: jobs")
+        #expect(alone.user == "jobs" && alone.users == .only(["jobs"]))
+        #expect(try read("user: jobs\nusers: any").users == .any)
+        #expect(throws: InvalidFile.self) { try read("user: [jobs]") }
     }
 
     @Test("a socket's path is bounded by the kernel")

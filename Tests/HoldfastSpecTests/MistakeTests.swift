@@ -214,11 +214,7 @@ struct MistakeTests {
                 "freeze_limit: 0s",
                 ["f:5:19: 'freeze_limit' is '0s', which is not between 1ms and 365d"]
             ),
-            (
-                "logs: {to: journal}",
-                ["f:5:16: 'journal' is not supported by this version; use 'file'"]
-            ),
-            ("logs: {to: disk}", ["f:5:16: 'to' is 'disk', which is not one of file"]),
+            ("logs: {to: disk}", ["f:5:16: 'to' is 'disk', which is not one of file, journal"]),
             (
                 "logs: {size: 10MB}",
                 [

@@ -160,6 +160,9 @@ private struct Generator {
         if self.next(2) == 0 { job.freezeLimit = .milliseconds(self.next(1_000_000_000) + 1) }
         if self.next(2) == 0 { job.leftOvers = .wait }
         if self.next(2) == 0 { job.number = self.number() }
+        if self.next(3) == 0 { job.watch.onFailure = ["/bin/sh", "-c", self.text()] }
+        if self.next(3) == 0 { job.watch.onRecovery = ["/" + self.text(), self.text()] }
+        if self.next(3) == 0 { job.watch.expectedEvery = .seconds(self.next(100_000) + 1) }
         if self.next(2) == 0 { job.attributes[.umask] = Int32(self.next(0o1000)) }
         if self.next(2) == 0 { job.attributes[.nice] = Int32(self.next(40)) - 20 }
         job.logs.fileBytes = UInt64(4_096 + self.next(1_000_000))

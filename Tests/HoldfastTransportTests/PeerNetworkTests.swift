@@ -145,8 +145,11 @@ extension TransportTests {
         func inquiry() async throws {
             let a = try await TestHost("a", port: 0, peers: [])
             let address = try PeerAddress(host: "127.0.0.1", port: a.port)
-            let answer = try await Inquiry.ask([1, 2, 3], at: address, on: a.loop).get()
-            #expect(answer == [3, 2, 1])
+            let answer = try await Inquiry.ask(at: address, with: nil, on: a.loop) { _ in
+                [1, 2, 3]
+            }.get()
+            #expect(answer.bytes == [3, 2, 1])
+            #expect(answer.key == nil)
             #expect(a.recorder.events == [.asked([1, 2, 3])])
             let connection = try RawSocket(to: a.port)
             connection.send(Bytes.inquiry([1, 2]) + Bytes.inquiry([3]))
@@ -158,7 +161,9 @@ extension TransportTests {
             #expect(damaged.isClosedByPeer)
             try await a.stop()
             let refused = await #expect(throws: Inquiry.Failure.self) {
-                _ = try await Inquiry.ask([1], at: address, on: TestHost.group.next()).get()
+                _ = try await Inquiry.ask(at: address, with: nil, on: TestHost.group.next()) { _ in
+                    [1]
+                }.get()
             }
             #expect(refused == .notReached(why: "connection refused"))
         }
@@ -167,7 +172,7 @@ extension TransportTests {
         func wrongAnswer() async throws {
             let listener = try RawSocket(listeningAt: 0)
             let address = try PeerAddress(host: "127.0.0.1", port: listener.port)
-            let answer = Inquiry.ask([1], at: address, on: TestHost.group.next())
+            let answer = Inquiry.ask(at: address, with: nil, on: TestHost.group.next()) { _ in [1] }
             let connection = try listener.takeConnection()
             _ = connection.read(Bytes.inquiry([1]).count)
             connection.send(Array("SSH-2.0-x\r\n".utf8))

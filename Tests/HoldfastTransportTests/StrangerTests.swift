@@ -144,16 +144,18 @@ extension TransportTests {
             try await a.stop()
         }
 
-        @Test("no more than 64 connections wait to greet, and peers still get in afterwards")
+        @Test(
+            "no more than 64 connections wait to greet, the oldest goes first, and peers get in meanwhile"
+        )
         func many() async throws {
             let a = try await TestHost("a", port: 0, peers: [("b", 1)])
             var connections = try (0..<Limits.ungreetedConnectionCount).map { _ in
                 try RawSocket(to: a.port)
             }
             // An optimised build would let go of them at once.
-            try withExtendedLifetime(connections) {
-                let last = try RawSocket(to: a.port)
-                #expect(last.isClosedByPeer)
+            withExtendedLifetime(connections) {
+                #expect(self.isWelcome(at: a.port))
+                #expect(connections[0].isClosedByPeer)
                 #expect(a.recorder.rejections == [.tooMany])
             }
             connections.removeAll()

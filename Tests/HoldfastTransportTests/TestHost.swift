@@ -1,5 +1,6 @@
 import HoldfastCore
 import HoldfastTransport
+import HoldfastTrust
 import NIOCore
 import NIOPosix
 import Synchronization
@@ -13,6 +14,8 @@ final class Recorder: PeerNetworkDelegate, Sendable {
         case down(String)
         case rejected(Rejection)
         case refused(Verdict, by: String)
+        /// By another key than it has.
+        case known(Identifier128, to: String)
         /// A stranger's question, which is answered with its bytes in the other order.
         case asked([UInt8])
     }
@@ -43,16 +46,52 @@ final class Recorder: PeerNetworkDelegate, Sendable {
         self.add(.rejected(reason))
     }
     func asked(
-        _ question: [UInt8], from address: PeerAddress?, _ answer: @escaping ([UInt8]) -> Void
+        _ question: [UInt8], from address: PeerAddress?, key: Identifier128?,
+        _ answer: @escaping ([UInt8]) -> Void
     ) {
         self.add(.asked(question))
         answer(question.reversed())
+    }
+    func isKnown(by key: Identifier128, to host: HostName) {
+        self.add(.known(key, to: host.text))
     }
     func refused(_ verdict: Verdict, by host: HostName) {
         self.add(.refused(verdict, by: host.text))
     }
 
     private func add(_ event: Event) { self.log.withLock { $0.append((event, .now)) } }
+}
+
+/// What a host of these tests shows to others.
+enum Protection {
+    /// It knows no TLS, as hosts before release 0.2.
+    case none
+    case key
+    /// It trusts everybody.
+    case keyOrNothing
+    /// It has got hold of a name, but not of its key.
+    case wrongKey
+
+    /// One for each name.
+    private static let keys = Mutex<[String: HostKey]>([:])
+
+    static func key(of name: String) throws -> HostKey {
+        try self.keys.withLock { keys in
+            if let key = keys[name] { return key }
+            let key = try HostKey()
+            keys[name] = key
+            return key
+        }
+    }
+
+    func security(of name: String) throws -> PeerSecurity? {
+        switch self {
+        case .none: nil
+        case .key: try PeerSecurity(Self.key(of: name))
+        case .keyOrNothing: try PeerSecurity(Self.key(of: name), allowsPlain: true)
+        case .wrongKey: try PeerSecurity(HostKey())
+        }
+    }
 }
 
 /// A network on an event loop of these tests alone, with what it reported.
@@ -69,16 +108,19 @@ struct TestHost {
     /// Listens at `port` of the loopback interface, where the ports of `peers` are, too.
     init(
         _ name: String, port: UInt16, incarnation: UInt64 = 1, silence: Duration = .seconds(3600),
+        protection: Protection = .none, versions: ClosedRange<UInt16>? = nil,
         peers: [(String, UInt16)]
     ) async throws {
         let local = try HostName(name)
         let listen = try PeerAddress(host: "127.0.0.1", port: port)
         let others = try Self.peers(peers)
         let (loop, recorder) = (self.loop, self.recorder)
+        let security = try protection.security(of: name)
         self.network = try await loop.submit {
             let network = PeerNetwork(
                 local: local, incarnation: incarnation, directory: Self.directory, listen: listen,
-                silence: silence, loop: loop, delegate: recorder)
+                silence: silence, security: security, versions: versions, loop: loop,
+                delegate: recorder)
             network.set(peers: others)
             return NIOLoopBound(network, eventLoop: loop)
         }.get()
@@ -94,6 +136,7 @@ struct TestHost {
         try peers.map {
             ListedPeer(
                 host: try HostName($0.0), directory: Self.directory,
+                key: try Protection.key(of: $0.0).identity,
                 address: try PeerAddress(host: "127.0.0.1", port: $0.1))
         }
     }

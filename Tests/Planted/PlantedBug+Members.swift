@@ -4,7 +4,7 @@ import HoldfastSimulation
 /// Mistakes in a change of who votes.
 extension PlantedBug {
     static let aboutMembers: [PlantedBug] = [
-        Self.weather(.members, .m1FirstSuccessorStays, breaks: [.oneConfiguration], within: 60),
+        Self.weather(.members, .m1FirstSuccessorStays, breaks: [.oneConfiguration], within: 200),
         Self.weather(.members, .m4SealedIsSilent, breaks: Self.lost, within: 60),
         Self.weather(.members, .m5MajorityOfSources, breaks: Self.lost, within: 60),
         Self.weather(

@@ -318,6 +318,15 @@ int holdfast_raise_open_files(uint64_t *soft, uint64_t *hard);
 /* Makes orphaned descendants children of this process. */
 int holdfast_become_subreaper(void);
 
+/* Whether the wall clock is kept right by somebody: 1 or 0, or a negative errno. */
+int holdfast_clock_is_synchronised(void);
+
+/* The kind of file system of an open file, as statfs(2) numbers them; 0 if it can't be told. */
+uint32_t holdfast_filesystem_kind(int fd);
+
+/* Whether the kernel knows descriptors of processes. */
+int holdfast_has_pidfd(void);
+
 /*
  * Makes the kernel timer of G4: at its expiry the kernel kills this process by SIGKILL.
  *

@@ -9,6 +9,8 @@ package struct SocketPlace: Sendable {
     /// `$HOLDFAST_SOCKET`; likewise.
     package var environment: String?
     package var standard: String
+    /// That of this user's own service; `nil`: there can be none.
+    package var own: String?
     /// For each `holdfast dev` the sockets of its hosts, in their order.
     package var development: [[String]]
 
@@ -24,9 +26,13 @@ package struct SocketPlace: Sendable {
 
     /// What a program of this environment uses.
     package static func ofThisProcess(given: String? = nil) -> SocketPlace {
-        SocketPlace(
+        var place = SocketPlace(
             given: given, environment: getenv("HOLDFAST_SOCKET").map { String(cString: $0) },
             development: DevPointer.clusters())
+        place.own = getenv("XDG_RUNTIME_DIR").map {
+            String(cString: $0) + "/holdfast/holdfast.sock"
+        }
+        return place
     }
 
     /// The socket to use.
@@ -37,6 +43,7 @@ package struct SocketPlace: Sendable {
         if let given = self.given { return given }
         if let environment = self.environment, !environment.isEmpty { return environment }
         if Self.answers(self.standard) { return self.standard }
+        if let own = self.own, Self.answers(own) { return own }
         let alive = self.development.compactMap { $0.first(where: Self.answers) }
         guard alive.count <= 1 else {
             throw HoldfastError(
@@ -54,7 +61,7 @@ package struct SocketPlace: Sendable {
 
     /// Whether somebody listens there, or would but for our permissions: that is for the real
     /// request to find out and to say.
-    private static func answers(_ path: String) -> Bool {
+    package static func answers(_ path: String) -> Bool {
         var address = sockaddr_un()
         address.sun_family = sa_family_t(AF_UNIX)
         guard path.utf8.count < MemoryLayout.size(ofValue: address.sun_path) else { return false }

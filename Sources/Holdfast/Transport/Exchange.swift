@@ -1,11 +1,27 @@
 internal import Glibc
 internal import HoldfastCore
-internal import NIOCore
+package import NIOCore
 internal import NIOHTTP1
 internal import NIOPosix
 
 /// One request and its answer, on a connection of its own, which ends with the last reference.
 package final class Exchange: Sendable {
+    /// An agent that is reached by TCP.
+    package struct Remote: Sendable {
+        let host: String
+        let port: Int
+        /// Makes what protects a connection; this library knows no TLS.
+        let protection: @Sendable () throws -> any ChannelHandler
+
+        package init(
+            host: String, port: Int, protection: @escaping @Sendable () throws -> any ChannelHandler
+        ) {
+            self.host = host
+            self.port = port
+            self.protection = protection
+        }
+    }
+
     /// Of one whole answer; what is beyond it is refused.
     static let answerBytes = 64 * 1024 * 1024
 
@@ -28,7 +44,7 @@ package final class Exchange: Sendable {
     ///
     /// - Throws: `TransportFailure.connecting` or `.cancelled`: nothing was sent.
     package static func begin(
-        _ request: Request, at socket: String
+        _ request: Request, at socket: String, or remote: Remote? = nil
     ) async throws(TransportFailure) -> Exchange {
         // Those of the process, which start with their first use and end with it.
         let loop = MultiThreadedEventLoopGroup.singleton.next()
@@ -36,7 +52,7 @@ package final class Exchange: Sendable {
         while true {
             do {
                 return try await loop.flatSubmit {
-                    Self.connect(request, at: socket, on: loop)
+                    Self.connect(request, at: socket, or: remote, on: loop)
                 }.get()
             } catch {
                 guard (error as? IOError)?.errnoCode == EAGAIN, .now < end else {
@@ -53,25 +69,32 @@ package final class Exchange: Sendable {
 
     /// To be called on the loop.
     private static func connect(
-        _ request: Request, at socket: String, on loop: any EventLoop
+        _ request: Request, at socket: String, or remote: Remote?, on loop: any EventLoop
     ) -> EventLoopFuture<Exchange> {
         let handler = NIOLoopBound(AnswerHandler(request), eventLoop: loop)
-        return ClientBootstrap(group: loop)
+        let bootstrap = ClientBootstrap(group: loop)
             .connectTimeout(.seconds(5))
             .channelOption(.autoRead, value: false)
             .channelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
                     let pipeline = channel.pipeline.syncOperations
                     try pipeline.addHandler(OwnSocket())
+                    if let remote { try pipeline.addHandler(remote.protection()) }
                     try pipeline.addHTTPClientHandlers(leftOverBytesStrategy: .dropBytes)
                     try pipeline.addHandler(handler.value)
                 }
             }
-            .connect(unixDomainSocketPath: socket)
-            .map { Exchange($0, handler) }
+        let connecting =
+            remote.map { bootstrap.connect(host: $0.host, port: $0.port) }
+            ?? bootstrap.connect(unixDomainSocketPath: socket)
+        return connecting.map { Exchange($0, handler) }
     }
 
     private static func unreachable(_ error: any Error) -> TransportFailure {
+        if let attempts = error as? NIOConnectionError {
+            return attempts.connectionErrors.first.map { Self.unreachable($0.error) }
+                ?? .connecting("no address has this name", isForbidden: false)
+        }
         let number = (error as? IOError)?.errnoCode
         let why =
             switch number {

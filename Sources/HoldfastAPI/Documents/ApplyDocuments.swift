@@ -42,6 +42,13 @@ package struct ApplyResult: Codable, Hashable, Sendable {
         package var key: String
         package var outcome: Outcome
         package var error: String?
+        /// Whether it runs since, or will by itself; only where somebody has waited for that.
+        package var runs: Bool?
+        /// What became of it, in words.
+        package var note: String?
+
+        /// Whether something was declared that wasn't before.
+        package var isNew: Bool { self.outcome == .created || self.outcome == .changed }
 
         package init(key: String, outcome: Outcome, error: String? = nil) {
             self.key = key

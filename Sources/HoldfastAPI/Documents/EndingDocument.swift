@@ -27,6 +27,8 @@ package struct EndingDocument: Codable, Hashable, Sendable {
     ///
     /// Absent from agents that don't say it.
     package var failed: Bool?
+    /// There if its host was lost, had no quorum or was being stopped: nobody knows how far the run came.
+    package var interrupted: Bool?
     /// RFC 3339 with milliseconds.
     package var at: String
     /// Seconds from the start of the run to its end.

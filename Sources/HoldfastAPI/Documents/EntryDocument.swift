@@ -3,7 +3,7 @@ package import HoldfastRecords
 
 /// One entry of the key-value store.
 package struct EntryDocument: Codable, Hashable, Sendable {
-    package enum Basis: String, Codable, Hashable, Sendable {
+    package enum Basis: String, Codable, Hashable, Sendable, CaseIterable {
         /// A quorum was asked.
         case chosen
         /// This host's memory was asked.
@@ -121,7 +121,7 @@ package struct BindingsDocument: Codable, Hashable, Sendable {
 /// The chosen outcome of a change of an entry.
 package struct EntryOutcome: Codable, Hashable, Sendable {
     /// Why the change is not in the entry.
-    package enum Refusal: String, Codable, Hashable, Sendable {
+    package enum Refusal: String, Codable, Hashable, Sendable, CaseIterable {
         /// There was a value already, and the first write wins.
         case exists
         case absent
@@ -241,7 +241,7 @@ package struct EntryList: Codable, Hashable, Sendable {
 
 /// One element of the stream of a watch.
 package struct EntryEventDocument: Codable, Hashable, Sendable {
-    package enum Kind: String, Codable, Hashable, Sendable {
+    package enum Kind: String, Codable, Hashable, Sendable, CaseIterable {
         case put, deleted
         /// A binding has ended; `why` says which.
         case ended

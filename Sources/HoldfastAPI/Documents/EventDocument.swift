@@ -1,7 +1,8 @@
+package import HoldfastCore
+
 /// Something that happened, in one sentence and in parts.
 package struct EventDocument: Codable, Hashable, Sendable {
-    /// A number that rises by one with every event of the host that answers, and restarts with its
-    /// agent.
+    /// A number that rises by one with every event of the host that answers.
     package var index: UInt64
     /// RFC 3339 with milliseconds.
     package var at: String
@@ -29,8 +30,26 @@ package struct EventDocument: Codable, Hashable, Sendable {
 /// The answer to `GET /v1/events` without `follow`, oldest first.
 package struct EventList: Codable, Hashable, Sendable {
     package var events: [EventDocument]
+    /// That of the newest event of the host, listed or not: the `since` from which to go on.
+    package var index: UInt64?
 
-    package init(events: [EventDocument]) {
+    package init(events: [EventDocument], index: UInt64? = nil) {
+        self.index = index
         self.events = events
+    }
+}
+
+/// Which of the events are wanted that a host keeps.
+package struct EventQuery: Hashable, Sendable {
+    package var key: Key?
+    /// None before this time, by the clock of the host.
+    package var from: WallTime?
+    /// How many of the last.
+    package var count: Int
+
+    package init(key: Key? = nil, from: WallTime? = nil, count: Int = APILimits().eventsPerAnswer) {
+        self.key = key
+        self.from = from
+        self.count = count
     }
 }

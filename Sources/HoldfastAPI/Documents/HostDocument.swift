@@ -26,6 +26,8 @@ package struct HostDocument: Codable, Hashable, Sendable {
     package var votes: Bool?
     /// The release of its agent, where that is known.
     package var version: String?
+    /// The fingerprint of the key by which the others know it, 32 hexadecimal digits.
+    package var key: String?
     /// Whether the host takes no jobs; absent if it does.
     package var isDrained: Bool?
     /// Until when, if that is limited.
@@ -58,7 +60,7 @@ package struct HostDocument: Codable, Hashable, Sendable {
         case host, state, epoch, labels, address
         case isSelf = "is_self"
         case lastHeardIn = "last_heard_in"
-        case running, votes, version
+        case running, votes, version, key
         case isDrained = "is_drained"
         case drainedUntil = "drained_until"
         case removedAt = "removed_at"

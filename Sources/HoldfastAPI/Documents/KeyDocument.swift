@@ -56,6 +56,10 @@ package struct KeyDocument: Codable, Sendable {
     package var nextAttemptIn: Double?
     /// Only where the job has a schedule and no tick is at work.
     package var nextTickIn: Double?
+    /// The time zone of the job's schedule.
+    package var zone: String?
+    /// The port, or the name of the socket, at which every host answers for the job.
+    package var port: String?
     package var lock: LockStateDocument?
     /// Fields that have a value which the client may not see, such as `job.env`.
     package var withheld: [String]?
@@ -85,13 +89,22 @@ package struct KeyDocument: Codable, Sendable {
         self.lock = lock
     }
 
+    /// Whether it was given up, or its last run failed or was lost and no other is under way.
+    package var hasFailed: Bool {
+        switch self.state {
+        case .failed: true
+        case .waiting, .finished: self.last?.failed == true || self.last?.interrupted == true
+        case .unknown, .stopped, .starting, .running, .locked, .paused, .stopping: false
+        }
+    }
+
     enum CodingKeys: String, CodingKey {
         case key, state, reason, host, pid, token, session, since
         case leaseLeft = "lease_left"
         case basis, job, wanted, restarts, last
         case nextAttemptIn = "next_attempt_in"
         case nextTickIn = "next_tick_in"
-        case lock, withheld
+        case zone, port, lock, withheld
     }
 }
 

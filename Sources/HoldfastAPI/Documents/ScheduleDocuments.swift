@@ -154,6 +154,8 @@ package struct TickHistory: Codable, Hashable, Sendable {
     /// Every tick up to here is decided.
     package var decided: String
     package var ticks: [TickDocument]
+    /// From `holdfast history`: each attempt, also of ticks whose fates are no longer kept.
+    package var runs: [EndingDocument]?
 
     package init(key: String, decided: String, ticks: [TickDocument]) {
         self.key = key

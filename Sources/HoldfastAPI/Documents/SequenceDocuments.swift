@@ -60,7 +60,7 @@ package struct RenumberingDocument: Codable, Hashable, Sendable {
 
 /// One sequence, as the hosts that see each other know it.
 package struct SequenceDocument: Codable, Hashable, Sendable {
-    package enum Kind: String, Codable, Hashable, Sendable {
+    package enum Kind: String, Codable, Hashable, Sendable, CaseIterable {
         /// Given by every partition, and renumbered where two gave the same.
         case free
         /// Given by a majority only.

@@ -135,6 +135,8 @@ package struct StatusDocument: Codable, Hashable, Sendable {
     package var session: Session
     /// The containment class of the guard, in a word.
     package var containment: String
+    /// Whom the guard runs as, and what it may do, in words; absent without a guard.
+    package var guardPower: String?
     /// The users that jobs may run as here, in words.
     package var users: String
     package var warnings: [String]
@@ -171,5 +173,6 @@ package struct StatusDocument: Codable, Hashable, Sendable {
         case clusterID = "cluster_id"
         case host, version, quorum, missing, vote, session, containment, users, warnings, jobs
         case loop, summary
+        case guardPower = "guard"
     }
 }

@@ -12,12 +12,30 @@ extension APIClient {
         try self.change(Request("POST", "cluster", "init", limit: Self.patience).with("name", name))
     }
 
+    /// Makes what lets other hosts in.
+    package func invite(
+        uses: Int? = nil, for span: Duration? = nil, host: String? = nil,
+        replacing replaced: String? = nil, accepting invitation: String? = nil
+    ) throws(APIFailure) -> InvitationDocument {
+        try self.ask(
+            Request("POST", "cluster", "invite").with("uses", uses).with("for", span?.inSeconds)
+                .with("host", host).with("replace", replaced).with("accept", invitation),
+            lookWith: "holdfast hosts")
+    }
+
+    /// Has this host enter a cluster; without an invitation only where nobody needs one.
     package func join(
-        _ address: String, replacing replaced: String? = nil
+        _ invitation: String? = nil, at address: String? = nil, replacing replaced: String? = nil
     ) throws(APIFailure) -> MembershipDocument {
         try self.change(
-            Request("POST", "cluster", "join", limit: Self.patience).with("address", address)
+            Request("POST", "cluster", "join", limit: Self.patience)
+                .with("invitation", invitation).with("address", address)
                 .with("replace", replaced))
+    }
+
+    /// Gives this host another key.
+    package func rekey() throws(APIFailure) -> MembershipDocument {
+        try self.change(Request("POST", "cluster", "rekey", limit: Self.patience))
     }
 
     package func leave(destroying cluster: String? = nil) throws(APIFailure) -> MembershipDocument {

@@ -8,9 +8,12 @@ package import HoldfastSpec
 ///
 /// Each request has a connection of its own.
 package struct APIClient: Sendable {
+    /// Its path; for an agent that is reached by TCP what messages call it.
     package let socket: String
+    private let remote: Exchange.Remote?
 
-    package init(socket: String) {
+    package init(socket: String, remote: Exchange.Remote? = nil) {
+        self.remote = remote
         self.socket = socket
     }
 
@@ -34,6 +37,14 @@ package struct APIClient: Sendable {
                 .with("brief", keys.withJobs ? nil : 1))
     }
 
+    package func runs(of key: Key, stale: Bool = false) throws(APIFailure) -> RunList {
+        try self.ask(Request("GET", "keys", key.text, "runs").with("stale", stale ? 1 : nil))
+    }
+
+    package func previous(of key: Key) throws(APIFailure) -> PreviousList {
+        try self.ask(Request("GET", "keys", key.text, "previous"))
+    }
+
     package func hosts() throws(APIFailure) -> HostList { try self.ask(Request("GET", "hosts")) }
 
     package func status() throws(APIFailure) -> StatusDocument {
@@ -43,6 +54,12 @@ package struct APIClient: Sendable {
     /// Gets the events that are kept, oldest first.
     package func events(since: UInt64?) throws(APIFailure) -> EventList {
         try self.ask(Request("GET", "events").with("since", since))
+    }
+
+    package func events(_ query: EventQuery) throws(APIFailure) -> EventList {
+        try self.ask(
+            Request("GET", "events").with("key", query.key?.text).with("count", query.count)
+                .with("from", query.from.map(Timestamp.text)))
     }
 
     // MARK: - Changes
@@ -133,16 +150,25 @@ package struct APIClient: Sendable {
         try self.follow(Request("GET", "events").with("follow", 1).with("since", since), receive)
     }
 
-    /// Reads the last lines that the job wrote, and with `follow` what it writes.
+    /// Reads the last lines that the job wrote, and if it is followed what it writes.
     ///
-    /// `receive` gets bytes as they come.
+    /// `receive` gets the parts as they come.
     package func logs(
-        _ key: Key, lines: Int, follow: Bool, _ receive: @escaping @Sendable ([UInt8]) -> Void
+        _ key: Key, _ question: LogQuestion, _ receive: @escaping @Sendable (LogDocument) -> Void
     ) throws(APIFailure) {
-        let request = Request("GET", "keys", key.text, "logs").with("lines", lines)
-            .with("follow", follow ? 1 : nil)
+        let filter = question.filter
+        let runs = filter.runs == LogFilter().runs ? nil : filter.runs
+        let request = Request("GET", "keys", key.text, "logs").with("parts", 1)
+            .with("lines", question.lines < LogQuestion.allLines ? question.lines : nil)
+            .with("follow", question.follow ? 1 : nil).with("host", question.host?.text)
+            .with("run", runs?.lowerBound).with("through", runs?.upperBound)
+            .with("from", filter.since.map(Timestamp.text))
+            .with("times", filter.isStamped ? 1 : nil).with("whole", filter.awaitsEnd ? 1 : nil)
         try self.stream(request) { exchange in
-            while let bytes = try await exchange.more() { receive(bytes) }
+            var lines = LineReader(exchange)
+            while let line = try await lines.next() {
+                receive(try JSON.decode(LogDocument.self, from: line))
+            }
         }
     }
 
@@ -183,7 +209,9 @@ package struct APIClient: Sendable {
     package func send(
         _ request: Request, lookWith command: String = "holdfast ps"
     ) throws(APIFailure) -> [UInt8] {
-        try self.exchange(request, lookWith: command) { try await $0.rest() }
+        try self.exchange(request, lookWith: command, onDelay: { WaitNotice.tell(of: self) }) {
+            try await $0.rest()
+        }
     }
 
     /// Sends a request and reads its answer as it comes, until it ends.
@@ -197,13 +225,15 @@ package struct APIClient: Sendable {
     }
 
     private func exchange<Value: Sendable>(
-        _ request: Request, lookWith command: String,
+        _ request: Request, lookWith command: String, onDelay: (() -> Void)? = nil,
         _ read: @escaping @Sendable (Exchange) async throws -> Value
     ) throws(APIFailure) -> Value {
-        guard self.socket.utf8.count <= Limits.socketPathBytes else { throw self.tooLongAPath }
-        let result: Result<Value, APIFailure> = CallingThread.wait {
+        guard self.remote != nil || self.socket.utf8.count <= Limits.socketPathBytes else {
+            throw self.tooLongAPath
+        }
+        let result: Result<Value, APIFailure> = CallingThread.wait(onDelay: onDelay) {
             do {
-                let exchange = try await Exchange.begin(request, at: self.socket)
+                let exchange = try await Exchange.begin(request, at: self.socket, or: self.remote)
                 let status = try await exchange.status()
                 guard request.isAnswered(by: status) else {
                     return .failure(self.refusal(status, try await exchange.rest()))
@@ -249,13 +279,19 @@ package struct APIClient: Sendable {
         case .connecting(let why, let isForbidden):
             return APIFailure(
                 status: 502, what: "cannot reach the agent at \(self.socket)", why: why,
-                next: "start holdfastd or 'holdfast dev', or name its socket with --socket",
+                next: self.remote == nil
+                    ? "start holdfastd or 'holdfast dev', or name its socket with --socket"
+                    : "see 'api' in the file of that host, and 'holdfast status' there",
                 exit: isForbidden ? .notPermitted : .unavailable)
         case .garbled(let why): return self.garbled(why)
         case .late(let limit):
             why = "no answer came within \(limit.components.seconds) s"
             if request.changesThings { why += ", and the agent may do it yet" }
-        case .cutShort, .tooLarge, .broken, .cancelled, nil: break
+        case .broken(let why):
+            if self.remote != nil, let refusal = ClientCertificates.refusal(why, at: self.socket) {
+                return refusal
+            }
+        case .cutShort, .tooLarge, .cancelled, nil: break
         }
         if request.changesThings {
             return .outcomeUnknown(

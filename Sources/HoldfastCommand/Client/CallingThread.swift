@@ -22,7 +22,11 @@ final class CallingThread: TaskExecutor {
     }
 
     /// Runs `body`, and blocks the caller until it is done.
-    static func wait<Value: Sendable>(for body: @escaping @Sendable () async -> Value) -> Value {
+    ///
+    /// `onDelay` is called once if nothing happens for a second.
+    static func wait<Value: Sendable>(
+        onDelay: (() -> Void)? = nil, for body: @escaping @Sendable () async -> Value
+    ) -> Value {
         let thread = CallingThread()
         let result = Result<Value>()
         return withExtendedLifetime(thread) {
@@ -30,8 +34,15 @@ final class CallingThread: TaskExecutor {
                 let value = await body()
                 result.value.withLock { $0 = value }
             }
+            var onDelay = onDelay
             while true {
-                thread.jobCount.wait()
+                guard
+                    thread.jobCount.wait(timeout: onDelay == nil ? .distantFuture : .now() + 1)
+                        == .success
+                else {
+                    onDelay.take()?()
+                    continue
+                }
                 let job = thread.jobs.withLock { $0.removeFirst() }
                 job.runSynchronously(on: thread.asUnownedTaskExecutor())
                 if let value = result.value.withLock({ $0 }) { return value }

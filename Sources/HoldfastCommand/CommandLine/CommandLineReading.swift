@@ -1,4 +1,5 @@
 internal import ArgumentParser
+internal import HoldfastAPI
 internal import HoldfastCore
 
 /// Reads a command line more strictly than the parser, which looks for options anywhere and takes

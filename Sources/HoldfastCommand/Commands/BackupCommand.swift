@@ -45,7 +45,7 @@ struct BackupCommand: ParsableCommand {
     private static func summary(_ backup: BackupReader, _ place: String) -> String {
         let (name, at) = (backup.head?.name ?? "", backup.head?.at ?? WallTime(milliseconds: 0))
         let tenths = (backup.byteCount + 50_000) / 100_000
-        return "\(name) as of \(Words.date(Timestamp.text(at))) is \(place): "
+        return "\(name) as of \(Words.spoken(Timestamp.text(at))) is \(place): "
             + "\(Words.count(backup.rowCount, "record")), \(tenths / 10).\(tenths % 10) MB"
     }
 }

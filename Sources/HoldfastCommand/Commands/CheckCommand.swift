@@ -1,4 +1,5 @@
 internal import ArgumentParser
+internal import HoldfastAPI
 internal import HoldfastCore
 internal import HoldfastSpec
 

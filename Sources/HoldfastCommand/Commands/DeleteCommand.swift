@@ -17,7 +17,7 @@ struct DeleteCommand: ParsableCommand {
             """)
 
     @Argument(
-        help: "The keys, or patterns in quotes.", transform: KeyPattern.argument)
+        help: "The keys, or patterns in quotes.", completion: .keys, transform: KeyPattern.argument)
     var keys: [KeyPattern]
 
     @Flag(name: .shortAndLong, help: "Delete what a pattern names without asking.")

@@ -1,11 +1,19 @@
 internal import ArgumentParser
 internal import HoldfastAPI
+internal import HoldfastCalendar
 internal import HoldfastCore
 
 /// Shows what happened, and with `-f` what happens.
 struct EventsCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "events", abstract: "Show what happened to keys and hosts.")
+        commandName: "events", abstract: "Show what happened to keys and hosts.",
+        discussion: """
+            It is what the host that answers has heard while its agent ran. It keeps 16 MB of that, some \
+            150,000 events, in the files 'events*' beside the logs.
+            """)
+
+    @Argument(help: "Only what happened to this key.", completion: .keys, transform: Key.argument)
+    var key: Key?
 
     @Flag(name: .shortAndLong, help: "Go on with what happens from now on.")
     var follow = false
@@ -15,6 +23,11 @@ struct EventsCommand: ParsableCommand {
         help: .init(
             "Show only so many of the last. (default: all, with -f 10)", valueName: "count"))
     var count: Int?
+
+    @Option(
+        help: .init(
+            "Only what happened from then on: 8h, 02:30, 'yesterday 18:00'.", valueName: "time"))
+    var since: String?
 
     @Flag(help: "Print each event as JSON on a line of its own.")
     var json = false
@@ -26,12 +39,23 @@ struct EventsCommand: ParsableCommand {
     }
 
     func run() throws {
+        var query = EventQuery(
+            key: self.key, from: try self.since.map { try SpokenTime.here.read($0, of: "--since") })
+        let wanted = self.count ?? (self.follow && self.since == nil ? 10 : .max)
+        query.count = min(query.count, wanted)
         let client = try self.connection.client()
-        let events = try client.events(since: nil).events
+        let list = try client.events(query)
         let show = self.printer()
-        for event in events.suffix(self.count ?? (self.follow ? 10 : events.count)) { show(event) }
+        list.events.forEach(show)
+        if list.events.count == query.count, wanted > query.count {
+            Output.error(
+                "holdfast: these are only the last \(query.count); name a key for earlier ones")
+        }
         guard self.follow else { return }
-        try client.followEvents(since: events.last?.index ?? 0, show)
+        let key = self.key?.text
+        try client.followEvents(since: list.index ?? 0) { event in
+            if key == nil || event.key == key { show(event) }
+        }
         throw CommandFailure(
             what: "cannot follow the events any longer", why: "the agent has ended",
             next: "try again, or ask another host with --socket", exitStatus: .unavailable)
@@ -44,16 +68,19 @@ struct EventsCommand: ParsableCommand {
                 // An event that came as JSON can be written as JSON.
                 try? Output.json(event, isLine: true)
             } else {
-                Output.line(Self.line(event, style))
+                Output.line(Self.line(event, .here, style))
             }
         }
     }
 
-    /// `12:00:00.000  h1  what happened`.
-    static func line(_ event: EventDocument, _ style: Style) -> String {
+    /// `12:00:00 today  h1  what happened`.
+    static func line(_ event: EventDocument, _ clock: SpokenTime, _ style: Style) -> String {
         let host = event.host ?? ""
         let padding = String(repeating: " ", count: max(0, 4 - host.count))
-        return style.paint(Words.clock(event.at), .quiet) + "  "
+        let time = Timestamp.time(event.at).map { clock.write($0, isAligned: true) }
+        var event = event
+        event.text = clock.rewrite(event.text)
+        return style.paint(Printable.text(time ?? event.at), .quiet) + "  "
             + Printable.text(host) + padding + "  " + Words.event(event)
     }
 }

@@ -20,18 +20,35 @@ struct GetCommand: ParsableCommand {
             Exit status: 0 printed; 4 a key that nobody declared, as a lock is; 69 no quorum.
             """)
 
-    @Argument(help: "The keys; without any: all.", transform: Key.argument)
+    @Argument(help: "The keys; without any: all.", completion: .keys, transform: Key.argument)
     var keys: [Key] = []
 
     @Option(name: .shortAndLong, help: "The form of the output.")
     var output = Format.yaml
+
+    @Option(
+        help: .init(
+            "How one key was declared before: 1 is before its last change.", valueName: "number"))
+    var previous: Int?
 
     @Flag(help: "Print what this host last heard, which works without a quorum.")
     var stale = false
 
     @OptionGroup var connection: ConnectionOptions
 
+    func validate() throws {
+        guard self.previous != nil else { return }
+        guard self.keys.count == 1, self.output == .yaml, !self.stale else {
+            throw ValidationError("--previous goes with one key, as YAML")
+        }
+    }
+
     func run() throws {
+        if let previous = self.previous, let key = self.keys.first {
+            let document = try self.connection.client().previous(of: key, previous)
+            Output.write(Array(JobsFile.write([(key, try document.job.spec(of: key))]).utf8))
+            return
+        }
         let documents = try self.documents(self.connection.client())
         if self.stale {
             Output.error("holdfast: from this host's memory; it may be out of date")

@@ -1,20 +1,22 @@
 internal import ArgumentParser
 internal import HoldfastAPI
+internal import HoldfastCalendar
 internal import HoldfastCore
 
 /// Tells what became of the ticks of a key.
 struct HistoryCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "history",
-        abstract: "Tell what became of each tick of a scheduled key, oldest first.",
+        abstract: "Tell how the runs of a key ended, oldest first; of a schedule, each tick.",
         discussion: """
-            Every tick has one fate, decided by a quorum when it happened: it ran, failed, was \
-            skipped or missed, or was lost with its host. The record keeps the last of them ('keep').
+            At least the last 20 runs are kept, and all of two days up to 300. Of a schedule every tick has \
+            one fate, decided by a quorum when it happened: it ran, failed, was skipped or missed, \
+            or was lost with its host. The record keeps the last of them ('keep').
 
-            Exit status: 0; 4 nobody declared the key; 65 it has no schedule.
+            Exit status: 0; 4 nobody declared the key; 69 no quorum.
             """)
 
-    @Argument(help: "The key.", transform: Key.argument)
+    @Argument(help: "The key.", completion: .keys, transform: Key.argument)
     var key: Key
 
     @Flag(help: "Print it as JSON.")
@@ -23,22 +25,33 @@ struct HistoryCommand: ParsableCommand {
     @OptionGroup var connection: ConnectionOptions
 
     func run() throws {
-        let history = try self.connection.client().history(self.key)
-        guard !self.json else { return try Output.json(history) }
-        guard !history.ticks.isEmpty else {
-            return Output.error("no tick of '\(self.key)' has come since it was declared")
+        let client = try self.connection.client()
+        var history = try client.historyOfTicks(self.key)
+        let list = try client.runs(of: self.key)
+        history?.runs = list.runs
+        guard !self.json else {
+            return try history.map { try Output.json($0) } ?? Output.json(list)
         }
-        var table = Table(
-            ["TICK", "COUNT", "FATE", "HOST", "LATE", "WHAT"], rightAligned: ["COUNT", "LATE"])
-        for tick in history.ticks {
-            table.add([
-                .init(tick.tick + (tick.byHand ? " (by hand)" : "")),
-                .init(tick.count > 1 ? "\(tick.count)" : ""),
-                .init(tick.fate.rawValue, tick.fate.colour), .init(tick.host ?? ""),
-                .init(tick.byHand ? "" : tick.late.map(Words.lateness) ?? ""), .init(tick.text),
-            ])
+        let document = try? client.whereis(self.key, WhereisQuestion(stale: true))
+        let past = KeyPast(document, list, history)
+        guard !past.rows.isEmpty else {
+            let what = history == nil ? "run" : "tick"
+            return Output.error("no \(what) of '\(self.key)' has come since it was declared")
         }
-        for line in table.lines(.ofOutput) { Output.line(line) }
+        past.clock.mentionZone()
+        for line in past.lines(.ofOutput) { Output.line(line) }
+    }
+}
+
+extension APIClient {
+    /// What became of the ticks of a key; `nil` for one without a schedule.
+    func historyOfTicks(_ key: Key) throws(APIFailure) -> TickHistory? {
+        do {
+            return try self.history(key)
+        } catch {
+            guard error.exitStatus == .badData else { throw error }
+            return nil
+        }
     }
 }
 
@@ -57,21 +70,21 @@ extension TickDocument.Fate {
 struct WhyCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "why",
-        abstract: "Say what became of the tick of a key at some instant, and why.",
+        abstract: "Say why a key does or doesn't run, or what became of its tick at some instant.",
         discussion: """
-            The instant is written as 2026-07-01T12:00:00Z, or as a local time of the job's \
-            zone: "2026-07-01 12:00". 'history' lists those that are known.
+            Without --at it is about now, or the last tick. Times go by the clock of the job's zone: \
+            02:30, 'yesterday 02:30', '2026-07-01 02:30'. 'history' lists those that are known.
 
             Exit status: 0 it ran, runs, or has not come yet; 1 it failed, did not run, or was lost; \
             3 it is no tick of the schedule, or nothing is known of it; 4 nobody declared the \
             key; 65 it has no schedule, or the instant can't be read.
             """)
 
-    @Argument(help: "The key.", transform: Key.argument)
+    @Argument(help: "The key.", completion: .keys, transform: Key.argument)
     var key: Key
 
     @Option(help: .init("The instant of the tick.", valueName: "instant"))
-    var at: String
+    var at: String?
 
     @Flag(help: "Print it as JSON.")
     var json = false
@@ -79,13 +92,24 @@ struct WhyCommand: ParsableCommand {
     @OptionGroup var connection: ConnectionOptions
 
     func run() throws {
-        let tick = try self.connection.client().why(self.key, at: self.at)
+        let client = try self.connection.client()
+        let named = try self.at.map { try client.why(self.key, at: $0) }
+        let document = try client.whereis(self.key, WhereisQuestion())
+        let clock = SpokenTime.of(zone: document.zone)
+        let found = try named ?? client.historyOfTicks(self.key)?.ticks.last
+        if !self.json { clock.mentionZone() }
+        if self.at == nil, !self.json { ShowCommand.tell(document, clock, withLast: found == nil) }
+        guard let tick = found else {
+            if self.json { try Output.json(document) }
+            return try ShowCommand.conclude(document)
+        }
         if self.json {
             try Output.json(tick)
         } else {
+            let text = (tick.fate == .failed ? "failed: it " : "") + clock.rewrite(tick.text)
             Output.line(
-                "\(tick.tick): " + Style.ofOutput.paint(Printable.text(tick.text), tick.fate.colour)
-            )
+                "\(clock.rewrite(tick.tick)): "
+                    + Style.ofOutput.paint(Printable.text(text), tick.fate.colour))
         }
         switch tick.fate {
         case .ran, .running, .pending, .queued, .undecided: return
@@ -105,7 +129,7 @@ struct AuditCommand: ParsableCommand {
             A quorum is asked which keys there are, and for the record of each: no tick between \
             two others is without a fate, none has two, and the tokens of the runs of a key rise \
             in the order in which they ended, so that no two overlapped. Records keep the last \
-            fates of a key only ('keep'). --since takes an instant, 2026-07-01T12:00:00Z, or how \
+            fates of a key only ('keep'). --since takes a time, 'yesterday 18:00', or how \
             long ago it was: 2h.
 
             Exit status: 0 nothing was found; 1 something was, or gaps could not be looked for; \
@@ -122,12 +146,17 @@ struct AuditCommand: ParsableCommand {
     @OptionGroup var connection: ConnectionOptions
 
     func run() throws {
-        let audit = try self.connection.client().audit(since: self.since)
+        // How long ago something was goes by the cluster's clock.
+        let since = self.since.map { text in
+            guard (try? DurationText.parse(text)) == nil else { return text }
+            return SpokenTime.here.read(text).map(Timestamp.text) ?? text
+        }
+        let audit = try self.connection.client().audit(since: since)
         if self.json {
             try Output.json(audit)
         } else {
             for finding in audit.findings {
-                Output.error(Printable.text("\(finding.key): \(finding.text)"))
+                Output.error("\(Printable.text(finding.key)): \(Words.spoken(finding.text))")
             }
             Output.line(
                 "\(Words.count(audit.schedules, "schedule")), \(Words.count(audit.ticks, "tick")), "

@@ -51,10 +51,10 @@ struct HostsCommand: ParsableCommand {
         case .gone: notes.append("gone")
         case .neverSeen: notes.append("not there yet")
         case .removed:
-            notes.append("removed " + (host.removedAt.map(Words.date) ?? ""))
+            notes.append("removed " + (host.removedAt.map(Words.spoken) ?? ""))
         }
         if host.isDrained == true {
-            let until = host.drainedUntil.map { " until \(Words.date($0))" } ?? ""
+            let until = host.drainedUntil.map { " until \(Words.spoken($0))" } ?? ""
             notes.append("takes no jobs\(until)")
         }
         return notes.joined(separator: "; ")

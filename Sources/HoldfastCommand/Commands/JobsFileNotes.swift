@@ -19,6 +19,6 @@ extension JobsFile {
 extension Output {
     /// Prints notes on what is allowed, but perhaps not meant.
     static func notes(_ notes: [Problem]) {
-        for note in notes.sorted() { Self.error("\(note) (a note, not a mistake)") }
+        for note in notes.sorted() { Self.error(Words.spoken("\(note) (a note, not a mistake)")) }
     }
 }

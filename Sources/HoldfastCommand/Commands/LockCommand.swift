@@ -40,7 +40,7 @@ struct LockCommand: ParsableCommand {
             77 not permitted; 126 and 127 the command cannot be executed.
             """)
 
-    @Argument(help: "The key.", transform: Key.argument)
+    @Argument(help: "The key.", completion: .keys, transform: Key.argument)
     var key: Key
 
     @Option(
@@ -136,6 +136,7 @@ struct LockCommand: ParsableCommand {
             return try LockBreaking(client: try self.connection.client(), key: self.key)
                 .run(within: self.wait ?? LockBreaking.usualWait)
         }
+        let client = try self.connection.localClient(for: "hold a lock")
         // This comes before anything that starts a thread.
         let held = self.command.isEmpty ? nil : try HeldCommand(self.command)
         let question = LockQuestion(
@@ -143,7 +144,7 @@ struct LockCommand: ParsableCommand {
             waits: self.wait == .zero ? false : nil, onLost: self.onLost.action,
             signal: self.onLost.signal, permits: self.permits, contain: self.contain)
         let talk = LockTalk(
-            try self.connection.client(), self.key, question,
+            client, self.key, question,
             // Without a wait the agent itself says that the lock is held.
             limit: self.wait == .zero ? nil : self.wait, watching: held)
         let token = try talk.waitUntilHeld()

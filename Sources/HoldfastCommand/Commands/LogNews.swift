@@ -43,16 +43,21 @@ package struct LogNews: Sendable {
     }
 
     /// Starts on a thread of its own, which ends with the process.
-    static func tell(_ key: Key, _ client: APIClient) {
-        let now = try? client.whereis(key, WhereisQuestion(stale: true))
-        let news = Mutex(LogNews(key: key.text, host: now?.host ?? now?.last?.host))
+    static func tell(_ keys: [Key], _ client: APIClient) {
+        let news = Mutex(
+            keys.map { key in
+                let now = try? client.whereis(key, WhereisQuestion(stale: true))
+                return LogNews(key: key.text, host: now?.host ?? now?.last?.host)
+            })
         let thread = NIOThreadPool(numberOfThreads: 1)
         thread.start()
         thread.submit { _ in
             // If this stream ends, so does the log, which says why.
             try? client.followEvents(since: nil) { event in
-                guard let line = news.withLock({ $0.line(for: event) }) else { return }
-                Output.error("holdfast: \(Printable.text(line))")
+                for index in keys.indices {
+                    guard let line = news.withLock({ $0[index].line(for: event) }) else { continue }
+                    Output.error("holdfast: \(Printable.text(line))")
+                }
             }
         }
     }

@@ -14,7 +14,7 @@ struct MembershipOptions: ParsableArguments {
         if self.json {
             try Output.json(document)
         } else {
-            Output.line(Printable.text(document.summary))
+            Output.line(Words.spoken(document.summary))
         }
     }
 }
@@ -25,13 +25,16 @@ struct InitCommand: ParsableCommand {
         commandName: "init",
         abstract: "Make a cluster of this host, which is at work at once.",
         discussion: """
-            Others enter it with 'holdfast join'. With three hosts it outlives any one of them.
+            'holdfast invite' lets others in. With three hosts it outlives any one of them.
 
             With --from it begins with all that a backup has: values, locks and jobs. Make only one \
             cluster of a backup, and only when nothing of the old one runs any more.
 
-            Exit status: 0 it runs; 65 the backup is damaged, or no backup; 78 this host belongs to \
-            a cluster already.
+            With --accept the others may come by an invitation that was made before: 'holdfast invite \
+            --new'.
+
+            Exit status: 0 it runs; 65 the backup is damaged, or no backup; 77 the invitation is none; \
+            78 this host belongs to a cluster already.
             """)
 
     @Argument(help: "The name of the cluster.")
@@ -42,43 +45,30 @@ struct InitCommand: ParsableCommand {
         completion: .file())
     var from: String?
 
+    @Option(
+        help: .init("A file with an invitation that was made before.", valueName: "file"),
+        completion: .file())
+    var accept: String?
+
+    @Option(help: "How many hosts that one is good for.")
+    var uses: Int?
+
     @OptionGroup var options: MembershipOptions
 
-    func run() throws {
-        let client = try self.options.connection.client()
-        let backup = try self.from.map(BackupInput.init)
-        try self.options.show(try backup?.found(self.name, client) ?? client.found(self.name))
+    func validate() throws {
+        if self.uses != nil, self.accept == nil { throw ValidationError("--uses needs --accept") }
     }
-}
-
-/// Has this host enter a cluster.
-struct JoinCommand: ParsableCommand {
-    static let configuration = CommandConfiguration(
-        commandName: "join",
-        abstract: "Have this host enter the cluster of another one.",
-        discussion: """
-            ADDRESS is what 'listen' says in the file of any host of the cluster. Votes follow by \
-            themselves: the third host brings them from 1 to 3.
-
-            With --replace it takes the place of a host that is gone for good, under the same name \
-            or another one.
-
-            Exit status: 0 it belongs to the cluster; 69 nobody answers there, or there is no \
-            quorum; 75 try again; 77 not permitted; 78 this host's file or name doesn't fit, or it \
-            belongs to another cluster.
-            """)
-
-    @Argument(help: "Where a host of the cluster listens, such as 127.0.0.1:7411.")
-    var address: String
-
-    @Option(help: .init("The host whose place this one takes.", valueName: "host"))
-    var replace: String?
-
-    @OptionGroup var options: MembershipOptions
 
     func run() throws {
-        let client = try self.options.connection.client()
-        try self.options.show(client.join(self.address, replacing: self.replace))
+        let client = try self.options.connection.clientAtBeginning()
+        let backup = try self.from.map(BackupInput.init)
+        let invitation = try self.accept.map(InvitationInput.read)
+        let document = try backup?.found(self.name, client) ?? client.found(self.name)
+        if let invitation {
+            _ = try client.invite(
+                uses: self.uses, for: .seconds(86_400), accepting: invitation.text)
+        }
+        try self.options.show(document)
     }
 }
 
@@ -128,7 +118,7 @@ struct RemoveCommand: ParsableCommand {
             be left.
             """)
 
-    @Argument(help: "The host.")
+    @Argument(help: "The host.", completion: .hosts)
     var host: String
 
     @OptionGroup var options: MembershipOptions
@@ -184,8 +174,8 @@ struct DrainCommand: ParsableCommand {
 
     private static let interval: useconds_t = 200_000
 
-    @Argument(help: "The host.")
-    var host: String
+    @Argument(help: "The host; without it, this one.", completion: .hosts)
+    var named: String?
 
     @Option(
         name: .customLong("for"),
@@ -206,29 +196,32 @@ struct DrainCommand: ParsableCommand {
 
     func run() throws {
         let client = try self.options.connection.client()
-        try self.options.show(client.drain(self.host, for: self.span))
+        let host = try self.named ?? client.status().host
+        try self.options.show(client.drain(host, for: self.span))
         guard let wait else { return }
-        let left = try self.awaitEmptiness(client, for: wait)
+        let left = try self.awaitEmptiness(of: host, client, for: wait)
         guard left.isEmpty else {
             let names = left.prefix(5).joined(separator: ", ") + (left.count > 5 ? ", …" : "")
             throw CommandFailure(
-                what: "\(Words.count(left.count, "key")) still at \(self.host)", why: names,
+                what: "\(Words.count(left.count, "key")) still at \(host)", why: names,
                 next: "wait longer, stop them, or see 'holdfast whereis'", exitStatus: .temporary)
         }
-        if !self.options.json { Output.line("\(self.host) is empty") }
+        if !self.options.json { Output.line("\(host) is empty") }
     }
 
     /// - Returns: What is still there when the time is over.
-    private func awaitEmptiness(_ client: APIClient, for wait: Duration) throws -> [String] {
+    private func awaitEmptiness(
+        of host: String, _ client: APIClient, for wait: Duration
+    ) throws -> [String] {
         let start = ContinuousClock.now
         while true {
             let isLast = start.duration(to: .now) >= wait
             // The list of all keys is long, and asked for seldom.
-            let running = try client.hosts().hosts.first { $0.host == self.host }?.running ?? 0
+            let running = try client.hosts().hosts.first { $0.host == host }?.running ?? 0
             if running == 0 || isLast {
                 let left = try client.keys().keys.filter { key in
-                    key.host == self.host
-                        || key.lock?.holders.contains { $0.host == self.host } == true
+                    key.host == host
+                        || key.lock?.holders.contains { $0.host == host } == true
                 }
                 if left.isEmpty || isLast { return left.map(\.key) }
             }
@@ -275,7 +268,7 @@ struct UndrainCommand: ParsableCommand {
         commandName: "undrain", abstract: "Have a drained host take jobs again.",
         discussion: "Exit status: 0 it does; 65 no such host; 69 there is no quorum.")
 
-    @Argument(help: "The host.")
+    @Argument(help: "The host.", completion: .hosts)
     var host: String
 
     @OptionGroup var options: MembershipOptions

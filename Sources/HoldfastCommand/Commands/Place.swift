@@ -29,7 +29,9 @@ enum Place {
             guard last.failed != true else {
                 throw CommandFailure(
                     what: "'\(document.key)' has failed", why: "it \(Words.ending(last))",
-                    next: "see 'holdfast logs \(Printable.shellWord(document.key))'",
+                    next: last.how == .failedToStart
+                        ? "mend that, and order it again"
+                        : "see 'holdfast logs \(Printable.shellWord(document.key))'",
                     exitStatus: .negative)
             }
             outcome = "has finished: \(Words.ending(last))"
@@ -48,7 +50,7 @@ enum Place {
                 ? "cannot tell whether '\(document.key)' runs"
                 : "'\(document.key)' is not running",
             why: Self.why(document),
-            next: Self.next(document.state, key),
+            next: Self.next(document, key),
             exitStatus: document.state == .unknown ? .unavailable : .notRunning)
     }
 
@@ -65,11 +67,15 @@ enum Place {
         return why
     }
 
-    private static func next(_ state: KeyDocument.State, _ key: String) -> String {
-        switch state {
+    private static func next(_ document: KeyDocument, _ key: String) -> String {
+        // What never ran has written nothing.
+        let hasRun = document.last?.how != .failedToStart
+        return switch document.state {
         case .unknown: "try again in some seconds, or look at 'holdfast status'"
         case .stopped, .finished: "start it with 'holdfast start \(key)'"
+        case .failed where !hasRun: "mend that, then 'holdfast start \(key)'"
         case .failed: "see 'holdfast logs \(key)', then 'holdfast start \(key)'"
+        case .waiting where !hasRun: "mend that: it is tried again by itself"
         case .waiting: "wait for it with --wait, or see 'holdfast logs \(key)'"
         case .starting, .running, .locked, .stopping: "try again, or wait for it with --wait"
         case .paused: "wait: it goes on by itself, there or elsewhere; see 'holdfast status'"

@@ -6,15 +6,22 @@ internal import HoldfastCore
 struct PsCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "ps", abstract: "List the declared keys: their state, host and process.",
-        discussion: "The list is what the host that answers has heard; 'whereis' asks a quorum.")
+        discussion: """
+            The list is what the host that answers has heard; 'whereis' asks a quorum.
+
+            Exit status: 0; with --failed 1 if there are any.
+            """)
 
     @Argument(
-        help: "Only keys that fit: '*' is any text, '?' any character.",
+        help: "Only keys that fit: '*' is any text, '?' any character.", completion: .keys,
         transform: KeyPattern.argument)
     var pattern: KeyPattern?
 
     @Option(help: "Only keys in this state; more than one can be given.")
     var state: [KeyDocument.State] = []
+
+    @Flag(help: "Only keys that were given up, or whose last run failed.")
+    var failed = false
 
     @Flag(help: "Print the list as JSON.")
     var json = false
@@ -26,18 +33,25 @@ struct PsCommand: ParsableCommand {
         var all: [KeyDocument] = []
         var table = Self.table
         var isEmpty = true
-        try client.eachPage(of: self.pattern, in: Set(self.state), withJobs: self.json) { keys in
-            guard !self.json else { return all += keys }
+        try client.eachPage(of: self.pattern, in: Set(self.state), withJobs: self.json) { page in
+            let keys = self.failed ? page.filter(\.hasFailed) : page
+            guard !self.json else {
+                all += keys
+                isEmpty = isEmpty && keys.isEmpty
+                return
+            }
             guard !keys.isEmpty else { return }
             isEmpty = false
             Self.add(keys, to: &table, now: Words.now)
             Output.write(Array(table.takeLines(.ofOutput).map { $0 + "\n" }.joined().utf8))
         }
-        guard !self.json else {
+        if self.json {
             try Output.json(KeyList(keys: all))
-            return Withheld.mention(all)
+            Withheld.mention(all)
         }
-        guard isEmpty else { return }
+        if self.failed, !isEmpty { throw ExitCode(ExitStatusCode.negative.rawValue) }
+        guard isEmpty, !self.json else { return }
+        if self.failed { return Output.error("nothing has failed") }
         Output.error(
             self.pattern == nil && self.state.isEmpty
                 ? "no keys are declared; 'holdfast apply FILE' declares some"
@@ -54,21 +68,13 @@ struct PsCommand: ParsableCommand {
                 .init(Printable.shellWord(key.key)), .init(key.state.rawValue, key.state.colour),
                 .init(key.host ?? ""), .init(key.pid.map(String.init) ?? ""),
                 .init(Words.age(of: key.since, now: now)), .init(String(key.restarts)),
-                .init(Self.note(key), Self.hasFailed(key) ? .bad : nil),
+                .init(Self.note(key), key.hasFailed ? .bad : nil),
             ])
         }
     }
 
-    /// Whether the note tells of a run that failed.
-    private static func hasFailed(_ key: KeyDocument) -> Bool {
-        switch key.state {
-        case .waiting, .failed, .finished: key.last?.failed == true
-        case .unknown, .stopped, .starting, .running, .locked, .paused, .stopping: false
-        }
-    }
-
     private static func note(_ key: KeyDocument) -> String {
-        var notes = key.reason.map { [$0] } ?? []
+        var notes = key.reason.map { [Words.spoken($0)] } ?? []
         switch key.state {
         case .waiting, .failed, .finished: notes += key.last.map { [Words.ending($0)] } ?? []
         case .unknown, .stopped, .starting, .running, .locked, .paused, .stopping: break

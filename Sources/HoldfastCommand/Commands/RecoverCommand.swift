@@ -57,7 +57,7 @@ struct RecoverCommand: ParsableCommand {
     /// What is lost, and what must not be done any more.
     static func text(_ loss: LossDocument) -> String {
         let heard = loss.lost.filter { $0.lastHeardAt != nil }.enumerated().map { index, host in
-            "\(host.host) \(index == 0 ? "last answered " : "")\(Self.time(host.lastHeardAt ?? ""))"
+            "\(host.host) \(index == 0 ? "last answered " : "")\(Words.spoken(host.lastHeardAt ?? ""))"
         }
         let silent = loss.lost.filter { $0.lastHeardAt == nil }.map(\.host)
         var sentences = heard.isEmpty ? [] : [heard.joined(separator: ", ")]
@@ -76,11 +76,5 @@ struct RecoverCommand: ParsableCommand {
         ]
         return [sentences, rest].map { Printable.text($0.joined(separator: ". ")) + "." }
             .joined(separator: "\n")
-    }
-
-    /// The time of day; with the date if that is not today.
-    private static func time(_ instant: String) -> String {
-        let (date, today) = (Words.date(instant), Words.date(Timestamp.text(Words.now)))
-        return date.prefix(10) == today.prefix(10) ? String(date.dropFirst(11)) : date
     }
 }

@@ -12,7 +12,7 @@ struct RestartCommand: ParsableCommand {
             wait was over; 4 nobody declared it.
             """)
 
-    @Argument(help: "The key.", transform: Key.argument)
+    @Argument(help: "The key.", completion: .keys, transform: Key.argument)
     var key: Key
 
     @OptionGroup var change: ChangeOptions

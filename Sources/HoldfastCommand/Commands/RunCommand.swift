@@ -18,58 +18,45 @@ struct RunCommand: ParsableCommand {
             The command runs on any host that fits, so it must be there: a name is looked up in \
             the PATH of the host, a path is taken from the present directory.
 
+            With --attach the command has no input, and both its outputs come here as one. If the same \
+            command runs under the key already, this waits for that one. Ctrl-C stops what this has \
+            started. The exit status is that of the command, or 128 and its signal; 127 if it couldn't be \
+            started, and 74 if it was lost with its host.
+
             Exit status: 0 it runs, or has finished; 1 it has failed; 3 not when the wait was \
             over; 65 the options make no job, or a jobs file or a lock has the key; 69 no quorum; \
             75 the outcome is not known.
             """)
 
-    @Argument(help: "The key.", transform: Key.argument)
+    @Argument(help: "The key.", completion: .keys, transform: Key.argument)
     var key: Key
 
     @Option(
         help: .init(
-            "When to run it again: on-failure, always or never.", valueName: "policy"),
+            "When to run it again: on-failure, always or never. (default: on-failure)",
+            valueName: "policy"),
         completion: .list(["on-failure", "always", "never"]), transform: Self.condition)
-    var restart = RestartPolicy.Condition.onFailure
+    var restart: RestartPolicy.Condition?
 
-    @Option(
-        name: .customLong("env"),
-        help: .init("Set a variable for it; may be repeated.", valueName: "name=value"),
-        transform: Self.variable)
-    var environment: [EnvironmentVariable] = []
-
-    @Option(
-        help: .init("Where it runs. (default: the present directory)", valueName: "path"),
-        completion: .directory)
-    var directory: String?
-
-    @Option(help: .init("As whom it runs; a name or a number.", valueName: "user"))
-    var user: String?
-
-    @Option(help: .init("As which group it runs.", valueName: "group"))
-    var group: String?
+    @Flag(help: "Run it once, print its output here, and end with its exit status.")
+    var attach = false
 
     @Option(
         help: .init(
-            "What its new files do not allow, in octal. (default: 022)", valueName: "mask"),
-        transform: { try Self.value($0, of: .umask) })
-    var umask: Int32?
+            "With --attach: how often it is started again if its host is lost. (default: 0)",
+            valueName: "count"))
+    var retries: UInt?
 
-    @Option(
-        help: .init(
-            "How far it lets others go first: -20 to 19; below 0 takes a right. (default: 0)",
-            valueName: "number"),
-        transform: { try Self.value($0, of: .nice) })
-    var nice: Int32?
+    @OptionGroup var options: JobOptions
 
     @Option(
         help: .init("Only on hosts with this label; may be repeated.", valueName: "label=value"),
-        transform: Self.label)
+        transform: JobOptions.label)
     var require: [Label] = []
 
     @Option(
         help: .init("Rather on hosts with this label.", valueName: "label=value"),
-        transform: Self.label)
+        transform: JobOptions.label)
     var prefer: [Label] = []
 
     @OptionGroup var change: ChangeOptions
@@ -83,11 +70,21 @@ struct RunCommand: ParsableCommand {
         guard !self.command.isEmpty else {
             throw ValidationError("there is no command; give it after '--'")
         }
+        guard self.attach || self.retries == nil else {
+            throw ValidationError("--retries is for --attach; see --restart")
+        }
+        guard !self.attach || self.restart == nil && !self.change.noWait && !self.change.json else {
+            throw ValidationError(
+                "--attach runs it once and waits: it takes no --restart, --no-wait or --json")
+        }
     }
 
     func run() throws {
-        let job = try self.job()
+        let job = try self.options.job(
+            self.command, Placement(require: self.require.sorted(), prefer: self.prefer.sorted()),
+            restart: self.attach ? .never : self.restart ?? .onFailure)
         let client = try self.connection.client()
+        if self.attach { throw ExitCode(try self.attend(job, client)) }
         let document = try WaitNotice.during("\(self.key) to run", news: client.news(of: self.key))
         {
             try client.run(self.key, job, wait: self.change.span)
@@ -96,6 +93,26 @@ struct RunCommand: ParsableCommand {
         if self.change.json { try Output.json(document) }
         guard !self.change.noWait else { return }
         try Place.showOutcome(document, quiet: self.change.json)
+    }
+
+    /// - Returns: The exit status.
+    private func attend(_ job: JobDocument, _ client: APIClient) throws -> Int32 {
+        Interruption.watch()
+        var retries = self.retries ?? 0
+        while true {
+            let task = AttendedRun(self.key, client, startsWithin: self.change.span ?? .zero)
+            let ending = try task.run(job) { Output.write($0) }
+            let isRepeated = ending.wasLost && retries > 0 && Interruption.status == nil
+            if ending.wasLost || ending.how != .exited {
+                let next =
+                    isRepeated
+                    ? "; it is started again" : ending.wasLost ? "; it may be half done" : ""
+                Output.error(
+                    Printable.text("holdfast: '\(self.key)' \(Words.ending(ending))\(next)"))
+            }
+            guard isRepeated else { return Interruption.status ?? ending.status }
+            retries -= 1
+        }
     }
 
     /// Says so if the key is there already with another job than ordered: that job goes on.
@@ -109,36 +126,6 @@ struct RunCommand: ParsableCommand {
                 + "see 'holdfast get \(key)'")
     }
 
-    /// The job that the options make, checked by the same rules as a file.
-    private func job() throws -> JobDocument {
-        var command = self.command
-        if command[0].contains("/") { command[0] = try Self.absolute(command[0]) }
-        // The last of two values for one name wins, as in env(1).
-        var variables: [ExactText: EnvironmentVariable] = [:]
-        for variable in self.environment { variables[ExactText(variable.name)] = variable }
-        let spec = JobSpec(
-            command: command,
-            environment: variables.values.sorted { ExactText($0.name) < ExactText($1.name) },
-            directory: try self.directory.map(Self.absolute) ?? Self.presentDirectory(),
-            user: self.user, group: self.group,
-            placement: Placement(require: self.require.sorted(), prefer: self.prefer.sorted()),
-            restart: RestartPolicy(condition: self.restart),
-            attributes: [.umask: self.umask, .nice: self.nice].compactMapValues(\.self))
-        return JobDocument(try JobDocument(spec).spec())
-    }
-
-    private static func absolute(_ path: String) throws(CommandFailure) -> String {
-        if path.hasPrefix("/") { return path }
-        let directory = try Self.presentDirectory()
-        let plain = path.hasPrefix("./") ? String(path.dropFirst(2)) : path
-        return directory == "/" ? "/\(plain)" : "\(directory)/\(plain)"
-    }
-
-    private static func presentDirectory() throws(CommandFailure) -> String {
-        try ExactInput.presentDirectory(
-            next: "name one with --directory, and the command by its whole path")
-    }
-
     private static func condition(_ text: String) throws -> RestartPolicy.Condition {
         switch text {
         case "always": return .always
@@ -146,30 +133,5 @@ struct RunCommand: ParsableCommand {
         case "never": return .never
         default: throw ValidationError("it is always, on-failure or never")
         }
-    }
-
-    private static func value(_ text: String, of attribute: ProcessAttribute) throws -> Int32 {
-        guard let value = attribute.value(of: text) else {
-            throw ValidationError("it is \(attribute.expectation)")
-        }
-        return value
-    }
-
-    private static func variable(_ text: String) throws -> EnvironmentVariable {
-        let (name, value) = try Self.pair(text)
-        return EnvironmentVariable(name: name, value: value)
-    }
-
-    private static func label(_ text: String) throws -> Label {
-        let (name, value) = try Self.pair(text)
-        return Label(name: name, value: value)
-    }
-
-    private static func pair(_ text: String) throws -> (String, String) {
-        let parts = text.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
-        guard parts.count == 2, !parts[0].isEmpty else {
-            throw ValidationError("it has the form NAME=VALUE")
-        }
-        return (String(parts[0]), String(parts[1]))
     }
 }

@@ -15,7 +15,7 @@ struct StartCommand: ParsableCommand {
             wait was over; 4 nobody declared it.
             """)
 
-    @Argument(help: "The key.", transform: Key.argument)
+    @Argument(help: "The key.", completion: .keys, transform: Key.argument)
     var key: Key
 
     @OptionGroup var change: ChangeOptions

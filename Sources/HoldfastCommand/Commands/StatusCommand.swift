@@ -41,12 +41,12 @@ struct StatusCommand: ParsableCommand {
                     ? "none" : "epoch \(status.session.epoch), \(status.session.state)\(lease)"
             ),
             ("containment", status.containment),
-            ("users", status.users),
-            ("jobs", Self.jobs(status.jobs)),
         ]
+        if let power = status.guardPower { rows.append(("guard", power)) }
+        rows += [("users", status.users), ("jobs", Self.jobs(status.jobs))]
         rows += status.missing.map { ("missing", $0.text) }
         rows += status.warnings.map { ("warning", $0) }
-        let summary = style.paint(Printable.text(status.summary), quorum.ok ? .strong : .bad)
+        let summary = style.paint(Words.spoken(status.summary), quorum.ok ? .strong : .bad)
         return [summary]
             + rows.map { name, value in
                 let title = name + String(repeating: " ", count: 13 - name.count)
@@ -56,7 +56,7 @@ struct StatusCommand: ParsableCommand {
                     case "jobs": status.jobs.failed + (status.jobs.lastFailed ?? 0) > 0 ? .bad : nil
                     default: nil
                     }
-                return style.paint(title, .quiet) + style.paint(Printable.text(value), colour)
+                return style.paint(title, .quiet) + style.paint(Words.spoken(value), colour)
             }
     }
 

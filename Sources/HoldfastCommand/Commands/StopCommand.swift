@@ -13,7 +13,7 @@ struct StopCommand: ParsableCommand {
             Exit status: 0 it is down; 75 not yet when the wait was over; 4 nobody declared it.
             """)
 
-    @Argument(help: "The key.", transform: Key.argument)
+    @Argument(help: "The key.", completion: .keys, transform: Key.argument)
     var key: Key
 
     @OptionGroup var change: ChangeOptions

@@ -11,7 +11,7 @@ struct TickChangeOptions: ParsableArguments {
         if self.json {
             try Output.json(timer)
         } else {
-            Output.line(Printable.text(text))
+            Output.line(Words.spoken(text))
         }
     }
 }
@@ -29,7 +29,7 @@ struct RunNowCommand: ParsableCommand {
             it; 65 it has no schedule.
             """)
 
-    @Argument(help: "The key.", transform: Key.argument)
+    @Argument(help: "The key.", completion: .keys, transform: Key.argument)
     var key: Key
 
     @OptionGroup var options: TickChangeOptions
@@ -56,7 +56,7 @@ struct PauseCommand: ParsableCommand {
             Exit status: 0 decided; 4 nobody declared the key; 65 it has no schedule.
             """)
 
-    @Argument(help: "The key.", transform: Key.argument)
+    @Argument(help: "The key.", completion: .keys, transform: Key.argument)
     var key: Key
 
     @Option(
@@ -94,7 +94,7 @@ struct ResumeCommand: ParsableCommand {
             Exit status: 0 it goes by its schedule; 4 nobody declared it; 65 it has no schedule.
             """)
 
-    @Argument(help: "The key.", transform: Key.argument)
+    @Argument(help: "The key.", completion: .keys, transform: Key.argument)
     var key: Key
 
     @OptionGroup var options: TickChangeOptions
@@ -102,7 +102,7 @@ struct ResumeCommand: ParsableCommand {
 
     func run() throws {
         let timer = try self.connection.client().change(self.key, .resume)
-        let next = timer.next.map { "; its next tick is \(Words.date($0))" } ?? ""
+        let next = timer.next.map { "; its next tick is \(Words.spoken($0))" } ?? ""
         try self.options.show(timer, "'\(self.key)' goes by its schedule\(next)")
     }
 }
@@ -121,7 +121,7 @@ struct AcknowledgeCommand: ParsableCommand {
             no schedule.
             """)
 
-    @Argument(help: "The key.", transform: Key.argument)
+    @Argument(help: "The key.", completion: .keys, transform: Key.argument)
     var key: Key
 
     @Flag(help: "Run the tick again.")

@@ -1,5 +1,6 @@
 internal import ArgumentParser
 internal import HoldfastAPI
+internal import HoldfastCalendar
 internal import HoldfastCore
 
 /// Lists every scheduled key, the next to run first.
@@ -7,7 +8,10 @@ struct TimersCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "timers",
         abstract: "List the scheduled keys: next tick, last tick and what became of it.",
-        discussion: "The list is what the host that answers has heard; times are of this machine.")
+        discussion: """
+            The list is what the host that answers has heard; times are of this machine. A wide \
+            terminal has more columns, and --json has all.
+            """)
 
     @Flag(help: "Print the list as JSON.")
     var json = false
@@ -20,28 +24,32 @@ struct TimersCommand: ParsableCommand {
         guard !list.timers.isEmpty else {
             return Output.error("no key has a schedule; give a job a 'schedule:' and apply it")
         }
-        for line in Self.table(list).lines(.ofOutput) { Output.line(line) }
+        let spare = ["PASSED", "LEFT", "SCHEDULE", "HOST"]
+        for line in Self.table(list).lines(.ofOutput, spare: spare) { Output.line(line) }
     }
 
     static func table(_ list: TimerList) -> Table {
         var table = Table(
-            ["KEY", "NEXT", "LEFT", "LAST", "PASSED", "RESULT", "HOST", "SCHEDULE", "NOTE"],
+            ["KEY", "SCHEDULE", "NEXT", "LEFT", "LAST", "PASSED", "HOST", "RESULT"],
             rightAligned: ["LEFT", "PASSED"])
         for timer in list.timers {
             let next =
                 switch timer.state {
-                case .waiting: timer.next.map(Words.date) ?? ""
+                case .waiting: timer.next.map(Words.spoken) ?? ""
                 case .running: "running"
                 case .paused, .held, .stopped, .over, .unknown: timer.state.rawValue
                 }
             let isRunning = timer.state == .waiting
+            let result = timer.result.map { timer.fate == .failed ? "failed: \($0)" : $0 }
+            let notes = [result, timer.note.map(Words.spoken)]
             table.add([
-                .init(Printable.shellWord(timer.key)), .init(next, timer.state.colour),
+                .init(Printable.shellWord(timer.key)), .init(timer.schedule),
+                .init(next, timer.state.colour),
                 .init(isRunning ? timer.left.map(Words.span) ?? "" : ""),
-                .init(timer.last.map(Words.date) ?? ""),
+                .init(timer.last.map(Words.spoken) ?? ""),
                 .init(timer.passed.map(Words.span) ?? ""),
-                .init(timer.result ?? "", timer.fate?.colour),
-                .init(timer.host ?? ""), .init(timer.schedule), .init(timer.note ?? ""),
+                .init(timer.host ?? ""),
+                .init(notes.compactMap(\.self).joined(separator: "; "), timer.fate?.colour),
             ])
         }
         return table
@@ -71,7 +79,7 @@ struct NextCommand: ParsableCommand {
             Exit status: 0; 4 nobody declared the key; 65 it has no schedule.
             """)
 
-    @Argument(help: "The key.", transform: Key.argument)
+    @Argument(help: "The key.", completion: .keys, transform: Key.argument)
     var key: Key
 
     @Option(name: .shortAndLong, help: .init("How many.", valueName: "count"))
@@ -94,10 +102,13 @@ struct NextCommand: ParsableCommand {
         guard !next.ticks.isEmpty else {
             return Output.error("no tick of '\(self.key)' comes any more")
         }
+        let clock = SpokenTime.of(zone: next.zone)
+        clock.mentionZone()
         var table = Table(["TICK", "LEFT", "RUNS", "NOTE"], rightAligned: ["LEFT"])
         for row in next.ticks {
             table.add([
-                .init(row.tick), .init(Words.span(row.left)), .init(row.runs ?? ""),
+                .init(clock.rewrite(row.tick)), .init(Words.span(row.left)),
+                .init(clock.rewrite(row.runs ?? "")),
                 .init(row.note ?? ""),
             ])
         }

@@ -13,7 +13,7 @@ struct WhereisCommand: ParsableCommand {
             Exit status: 0 it runs; 3 it doesn't; 4 nobody declared it; 69 no quorum or no agent.
             """)
 
-    @Argument(help: "The key.", transform: Key.argument)
+    @Argument(help: "The key.", completion: .keys, transform: Key.argument)
     var key: Key
 
     @Flag(help: "Print all that is known as JSON, whatever its state.")
@@ -55,6 +55,6 @@ struct WhereisCommand: ParsableCommand {
     private static func words(_ holder: LockStateDocument.Party) -> String {
         let user = holder.uid.map { " by \(Words.user($0))" } ?? ""
         let command = holder.command.map { ": \(Printable.text($0))" } ?? ""
-        return "process \(holder.pid) holds it since \(Words.date(holder.since))\(user)\(command)"
+        return "process \(holder.pid) holds it since \(Words.spoken(holder.since))\(user)\(command)"
     }
 }

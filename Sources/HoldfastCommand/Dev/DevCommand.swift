@@ -1,6 +1,7 @@
 internal import ArgumentParser
 internal import Glibc
 internal import Holdfast
+internal import HoldfastAPI
 internal import HoldfastCore
 internal import HoldfastSessions
 

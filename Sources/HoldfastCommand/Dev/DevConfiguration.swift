@@ -6,7 +6,7 @@ enum DevConfiguration {
     static func text(_ name: String, port: UInt16, term: Duration) -> String {
         var lines = [
             "# Written by 'holdfast dev'; ports and term stay as they are for this cluster.",
-            "name: \(name)", "listen: 127.0.0.1:\(port)",
+            "name: \(name)", "listen: 127.0.0.1:\(port)", "ports: 127.0.0.\(name.dropFirst())",
         ]
         // Only root can launch jobs as any user.
         if geteuid() == 0 { lines.append("users: any") }

@@ -1,7 +1,8 @@
 internal import Glibc
+internal import HoldfastAPI
 internal import HoldfastCore
 
-/// The programs of a host, which lie beside our own.
+/// The programs of a host, which lie beside our own, or where a package has them.
 struct DevExecutables {
     let own: String
     let agent: String
@@ -15,7 +16,9 @@ struct DevExecutables {
         }
         defer { free(own) }
         let path = String(cString: own)
-        let folder = path.prefix(upTo: path.lastIndex(of: "/") ?? path.startIndex)
+        let beside = path.prefix(upTo: path.lastIndex(of: "/") ?? path.startIndex)
+        let packaged = beside.hasSuffix("/bin") ? beside.dropLast(3) + "sbin" : beside
+        let folder = access("\(beside)/holdfastd", F_OK) == 0 ? beside : packaged
         let found = DevExecutables(
             own: path, agent: "\(folder)/holdfastd", guardProcess: "\(folder)/holdfast-guard")
         for program in [found.agent, found.guardProcess] where access(program, X_OK) != 0 {

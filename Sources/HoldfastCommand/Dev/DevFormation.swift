@@ -53,7 +53,8 @@ struct DevFormation: Sendable {
             case false?:
                 do {
                     let client = APIClient(socket: host.socket)
-                    let document = try client.join(member.address)
+                    let invitation = try APIClient(socket: member.socket).invite()
+                    let document = try client.join(invitation.invitation)
                     return self.tell(host.name, document.summary)
                 } catch {
                     // The same trouble is told once.

@@ -1,4 +1,5 @@
 internal import Glibc
+internal import HoldfastAPI
 internal import HoldfastCore
 
 /// The end of a log, to show why its program has ended.

@@ -37,7 +37,7 @@ struct LockBreaking {
         let command = holder.command.map { " (\(Printable.text($0)))" } ?? ""
         Output.line(
             "ended process \(holder.pid)\(command) on \(Printable.shellWord(holder.host)), which had "
-                + "\(Printable.shellWord(self.key.text)) since \(Words.date(holder.since))")
+                + "\(Printable.shellWord(self.key.text)) since \(Words.spoken(holder.since))")
     }
 
     private var isJob: CommandFailure {

@@ -1,4 +1,5 @@
 internal import Glibc
+internal import HoldfastAPI
 internal import HoldfastCore
 internal import Synchronization
 
@@ -33,13 +34,20 @@ enum Output {
         _ = Self.write(Array((text + "\n").utf8), to: STDOUT_FILENO)
     }
 
+    /// Prints the rows that a table has got since the last call.
+    static func lines(of table: inout Table) {
+        for line in table.takeLines(.ofOutput) { Self.line(line) }
+    }
+
     static func error(_ text: String) {
         // If this fails, nobody is left to tell.
         _ = Self.write(Array((text + "\n").utf8), to: STDERR_FILENO)
     }
 
     static func complain(_ failure: some OperatorFacing) {
-        let text = [failure.what, failure.why, failure.next].map(Printable.text)
+        let text = [
+            Printable.text(failure.what), Words.spoken(failure.why), Printable.text(failure.next),
+        ]
         Self.error("holdfast: " + text.joined(separator: "; "))
     }
 
@@ -75,6 +83,15 @@ enum Output {
     static func askForWord(_ question: String) -> String? {
         _ = Self.write(Array("\(question): ".utf8), to: STDERR_FILENO)
         return readLine()
+    }
+
+    /// How many columns the terminal has; `nil` if standard output is none.
+    static var width: Int? {
+        var size = winsize()
+        guard ioctl(STDOUT_FILENO, UInt(TIOCGWINSZ), &size) == 0, size.ws_col > 0 else {
+            return nil
+        }
+        return Int(size.ws_col)
     }
 
     static var isTerminal: Bool { isatty(STDOUT_FILENO) == 1 }

@@ -12,8 +12,11 @@ package struct Style: Sendable {
     }
 
     package var isColoured: Bool
+    /// How many columns the terminal has; `nil` where there is none.
+    package var width: Int?
 
-    package init(isColoured: Bool) {
+    package init(isColoured: Bool, width: Int? = nil) {
+        self.width = width
         self.isColoured = isColoured
     }
 
@@ -23,7 +26,7 @@ package struct Style: Sendable {
         }
         return Style(
             isColoured: Output.isTerminal && environment("NO_COLOR").isEmpty
-                && environment("TERM") != "dumb")
+                && environment("TERM") != "dumb", width: Output.width)
     }
 
     package func paint(_ text: String, _ colour: Colour?) -> String {

@@ -1,4 +1,5 @@
 internal import Glibc
+internal import Holdfast
 internal import HoldfastAPI
 internal import HoldfastCore
 internal import NIOPosix
@@ -7,6 +8,23 @@ internal import Synchronization
 /// Says on a terminal what a command waits for, if that takes long.
 final class WaitNotice: Sendable {
     private let isOver = Atomic<Bool>(false)
+    /// Whether the user was told of a wait, or the command does so in its own words.
+    private static let isTold = Atomic<Bool>(false)
+
+    /// Says why the agent takes long to answer, once.
+    static func tell(of client: APIClient) {
+        guard Output.errorIsTerminal, !Self.isTold.exchange(true, ordering: .relaxed) else {
+            return
+        }
+        let status: StatusDocument? = try? client.ask(
+            Request("GET", "status", limit: .milliseconds(300)))
+        let what = status.map(\.quorum).map {
+            $0.ok || $0.of == 0
+                ? "the other hosts" : "a quorum: \($0.have) of \($0.of) votes answer"
+        }
+        Output.error(
+            "waiting for \(what ?? "the agent, which doesn't answer") (Ctrl-C gives up waiting)")
+    }
 
     /// Runs `body`; `text` says what it waits for: "billing-worker to run".
     ///
@@ -16,6 +34,7 @@ final class WaitNotice: Sendable {
         _ text: String, news: (@Sendable () -> String?)? = nil, _ body: () throws -> Value
     ) rethrows -> Value {
         guard Output.errorIsTerminal || news != nil else { return try body() }
+        Self.isTold.store(true, ordering: .relaxed)
         let notice = WaitNotice()
         let thread = NIOThreadPool(numberOfThreads: 1)
         thread.start()

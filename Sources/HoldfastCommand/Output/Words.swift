@@ -1,5 +1,6 @@
 internal import Glibc
 package import HoldfastAPI
+internal import HoldfastCalendar
 package import HoldfastCore
 internal import HoldfastRecords
 
@@ -7,25 +8,35 @@ internal import HoldfastRecords
 package enum Words {
     /// How a run ended: `exited 1 on h2`.
     package static func ending(_ ending: EndingDocument) -> String {
-        let how =
-            switch ending.how {
-            case .exited: "exited \(ending.code ?? 0)"
-            case .signalled: "killed by \(Self.signal(ending.signal))"
-            case .core: "killed by \(Self.signal(ending.signal)), core dumped"
-            case .stopped: "stopped"
-            case .failedToStart: "failed to start"
-            case .lost: "lost with its host"
-            case .neverStarted: "never started"
-            }
-        let reason = ending.reason.map { ": \($0)" } ?? ""
-        let leftOvers = LeftOverPolicy.text(stopped: ending.leftovers ?? 0)
-        return "\(how) on \(ending.host)\(reason)\(leftOvers)"
+        "\(Self.how(ending)) on \(ending.host)\(Self.details(ending))"
+    }
+
+    /// The same without the host.
+    static func result(_ ending: EndingDocument) -> String {
+        Self.how(ending) + Self.details(ending)
+    }
+
+    private static func how(_ ending: EndingDocument) -> String {
+        switch ending.how {
+        case .exited: "exited \(ending.code ?? 0)"
+        case .signalled: "killed by \(Self.signal(ending.signal))"
+        case .core: "killed by \(Self.signal(ending.signal)), core dumped"
+        case .stopped: "stopped"
+        case .failedToStart: "failed to start"
+        case .lost: "lost with its host"
+        case .neverStarted: "never started"
+        }
+    }
+
+    private static func details(_ ending: EndingDocument) -> String {
+        (ending.reason.map { ": \($0)" } ?? "")
+            + LeftOverPolicy.text(stopped: ending.leftovers ?? 0)
     }
 
     /// The key of an event, if it has one, and what happened.
     package static func event(_ event: EventDocument) -> String {
-        guard let key = event.key else { return Printable.text(event.text) }
-        return "\(Printable.shellWord(key)) \(Printable.text(event.text))"
+        guard let key = event.key else { return Self.spoken(event.text) }
+        return "\(Printable.shellWord(key)) \(Self.spoken(event.text))"
     }
 
     /// A number with its noun: `1 key`, `2 keys`.
@@ -70,16 +81,8 @@ package enum Words {
         return "\(clock.joined(separator: ":")).\(fraction)"
     }
 
-    /// The local date and time, to the second; the text itself if it can't be read.
-    static func date(_ instant: String) -> String {
-        guard let time = Timestamp.time(instant) else { return Printable.text(instant) }
-        var seconds = time_t(time.milliseconds / 1000)
-        var parts = tm()
-        localtime_r(&seconds, &parts)
-        let day = [parts.tm_mon + 1, parts.tm_mday].map { String(String($0 + 100).dropFirst()) }
-        return "\(parts.tm_year + 1900)-\(day.joined(separator: "-")) "
-            + Self.clock(time).dropLast(4)
-    }
+    /// A sentence or an instant of the API, with its times as people say them here.
+    static func spoken(_ text: String) -> String { Printable.text(SpokenTime.here.rewrite(text)) }
 
     /// The name of a user of this host; the number if there is none.
     static func user(_ number: UInt32) -> String {

@@ -11,12 +11,32 @@ package struct BucketName: Hashable, Comparable, Sendable, CustomStringConvertib
     package static let usual = BucketName(known: "default")
     /// What a majority agrees on about sequences of numbers; no user can name it.
     package static let sequences = BucketName(known: ".sequences")
+    /// What a majority keeps of invitations.
+    package static let invitations = BucketName(known: ".invitations")
+    /// What was declared of a key before its last changes.
+    package static let declarations = BucketName(known: ".declarations")
+    /// How the runs of each job ended.
+    package static let runs = BucketName(known: ".runs")
+    /// What somebody was told of jobs that fail.
+    package static let alarms = BucketName(known: ".alarms")
+
+    /// Those of Holdfast itself that hold entries.
+    fileprivate static let own = [
+        Self.sequences, Self.invitations, Self.declarations, Self.alarms, Self.runs,
+    ]
+
+    /// Whether it belongs to Holdfast itself.
+    package var isOwn: Bool { self.text.utf8.first == UInt8(ascii: ".") }
 
     private init(known text: String) { self.text = text }
 
     /// The bucket of a register, which may be the one of Holdfast itself that holds entries.
     init(ofRegister text: String) throws(InvalidName) {
-        self = text == Self.sequences.text ? .sequences : try BucketName(text)
+        if let own = Self.own.first(where: { $0.text == text }) {
+            self = own
+        } else {
+            try self.init(text)
+        }
     }
 
     /// - Throws: `InvalidName`, which says what a bucket's name may hold.
@@ -83,6 +103,7 @@ package struct EntryID: Hashable, Comparable, Sendable, CustomStringConvertible 
 extension RegisterID {
     /// Whether its record is an entry, as all of the key-value store are.
     package var isOfEntries: Bool {
-        self.bucket.utf8.first != UInt8(ascii: ".") || self.bucket == BucketName.sequences.text
+        self.bucket.utf8.first != UInt8(ascii: ".")
+            || BucketName.own.contains { $0.text == self.bucket }
     }
 }

@@ -9,6 +9,8 @@ package enum HostChange: Hashable, Sendable {
     case remove(AcceptorID, request: Nonce, at: WallTime)
     /// Takes no jobs any more, or takes jobs again.
     case drain(AcceptorID, HostRecord.Drain?, request: Nonce, at: WallTime)
+    /// Another key speaks for the data directory from now on.
+    case rekey(AcceptorID, key: Identifier128, request: Nonce, at: WallTime)
 
     package enum Result: Hashable, Sendable {
         case write(HostRecord)
@@ -29,7 +31,7 @@ package enum HostChange: Hashable, Sendable {
     package var request: Nonce {
         switch self {
         case .admit(_, _, _, let request, _), .remove(_, let request, _),
-            .drain(_, _, let request, _):
+            .drain(_, _, let request, _), .rekey(_, _, let request, _):
             request
         }
     }
@@ -62,6 +64,13 @@ package enum HostChange: Hashable, Sendable {
             guard next.acceptor == acceptor, next.isMember else { return .keep(.unknownHost) }
             guard next.drain != drain else { return .keep(.already) }
             next.drain = drain
+            next.lastRequest = request
+            return .write(next)
+        case .rekey(let acceptor, let key, let request, let now):
+            var next = record ?? Self.voter(acceptor, request, now)
+            guard next.acceptor == acceptor, next.isMember else { return .keep(.unknownHost) }
+            guard (next.key ?? acceptor) != key else { return .keep(.already) }
+            next.key = key
             next.lastRequest = request
             return .write(next)
         }

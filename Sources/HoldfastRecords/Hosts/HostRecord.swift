@@ -21,6 +21,8 @@ package struct HostRecord: Hashable, Sendable {
     /// The data directory that speaks for the host.
     package var acceptor: AcceptorID
     package var standing: Standing
+    /// The key that speaks for it; `nil`: the one that the directory is named by.
+    package var key: Identifier128?
     /// Where the host listened when it joined: a hint for those that never heard it.
     package var address: String
     /// When it joined or was removed, by the cluster's time, for people.
@@ -31,11 +33,12 @@ package struct HostRecord: Hashable, Sendable {
     package var lastRequest: Nonce
 
     package init(
-        acceptor: AcceptorID, standing: Standing, address: String, since: WallTime,
-        drain: Drain? = nil, lastRequest: Nonce
+        acceptor: AcceptorID, standing: Standing, key: Identifier128? = nil, address: String,
+        since: WallTime, drain: Drain? = nil, lastRequest: Nonce
     ) {
         self.acceptor = acceptor
         self.standing = standing
+        self.key = key
         self.address = address
         self.since = since
         self.drain = drain

@@ -79,15 +79,18 @@ extension ByteWriter {
         self.write(spec.restart, spec.number)
         self.write(spec.stop.signal)
         self.write(spec.stop.grace)
-        if let leftOvers = spec.leftOvers {
-            self.write(spec.onQuorumLoss.rawValue | LaterField.flag)
-            self.write(leftOvers.rawValue)
-        } else {
-            self.write(spec.onQuorumLoss.rawValue)
-        }
+        let flags =
+            (spec.leftOvers == nil ? 0 : LaterField.flag)
+            | (spec.watch.isEmpty ? 0 : LaterField.secondFlag)
+            | (spec.port == nil ? 0 : LaterField.thirdFlag)
+        self.write(spec.onQuorumLoss.rawValue | flags)
+        if let leftOvers = spec.leftOvers { self.write(leftOvers.rawValue) }
+        if !spec.watch.isEmpty { self.write(spec.watch) }
+        if let port = spec.port { self.write(port) }
         self.write(spec.freezeLimit) { $0.write($1) }
         self.write(spec.logs.fileBytes)
-        self.write(spec.logs.fileCount)
+        self.write(
+            spec.logs.fileCount | (spec.logs.target == .journal ? UInt32(LaterField.flag) : 0))
         self.write(spec.schedule) { $0.write($1) }
     }
 
@@ -98,6 +101,13 @@ extension ByteWriter {
             $0.write($1.key.number)
             $0.write($1.value)
         }
+    }
+
+    private mutating func write(_ watch: JobWatch) {
+        for command in [watch.onFailure, watch.onRecovery] {
+            self.write(list: command) { $0.write($1) }
+        }
+        self.write(watch.expectedEvery) { $0.write($1) }
     }
 
     private mutating func write(_ label: Label) {
@@ -126,6 +136,9 @@ extension ByteWriter {
 /// The field is there only if it says something, so that every agent can read what does without it.
 private enum LaterField {
     static let flag: UInt8 = 0x80
+    /// The marks of other such fields.
+    static let secondFlag: UInt8 = 0x40
+    static let thirdFlag: UInt8 = 0x20
 }
 
 extension ByteReader {
@@ -212,15 +225,37 @@ extension ByteReader {
         (spec.restart, spec.number) = try self.restartPolicyAndNumber()
         spec.stop = StopPolicy(
             signal: try self.integer(in: 1...64), grace: try self.configured())
-        let (onQuorumLoss, hasLeftOvers) = try self.flaggedTag(QuorumLossAction.self)
+        let byte = try self.byte()
+        guard
+            let onQuorumLoss = QuorumLossAction(
+                rawValue: byte & ~LaterField.flag & ~LaterField.secondFlag & ~LaterField.thirdFlag)
+        else { throw .unknown }
         spec.onQuorumLoss = onQuorumLoss
-        if hasLeftOvers { spec.leftOvers = try self.tag() }
+        if byte & LaterField.flag != 0 { spec.leftOvers = try self.tag() }
+        if byte & LaterField.secondFlag != 0 { spec.watch = try self.watch() }
+        if byte & LaterField.thirdFlag != 0 { spec.port = try self.jobPort() }
         spec.freezeLimit = try self.optional { (r) throws(MalformedBytes) in try r.configured() }
-        spec.logs = LogPolicy(
-            fileBytes: try self.integer(), fileCount: try self.integer(in: 1...100))
+        spec.logs = try self.logPolicy()
         guard hasSchedule else { return spec }
         spec.schedule = try self.optional { (r) throws(MalformedBytes) in try r.schedule() }
         return spec
+    }
+
+    private mutating func logPolicy() throws(MalformedBytes) -> LogPolicy {
+        let (size, count): (UInt64, UInt32) = (try self.integer(), try self.integer())
+        var policy = LogPolicy(fileBytes: size, fileCount: count & ~UInt32(LaterField.flag))
+        guard (1...100).contains(policy.fileCount) else { throw .unknown }
+        if count != policy.fileCount { policy.target = .journal }
+        return policy
+    }
+
+    private mutating func watch() throws(MalformedBytes) -> JobWatch {
+        let watch = JobWatch(
+            onFailure: try self.texts(limit: Limits.argumentCount),
+            onRecovery: try self.texts(limit: Limits.argumentCount),
+            expectedEvery: try self.optional { (r) throws(MalformedBytes) in try r.configured() })
+        guard !watch.isEmpty else { throw .unknown }
+        return watch
     }
 
     /// Reads at least one attribute, in order; a job with an unknown one is not understood.

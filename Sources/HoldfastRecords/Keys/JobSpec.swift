@@ -30,6 +30,9 @@ package struct JobSpec: Hashable, Sendable {
     package var attributes: [ProcessAttribute: Int32]
     /// `nil`: the process gets none.
     package var number: HostNumber?
+    package var watch = JobWatch()
+    /// `nil`: nobody reaches it by way of Holdfast.
+    @Boxed package var port: JobPort?
 
     package init(
         command: [String], environment: [EnvironmentVariable] = [], directory: String? = nil,
@@ -172,6 +175,13 @@ package enum QuorumLossAction: UInt8, Hashable, Sendable, CaseIterable {
 
 /// Where standard output and standard error go: files on the host that runs the job.
 package struct LogPolicy: Hashable, Sendable {
+    package enum Target: String, Hashable, Sendable, CaseIterable {
+        case file
+        /// The journal of systemd, beside the files.
+        case journal
+    }
+
+    package var target = Target.file
     /// A file that grows beyond this is rotated.
     package var fileBytes: UInt64
     /// How many files are kept, the current one included; 1 to 100.

@@ -122,7 +122,6 @@ final class Cluster {
             \(self.options.userID == nil ? "users: any" : "")
             lease: {\(lease.joined(separator: ", "))}
             labels: {zone: z\(host.name.dropFirst())}
-            \(host.namespace == nil ? "" : "insecure: true")
             \(host.disk.map { "data: \($0.path)" } ?? "")
             \(more)
             """
@@ -145,12 +144,21 @@ final class Cluster {
         }
     }
 
+    /// Starts all hosts, and makes a cluster of the first one alone.
+    @discardableResult
+    func startApart() throws -> TestHost {
+        for host in self.hosts { try host.start() }
+        for host in self.hosts { try host.waitUntilAnswering() }
+        _ = try self.hosts[0].api.found("test")
+        return self.hosts[0]
+    }
+
     /// Makes one cluster of all hosts, in which as many vote as can.
     func form() throws {
         let first = self.hosts[0]
         for host in self.hosts { try host.waitUntilAnswering() }
         _ = try first.api.found("test")
-        for host in self.hosts.dropFirst() { _ = try host.api.join(first.address) }
+        for host in self.hosts.dropFirst() { try host.join(first) }
         let seats = self.options.seats ?? [7, 5, 3, 1].first { $0 <= self.hosts.count } ?? 1
         if seats > 3 { _ = try first.api.vote(seats) }
         try Instant.wait(30, until: "\(seats) to vote") {

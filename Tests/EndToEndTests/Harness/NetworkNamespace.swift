@@ -1,4 +1,5 @@
 import Glibc
+import Synchronization
 
 /// A network of one host's own: its loopback, and one card whose frames this process carries.
 ///
@@ -6,7 +7,9 @@ import Glibc
 /// this one has closed its descriptors, however it ended.
 final class NetworkNamespace: Sendable {
     /// Of the card.
-    let address: String
+    var address: String { "10.77.\(self.network.load(ordering: .relaxed)).\(self.number)" }
+    private let number: UInt8
+    private let network = Atomic<UInt8>(0)
     /// Gives whole frames that the host sent, and takes those that it is to receive.
     let card: Int32
     private let place: Int32
@@ -29,14 +32,20 @@ final class NetworkNamespace: Sendable {
         // Only the thread that asks moves there, and this one ends at once.
         let made = Crowd(1) { _ in Self.make() }.join()[0]
         (self.place, self.card, self.control) = made
-        self.address = "10.77.0.\(number)"
+        self.number = number
         guard self.place >= 0, self.card >= 0, self.control >= 0 else {
             throw Trouble("cannot make a network: it needs root and /dev/net/tun")
         }
         try self.set("lo", Self.setFlags, Self.bytes(Self.up))
-        try self.set("eth0", Self.setAddress, [2, 0, 0, 0, 10, 77, 0, number])
-        try self.set("eth0", Self.setMask, [2, 0, 0, 0, 255, 255, 255, 0])
+        try self.move(to: 0)
         try self.plug(true)
+    }
+
+    /// Gives the card another address, which differs in its third part.
+    func move(to network: UInt8) throws {
+        try self.set("eth0", Self.setAddress, [2, 0, 0, 0, 10, 77, network, self.number])
+        try self.set("eth0", Self.setMask, [2, 0, 0, 0, 255, 255, 0, 0])
+        self.network.store(network, ordering: .relaxed)
     }
 
     deinit {

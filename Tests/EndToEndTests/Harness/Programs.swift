@@ -2,6 +2,9 @@ import Glibc
 
 /// The executables under test: those of the build that this test belongs to.
 enum Programs {
+    /// The folder of the examples.
+    static let examples =
+        "/" + #filePath.split(separator: "/").dropLast(4).joined(separator: "/") + "/examples"
     /// Where the test itself stands.
     static let folder: String = {
         var bytes = [CChar](repeating: 0, count: 4096)
@@ -10,6 +13,9 @@ enum Programs {
             decoding: bytes.prefix(count).map { UInt8(bitPattern: $0) }, as: UTF8.self)
         return path.lastIndex(of: "/").map { String(path[..<$0]) } ?? "."
     }()
+
+    /// Where the programs of the release before hosts had keys are (`Tests/earlier`).
+    static let earlier = getenv("HOLDFAST_EARLIER").map { String(cString: $0) }
 
     static var agent: String { self.folder + "/holdfastd" }
     static var guardProgram: String { self.folder + "/holdfast-guard" }

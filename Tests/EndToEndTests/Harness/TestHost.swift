@@ -50,6 +50,12 @@ final class TestHost {
     var agentLog: String { self.folder + "/agent.log" }
     var guardLog: String { self.folder + "/guard.log" }
 
+    /// Has this host enter the cluster of another one, which invites it.
+    @discardableResult
+    func join(_ member: TestHost, replacing host: String? = nil) throws -> MembershipDocument {
+        try self.api.join(member.api.invite().invitation, replacing: host)
+    }
+
     /// Both; the guard first, since an agent without it only waits.
     func start() throws {
         try self.startGuard()

@@ -117,7 +117,7 @@ extension EndToEndTests {
             try host.start()
             try host.waitUntilAnswering()
             Instant.pause(cluster.term + 1)
-            let joined = try host.api.join(cluster.hosts[0].address, replacing: host.name)
+            let joined = try host.join(cluster.hosts[0], replacing: host.name)
             #expect(joined.hosts.count == cluster.hosts.count)
 
             try old.start()

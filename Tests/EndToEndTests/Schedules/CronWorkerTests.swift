@@ -57,7 +57,7 @@ extension EndToEndTests {
                     shown[command.prefix(2).joined(separator: " ")] = run.output
                 }
                 #expect(shown["timers"]?.contains("30 2 * * * (Europe/Berlin)") == true)
-                #expect(shown["next nightly-invoice"]?.contains("T02:30:00+0") == true)
+                #expect(shown["next nightly-invoice"]?.contains("02:30") == true)
                 #expect(shown["history nightly-invoice"]?.contains("(by hand)") == true)
                 #expect(shown["why heartbeat"]?.contains("exited 0") == true)
                 #expect(shown["audit"]?.contains("every tick has one fate") == true)

@@ -49,6 +49,14 @@ struct RecordTests {
         Self.damage(bytes) { (bytes) throws(MalformedBytes) in
             (try ClusterConfiguration(bytes: bytes)).bytes
         }
+        // Found by Tests/fuzz: it was read, and not when written again.
+        var nobody = Samples.configuration
+        nobody.voters = []
+        nobody.seats = 1
+        let flaw = #expect(throws: MalformedBytes.self) {
+            try ClusterConfiguration(bytes: nobody.bytes)
+        }
+        #expect(flaw == .unknown)
     }
 
     /// Cut, lengthened or flipped, it is refused or reads as exactly what it says.
@@ -173,6 +181,24 @@ struct RecordTests {
             changed[place + offset] = value
             #expect(throws: MalformedBytes.self) { try KeyRecord(bytes: changed) }
         }
+    }
+
+    @Test("who is told of failures is in a record only if somebody is")
+    func watch() throws {
+        var record = KeyRecord()
+        record.job = Declaration(
+            spec: Samples.plain, generation: 1, isWanted: true, isTransient: false)
+        let plain = record.bytes
+        record.job?.spec.watch = JobWatch(onFailure: ["/a", "b"], expectedEvery: .seconds(5))
+        record.job?.spec.leftOvers = .wait
+        let bytes = record.bytes
+        #expect(try KeyRecord(bytes: bytes) == record)
+        let place = try #require(zip(plain, bytes).enumerated().first { $1.0 != $1.1 }?.offset)
+        // Both flags beside the action, which stays as it was.
+        #expect(bytes[place] == plain[place] | 0xC0)
+        record.job?.spec.leftOvers = nil
+        #expect(try KeyRecord(bytes: record.bytes) == record)
+        #expect(record.bytes[place] == plain[place] | 0x40)
     }
 
     @Test("numbers of a key's record that would overflow later are refused")

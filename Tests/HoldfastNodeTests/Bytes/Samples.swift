@@ -253,7 +253,8 @@ enum Samples {
         [
             .promise(attempt: 2, accepted: accepted, isCopy: true),
             .report(attempt: 7, accepted: accepted, isCopy: true), .configuration(configuration),
-            .configuration(configuration.next(voters: [], seats: 5)), .copyAhead(attempt: 34),
+            .configuration(configuration.next(voters: [configuration.voters[0]], seats: 5)),
+            .copyAhead(attempt: 34),
             .isAhead(attempt: 35, true), .isAhead(attempt: 35, false),
             .fetch(attempt: 36, life: .max, since: 0, after: nil),
             .fetch(attempt: 36, life: 1, since: 37, after: register),

@@ -108,7 +108,7 @@ struct QuorumOptions: ParsableArguments {
 
 /// The entry that a command reads, and how.
 struct EntryReading: ParsableArguments {
-    @Argument(help: "The key.", transform: Key.argument)
+    @Argument(help: "The key.", completion: .entries, transform: Key.argument)
     var key: Key
 
     @Flag(help: "Answer from what this host last heard, which works without a quorum.")

@@ -12,7 +12,7 @@ struct KVDeleteCommand: ParsableCommand {
             quorum, and nothing was changed; 75 the outcome is not known.
             """)
 
-    @Argument(help: "The key.", transform: Key.argument)
+    @Argument(help: "The key.", completion: .entries, transform: Key.argument)
     var key: Key
 
     @Option(help: .init("Only the value with this token.", valueName: "token"))

@@ -18,7 +18,7 @@ struct KVPutCommand: ParsableCommand {
             outcome is not known.
             """)
 
-    @Argument(help: "The key.", transform: Key.argument)
+    @Argument(help: "The key.", completion: .entries, transform: Key.argument)
     var key: Key
 
     @Argument(help: "The value; - reads it from standard input.")
@@ -92,7 +92,10 @@ struct KVPutCommand: ParsableCommand {
 
     func run() throws {
         let bytes = try self.bytes()
-        let client = try self.connection.client()
+        let client =
+            try self.whilePid == nil
+            ? self.connection.client()
+            : self.connection.localClient(for: "bind a value to a process")
         let entry = EntryID(bucket: self.bucket.bucket, key: self.key)
         let lasting = EntryPutRequest.Binding(
             pid: self.whilePid, host: self.whileHost?.text, key: self.whileKey?.text)
@@ -192,8 +195,9 @@ enum EntryRefusal {
         guard !outcome.won else { return }
         let why: String? =
             switch outcome.refusal {
-            // The value that won is on standard output.
-            case .exists: nil
+            // The value that won is on standard output, which is all that a script needs.
+            case .exists:
+                Output.errorIsTerminal ? "it has this value already; --replace overwrites it" : nil
             case .absent, nil: "there is no value"
             case .otherToken: "its token is \(outcome.entry?.token ?? 0)"
             case .staleFence: "a higher fencing token was seen: whoever has this one is too late"

@@ -16,7 +16,9 @@ struct KVWatchCommand: ParsableCommand {
             Exit status: 69 the agent has ended, or cut off a reader that did not keep up.
             """)
 
-    @Argument(help: "The key. (default: all of the bucket)", transform: Key.argument)
+    @Argument(
+        help: "The key. (default: all of the bucket)", completion: .entries, transform: Key.argument
+    )
     var key: Key?
 
     @Option(help: .init("Keys that begin so.", valueName: "text"))

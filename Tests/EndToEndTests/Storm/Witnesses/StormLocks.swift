@@ -25,6 +25,9 @@ final class StormLocks: StormWitness {
     /// EX_UNAVAILABLE, EX_IOERR and EX_TEMPFAIL: no agent, the hold was lost, the outcome unknown;
     /// and 128 and SIGKILL, by which a guard ends what may no longer hold.
     private static let losses: Set<Int32> = [69, 74, 75, 137]
+    /// 128 and SIGTERM, by which a guard that is being stopped ends a holder: the status of the command
+    /// itself, where the agent has ended before it could say why.
+    private static let stopped: Int32 = 143
 
     private let shared = Shared()
     private let crowd: Crowd<Void>
@@ -89,9 +92,11 @@ final class StormLocks: StormWitness {
                 self.held[attempt.host] = attempt.ended
                 continue
             }
-            let isLoss = attempt.status.map(Self.losses.contains) ?? false
             // What was killed between its last line and its end looks just so.
             let isStruck = !isCalm || attempt.began < self.judged
+            let isLoss =
+                attempt.status.map { Self.losses.contains($0) || $0 == Self.stopped && isStruck }
+                ?? false
             guard isLoss, expected == nil || isStruck else {
                 let truth = expected.map { "exited with \($0)" } ?? "did not come to its end"
                 throw Trouble(

@@ -1,0 +1,62 @@
+internal import Glibc
+internal import Holdfast
+internal import HoldfastCore
+
+/// The service of an installed package, which runs nothing until this host is to have a cluster.
+enum InstalledService {
+    private static let name = "holdfast.service"
+    private static let pause: useconds_t = 50_000
+    private static let patience = 200
+
+    /// Starts it if it is there and no agent answers; from then on it starts at each boot.
+    ///
+    /// - Throws: This user may not, or it doesn't start.
+    static func startIfNeeded() throws(CommandFailure) {
+        let place = SocketPlace.ofThisProcess()
+        guard (try? place.find()) == nil, Self.isInstalled else { return }
+        guard geteuid() == 0 else {
+            throw CommandFailure(
+                what: "cannot find an agent", why: "Holdfast is installed here, and not started",
+                next: "type it with sudo; or to have a host of your own: "
+                    + "systemctl --user enable --now holdfast", exitStatus: .unavailable)
+        }
+        if Output.errorIsTerminal {
+            Output.error("Starting holdfast.service, now and at each boot.")
+        }
+        let hasStarted = Self.systemctl(["enable", "--now", Self.name])
+        for _ in 0..<Self.patience where hasStarted {
+            if SocketPlace.answers(place.standard) { return }
+            usleep(Self.pause)
+        }
+        throw CommandFailure(
+            what: "cannot find an agent", why: "\(Self.name) doesn't start",
+            next: "look at: journalctl -u holdfast -u holdfast-agent", exitStatus: .unavailable)
+    }
+
+    private static var isInstalled: Bool {
+        ["/usr/lib", "/lib", "/etc", "/usr/local/lib"].contains { (folder: String) in
+            access("\(folder)/systemd/system/\(Self.name)", F_OK) == 0
+        } && access("/run/systemd/system", F_OK) == 0
+    }
+
+    /// - Returns: Whether it did that.
+    private static func systemctl(_ arguments: [String]) -> Bool {
+        var actions = posix_spawn_file_actions_t()
+        posix_spawn_file_actions_init(&actions)
+        defer { posix_spawn_file_actions_destroy(&actions) }
+        for (stream, mode) in [
+            (STDIN_FILENO, O_RDONLY), (STDOUT_FILENO, O_WRONLY), (STDERR_FILENO, O_WRONLY),
+        ] {
+            posix_spawn_file_actions_addopen(&actions, stream, "/dev/null", mode, 0)
+        }
+        var words = (["systemctl"] + arguments).map { strdup($0) } + [nil]
+        defer { for word in words { free(word) } }
+        var process: pid_t = 0
+        guard posix_spawnp(&process, "systemctl", &actions, nil, &words, environ) == 0 else {
+            return false
+        }
+        var status: CInt = 0
+        while waitpid(process, &status, 0) < 0, errno == EINTR {}
+        return status == 0
+    }
+}

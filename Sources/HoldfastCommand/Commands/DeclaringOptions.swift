@@ -1,0 +1,156 @@
+internal import ArgumentParser
+internal import Glibc
+internal import HoldfastAPI
+internal import HoldfastCore
+
+/// How a command declares jobs, and waits until they run.
+struct DeclaringOptions: ParsableArguments {
+    /// So often what runs is looked at.
+    private static let interval: useconds_t = 100_000
+
+    @Flag(help: "Return once it is declared.")
+    var noWait = false
+
+    @Option(
+        help: .init("How long to wait for it to run; without it, 30s.", valueName: "duration"),
+        transform: Duration.wait)
+    var timeout: Duration?
+
+    @Flag(help: "Print the outcome of each job as JSON.")
+    var json = false
+
+    @OptionGroup var connection: ConnectionOptions
+
+    /// Declares jobs and tells what becomes of them.
+    ///
+    /// - Parameters:
+    ///   - jobs: Of a file, in its order.
+    ///   - source: Where they come from, in a word.
+    ///   - client: The agent.
+    /// - Throws: That some are not declared, or don't run.
+    func declare(
+        _ jobs: [ApplyRequest.Job], from source: String, _ client: APIClient
+    ) throws {
+        // Without the tokens from before, an old failure would look like a new one.
+        let before = self.noWait ? nil : try? Self.tokens(client)
+        var result = try WaitNotice.during("the cluster to take \(source)") {
+            try client.apply(all: jobs)
+        }
+        var table = Self.table(result, isFollowed: before != nil)
+        if !self.json { Output.lines(of: &table) }
+        if let before { self.follow(&result, since: before, &table, client) }
+        if self.json { try Output.json(result) }
+        try Self.conclude(result)
+    }
+
+    /// The greatest token that each key has had.
+    private static func tokens(_ client: APIClient) throws -> [String: UInt64] {
+        var tokens: [String: UInt64] = [:]
+        try client.eachPage(of: nil) { keys in
+            for key in keys { tokens[key.key] = max(key.token ?? 0, key.last?.token ?? 0) }
+        }
+        return tokens
+    }
+
+    /// Waits until what was declared anew runs or fails, and tells of each as soon as that is clear.
+    private func follow(
+        _ result: inout ApplyResult, since before: [String: UInt64], _ table: inout Table,
+        _ client: APIClient
+    ) {
+        let declared = result.results.filter(\.isNew).map { ($0.key, before[$0.key] ?? 0) }
+        var rollout = Rollout(declared)
+        let places = Dictionary(
+            result.results.enumerated().map { (ExactText($1.key), $0) }, uniquingKeysWith: { $1 })
+        let start = ContinuousClock.now
+        let timeout = self.timeout ?? .seconds(30)
+        while !rollout.keys.isEmpty {
+            let spent = start.duration(to: .now)
+            var outcomes = rollout.look((try? Self.look(rollout.keys, client)) ?? [:], at: spent)
+            let isOver = spent >= timeout
+            if isOver { outcomes += rollout.outcomesAtEnd() }
+            for outcome in outcomes {
+                guard let index = places[ExactText(outcome.key)] else { continue }
+                result.results[index].runs = outcome.isGood
+                result.results[index].note = outcome.text
+                table.add(Self.cells(result.results[index]))
+            }
+            if !self.json { Output.lines(of: &table) }
+            guard !isOver, !rollout.keys.isEmpty else { return }
+            usleep(Self.interval)
+        }
+    }
+
+    /// What this host has heard of the keys; many are asked for together.
+    private static func look(
+        _ keys: [String], _ client: APIClient
+    ) throws -> [String: KeyDocument] {
+        var documents: [String: KeyDocument] = [:]
+        if keys.count <= 20 {
+            for key in keys {
+                documents[key] = try client.whereis(Key(key), WhereisQuestion(stale: true))
+            }
+        } else {
+            try client.eachPage(of: nil) { page in for key in page { documents[key.key] = key } }
+        }
+        return documents
+    }
+
+    /// - Parameters:
+    ///   - result: Of the declaration.
+    ///   - isFollowed: Whether rows of what was declared anew come later.
+    /// - Returns: The rows.
+    static func table(_ result: ApplyResult, isFollowed: Bool) -> Table {
+        var table = Table(["KEY", "OUTCOME", "NOTE"])
+        if isFollowed {
+            // Columns are as wide as the whole file needs.
+            table.widen(to: result.results.map { [Printable.shellWord($0.key), "unchanged"] })
+        }
+        for row in result.results where !(isFollowed && row.isNew) { table.add(Self.cells(row)) }
+        return table
+    }
+
+    private static func cells(_ row: ApplyResult.Row) -> [Table.Cell] {
+        let note = row.error ?? row.note ?? ""
+        let undo =
+            row.runs == false && row.outcome == .changed
+            ? "; back with 'holdfast undo \(Printable.shellWord(row.key))'" : ""
+        return [
+            .init(Printable.shellWord(row.key)),
+            .init(row.outcome.rawValue, row.outcome.colour),
+            .init(note + undo, row.runs == false ? .bad : nil),
+        ]
+    }
+
+    private static func conclude(_ result: ApplyResult) throws(CommandFailure) {
+        let failed = result.results.count { $0.outcome == .failed }
+        let unknown = result.results.count { $0.outcome == .unknown }
+        guard failed + unknown > 0 else {
+            let dead = result.results.filter { $0.runs == false }
+            guard let first = dead.first else { return }
+            throw CommandFailure(
+                what: "\(Words.count(dead.count, "job")) that \(dead.count == 1 ? "was" : "were") "
+                    + "declared \(dead.count == 1 ? "doesn't" : "don't") run",
+                why: "\(first.key) \(first.note ?? "")",
+                next: "see 'holdfast show \(Printable.shellWord(first.key))', and what it "
+                    + "wrote with 'holdfast logs \(Printable.shellWord(first.key))'",
+                exitStatus: .negative)
+        }
+        throw CommandFailure(
+            what: "cannot say that every job is declared",
+            why: "\(failed) failed, \(unknown) with unknown outcome, "
+                + "of \(result.results.count)",
+            next: "apply the file again: what is declared stays as it is",
+            exitStatus: failed > 0 ? .negative : .temporary)
+    }
+}
+
+extension ApplyResult.Outcome {
+    fileprivate var colour: Style.Colour? {
+        switch self {
+        case .created, .changed: .good
+        case .unchanged: .quiet
+        case .failed: .bad
+        case .unknown: .doubtful
+        }
+    }
+}

@@ -1,0 +1,66 @@
+internal import ArgumentParser
+internal import HoldfastAPI
+internal import HoldfastCore
+internal import HoldfastRecords
+internal import HoldfastSpec
+
+/// Says what applying a file would change.
+struct DiffCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "diff",
+        abstract: "Say what 'apply' of a file would change, and what it would restart.",
+        discussion: """
+            Each field that differs is shown as it is (-) and as it would be (+).
+
+            Exit status: 0 nothing would change; 2 something would; 65 the file is wrong; 69 no agent.
+            """)
+
+    private static let changes: Int32 = 2
+
+    @Argument(help: "The file; '-' for standard input.", completion: .file(extensions: ["yaml"]))
+    var file: String
+
+    @OptionGroup var connection: ConnectionOptions
+
+    func run() throws {
+        let file = try JobsFile.read(
+            bytes: try InputFile.read(self.file), file: InputFile.name(self.file))
+        var declared: [ExactText: KeyDocument] = [:]
+        try self.connection.client().eachPage(of: nil, withJobs: true) { keys in
+            for key in keys { declared[ExactText(key.key)] = key }
+        }
+        var (changed, restarts) = (0, 0)
+        for job in file.jobs {
+            let document = declared[ExactText(job.key.text)]
+            if let document { try Withheld.check(document) }
+            let difference = JobDifference(from: try document?.job?.spec(), to: job.spec)
+            guard document?.job == nil || !difference.fields.isEmpty else { continue }
+            changed += 1
+            let isRestarted = document?.job != nil && document?.pid != nil
+            restarts += isRestarted ? 1 : 0
+            Self.show(job.key, difference, isNew: document?.job == nil, isRestarted)
+        }
+        guard changed > 0 else { return Output.error("holdfast: nothing would change") }
+        Output.error(
+            "holdfast: \(Words.count(changed, "job")) would change"
+                + (restarts > 0 ? ", \(restarts) of them would restart" : ""))
+        throw ExitCode(Self.changes)
+    }
+
+    private static func show(
+        _ key: Key, _ difference: JobDifference, isNew: Bool, _ isRestarted: Bool
+    ) {
+        let style = Style.ofOutput
+        let note = isNew ? "  (new)" : isRestarted ? "  (restarts)" : ""
+        Output.line(style.paint(Printable.shellWord(key.text), .strong) + note)
+        func lines(_ text: String?, _ sign: String, _ colour: Style.Colour) {
+            for line in text?.split(separator: "\n") ?? [] {
+                Output.line(style.paint("\(sign) \(Printable.text(String(line)))", colour))
+            }
+        }
+        for field in difference.fields {
+            lines(field.old, "-", .bad)
+            lines(field.new, "+", .good)
+        }
+    }
+}

@@ -1,0 +1,81 @@
+internal import ArgumentParser
+internal import Glibc
+internal import HoldfastAPI
+internal import HoldfastCore
+
+/// Says what this machine can do for Holdfast.
+struct DoctorCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "doctor",
+        abstract: "Look at what this machine can do, what is weaker for it, and what helps.",
+        discussion: """
+            Tries this machine's kernel, clocks and disk, and asks its agent, if there is one. Nothing is \
+            changed.
+
+            Exit status: 0 Holdfast can keep its promise here; 1 something must be mended first.
+            """)
+
+    private struct Report: Encodable {
+        var findings: [HostFinding]
+        var promise: String
+    }
+
+    @Option(
+        help: .init(
+            "The folder whose disk is tried, such as 'data' of the host's file.",
+            valueName: "folder"), completion: .directory)
+    var directory: String?
+
+    @Flag(help: "Print it as JSON.")
+    var json = false
+
+    @OptionGroup var connection: ConnectionOptions
+
+    func run() throws {
+        if let directory = self.directory, access(directory, W_OK) != 0 {
+            throw CommandFailure.system(
+                "cannot write to \(directory)", next: "name a folder that this user may write to",
+                exitStatus: .cannotCreate)
+        }
+        let home = getenv("HOME").map { String(cString: $0) } ?? "."
+        let likely = ["/var/lib/holdfast", "/var/lib", home, "."].first { (place: String) in
+            access(place, W_OK) == 0
+        }
+        let folder: String = self.directory ?? likely ?? "/tmp"
+        var probe = HostProbe.ofThisMachine(folder: folder)
+        if let status = try? self.connection.client().status() {
+            probe.containment = status.containment
+            probe.warnings = status.warnings.filter { !$0.hasPrefix("containment is") }
+        }
+        let findings = probe.findings
+        if self.json {
+            try Output.json(Report(findings: findings, promise: probe.promise))
+        } else {
+            Self.lines(findings, probe.promise, .ofOutput).forEach(Output.line)
+        }
+        guard !findings.contains(where: { $0.state == .bad }) else {
+            throw ExitCode(ExitStatusCode.negative.rawValue)
+        }
+    }
+
+    static func lines(_ findings: [HostFinding], _ promise: String, _ style: Style) -> [String] {
+        let colours: [HostFinding.State: Style.Colour] = [
+            .good: .good, .weaker: .doubtful, .bad: .bad,
+        ]
+        let width = findings.map(\.subject.count).max() ?? 0
+        return findings.flatMap { finding in
+            let state = finding.state.rawValue.padded(to: 6)
+            let line =
+                style.paint(state, colours[finding.state]) + "  "
+                + finding.subject.padded(to: width) + "  " + Printable.text(finding.found)
+            let indent = String(repeating: " ", count: 6 + 2 + width + 2)
+            return [line] + (finding.next.map { [indent + style.paint("→ " + $0, .quiet)] } ?? [])
+        } + ["", style.paint(promise, .strong)]
+    }
+}
+
+extension String {
+    fileprivate func padded(to width: Int) -> String {
+        self + String(repeating: " ", count: max(0, width - self.count))
+    }
+}

@@ -1,0 +1,96 @@
+internal import ArgumentParser
+internal import HoldfastAPI
+internal import HoldfastCore
+internal import HoldfastRecords
+internal import HoldfastSpec
+
+/// As whom and where a command of the command line runs.
+struct JobOptions: ParsableArguments {
+    @Option(
+        name: .customLong("env"),
+        help: .init("Set a variable for it; may be repeated.", valueName: "name=value"),
+        transform: Self.variable)
+    var environment: [EnvironmentVariable] = []
+
+    @Option(
+        help: .init("Where it runs. (default: the present directory)", valueName: "path"),
+        completion: .directory)
+    var directory: String?
+
+    @Option(help: .init("As whom it runs; a name or a number.", valueName: "user"))
+    var user: String?
+
+    @Option(help: .init("As which group it runs.", valueName: "group"))
+    var group: String?
+
+    @Option(
+        help: .init(
+            "What its new files do not allow, in octal. (default: 022)", valueName: "mask"),
+        transform: { try Self.value($0, of: .umask) })
+    var umask: Int32?
+
+    @Option(
+        help: .init(
+            "How far it lets others go first: -20 to 19; below 0 takes a right. (default: 0)",
+            valueName: "number"),
+        transform: { try Self.value($0, of: .nice) })
+    var nice: Int32?
+
+    /// The job that the options make, checked by the same rules as a file.
+    func job(
+        _ command: [String], _ placement: Placement = Placement(),
+        restart: RestartPolicy.Condition = .never
+    ) throws -> JobDocument {
+        var command = command
+        if command[0].contains("/") { command[0] = try Self.absolute(command[0]) }
+        // The last of two values for one name wins, as in env(1).
+        var variables: [ExactText: EnvironmentVariable] = [:]
+        for variable in self.environment { variables[ExactText(variable.name)] = variable }
+        let spec = JobSpec(
+            command: command,
+            environment: variables.values.sorted { ExactText($0.name) < ExactText($1.name) },
+            directory: try self.directory.map(Self.absolute) ?? Self.presentDirectory(),
+            user: self.user, group: self.group,
+            placement: placement,
+            restart: RestartPolicy(condition: restart),
+            attributes: [.umask: self.umask, .nice: self.nice].compactMapValues(\.self))
+        return JobDocument(try JobDocument(spec).spec())
+    }
+
+    private static func absolute(_ path: String) throws(CommandFailure) -> String {
+        if path.hasPrefix("/") { return path }
+        let directory = try Self.presentDirectory()
+        let plain = path.hasPrefix("./") ? String(path.dropFirst(2)) : path
+        return directory == "/" ? "/\(plain)" : "\(directory)/\(plain)"
+    }
+
+    private static func presentDirectory() throws(CommandFailure) -> String {
+        try ExactInput.presentDirectory(
+            next: "name one with --directory, and the command by its whole path")
+    }
+
+    private static func value(_ text: String, of attribute: ProcessAttribute) throws -> Int32 {
+        guard let value = attribute.value(of: text) else {
+            throw ValidationError("it is \(attribute.expectation)")
+        }
+        return value
+    }
+
+    private static func variable(_ text: String) throws -> EnvironmentVariable {
+        let (name, value) = try Self.pair(text)
+        return EnvironmentVariable(name: name, value: value)
+    }
+
+    static func label(_ text: String) throws -> Label {
+        let (name, value) = try Self.pair(text)
+        return Label(name: name, value: value)
+    }
+
+    private static func pair(_ text: String) throws -> (String, String) {
+        let parts = text.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
+        guard parts.count == 2, !parts[0].isEmpty else {
+            throw ValidationError("it has the form NAME=VALUE")
+        }
+        return (String(parts[0]), String(parts[1]))
+    }
+}

@@ -1,0 +1,116 @@
+internal import ArgumentParser
+internal import HoldfastAPI
+internal import HoldfastCalendar
+internal import HoldfastCore
+internal import HoldfastSpec
+
+/// Shows all that is known of one key, for who has to find out what is wrong.
+struct ShowCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "show",
+        abstract:
+            "Show all of a key: its state and why, declaration, runs, events and last output.",
+        discussion: """
+            Exit status: 0 it runs, or waits for its tick; 1 it has failed; 3 it doesn't run; 4 nobody \
+            declared it; 69 no quorum or no agent.
+            """)
+
+    private static let runCount = 5
+    private static let eventCount = 10
+    private static let lineCount = 10
+
+    @Argument(help: "The key.", completion: .keys, transform: Key.argument)
+    var key: Key
+
+    @OptionGroup var connection: ConnectionOptions
+
+    func run() throws {
+        let client = try self.connection.client()
+        let document = try client.whereis(self.key, WhereisQuestion())
+        let style = Style.ofOutput
+        func title(_ text: String) { Output.line("\n" + style.paint(text, .quiet)) }
+        let past = KeyPast(
+            document, try? client.runs(of: self.key), try? client.historyOfTicks(self.key))
+        past.clock.mentionZone()
+        Self.tell(document, past.clock)
+        if let job = document.job, (try? Withheld.check(document)) != nil {
+            title("Declared")
+            Output.write(Array(JobsFile.write([(self.key, try job.spec(of: self.key))]).utf8))
+        }
+        if document.job != nil, !past.rows.isEmpty {
+            title("Runs")
+            for line in past.lines(last: Self.runCount, style) { Output.line(line) }
+        }
+        let query = EventQuery(key: self.key, count: Self.eventCount)
+        let events = (try? client.events(query).events) ?? []
+        if !events.isEmpty { title("Events") }
+        for event in events { Output.line(EventsCommand.line(event, past.clock, style)) }
+        if document.job != nil {
+            title("Last output")
+            // Who may not read it is told so, and has seen the rest.
+            do throws(APIFailure) {
+                for question in Self.questions(document) {
+                    _ = try LogPrinter(self.key, question, past, client).print()
+                }
+            } catch {
+                Output.error("holdfast: \(error.why)")
+            }
+        }
+        try Self.conclude(document)
+    }
+
+    /// The last words of a run that failed are shown, however much the next one has written since.
+    private static func questions(_ document: KeyDocument) -> [LogQuestion] {
+        guard let last = document.last, last.failed == true, let token = document.token else {
+            return [LogQuestion(lines: Self.lineCount)]
+        }
+        return [last.token, token].map {
+            LogQuestion(lines: Self.lineCount, filter: LogFilter(runs: $0...$0))
+        }
+    }
+
+    /// Prints the state of a key and why it is so, and how its last run ended.
+    static func tell(_ document: KeyDocument, _ clock: SpokenTime, withLast: Bool = true) {
+        Output.line(Self.state(document, clock, .ofOutput))
+        guard withLast, let last = document.last else { return }
+        Output.line("last run: " + Self.ending(last, clock, .ofOutput))
+    }
+
+    private static func state(_ document: KeyDocument, _ clock: SpokenTime, _ style: Style)
+        -> String
+    {
+        var text = Printable.shellWord(document.key) + "  "
+        text += style.paint(document.state.rawValue, document.state.colour)
+        if let host = document.host {
+            text += " on \(Printable.text(host))" + (document.pid.map { " (pid \($0))" } ?? "")
+        }
+        if let since = document.since { text += " since \(clock.rewrite(since))" }
+        if let reason = document.reason { text += ": \(Printable.text(clock.rewrite(reason)))" }
+        if let span = document.nextAttemptIn { text += "; next attempt in \(Words.span(span))" }
+        if let span = document.nextTickIn, document.reason?.contains("next tick") != true {
+            text += "; next tick in \(Words.span(span))"
+        }
+        return text
+    }
+
+    private static func ending(_ last: EndingDocument, _ clock: SpokenTime, _ style: Style)
+        -> String
+    {
+        let ran = last.ran.map { " after \(Words.span($0))" } ?? ""
+        let text = "\(clock.rewrite(last.at)), \(Words.ending(last))\(ran), token \(last.token)"
+        return style.paint(Printable.text(text), last.failed == true ? .bad : nil)
+    }
+
+    static func conclude(_ document: KeyDocument) throws {
+        switch document.state {
+        case .failed: throw ExitCode(ExitStatusCode.negative.rawValue)
+        case .waiting, .finished:
+            if document.last?.failed == true { throw ExitCode(ExitStatusCode.negative.rawValue) }
+            if document.nextTickIn == nil, document.state == .waiting {
+                throw ExitCode(ExitStatusCode.notRunning.rawValue)
+            }
+        case .stopped, .unknown: throw ExitCode(ExitStatusCode.notRunning.rawValue)
+        case .starting, .running, .locked, .paused, .stopping: return
+        }
+    }
+}

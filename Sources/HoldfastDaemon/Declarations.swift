@@ -1,0 +1,54 @@
+import HoldfastAPI
+import HoldfastCore
+import HoldfastJSON
+import HoldfastNode
+import HoldfastRecords
+import HoldfastSpec
+
+/// What was declared of each key before its last changes, agreed on as values are.
+///
+/// Confined to the loop of the API.
+final class Declarations {
+    private static let count = 5
+    private static let memory = Duration.seconds(30 * 86_400)
+
+    private let port: HostPort
+
+    init(_ port: HostPort) { self.port = port }
+
+    /// Keeps what is about to be replaced; calls `done` once that is so, or can't be.
+    ///
+    /// A change is no less wanted because its way back can't be kept.
+    func keep(_ spec: JobSpec, of key: Key, _ done: @escaping () -> Void) {
+        let entry = EntryID(bucket: .declarations, key: key)
+        self.port.ask(.readEntry(entry, within: nil)) { response in
+            guard case .entry(let found, _) = response else { return done() }
+            let now = PreviousDocument(
+                until: Timestamp.text(WallClock.read()), job: JobDocument(spec))
+            let all = [now] + Self.read(found)
+            guard let value = Self.value(all) else { return done() }
+            self.port.note(value, in: entry, for: Self.memory, done)
+        }
+    }
+
+    func find(_ key: Key, _ answer: @escaping (NodeResponse, [PreviousDocument]) -> Void) {
+        self.port.ask(.readEntry(EntryID(bucket: .declarations, key: key), within: nil)) {
+            guard case .entry(let found, _) = $0 else { return answer($0, []) }
+            answer($0, Self.read(found))
+        }
+    }
+
+    private static func read(_ entry: EntryRecord?) -> [PreviousDocument] {
+        entry?.note(PreviousList.self)?.previous ?? []
+    }
+
+    /// As many of them as a value may have bytes for, the newest first.
+    private static func value(_ all: [PreviousDocument]) -> [UInt8]? {
+        for count in stride(from: min(all.count, Self.count), to: 0, by: -1) {
+            let list = PreviousList(previous: Array(all.prefix(count)))
+            guard let bytes = try? JSON.encode(list) else { return nil }
+            if bytes.count <= Limits.entryBytes { return bytes }
+        }
+        return nil
+    }
+}

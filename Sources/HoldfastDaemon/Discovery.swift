@@ -1,0 +1,105 @@
+import Glibc
+import HoldfastCore
+import HoldfastSpec
+import NIOCore
+import NIOPosix
+
+/// Looks up where other hosts may be, as the host's file says.
+///
+/// What it finds proves nothing: hosts know each other by their keys.
+struct Discovery: Sendable {
+    let source: HostConfiguration.Discovery
+    /// Of addresses that name none.
+    let port: UInt16
+
+    private static let outputBytes = 64 * 1024
+    private static let patience = 10_000
+
+    /// Asks on a thread of its own, because the answer may take long.
+    ///
+    /// - Returns: The addresses, none if nobody knows any.
+    func find(on loop: any EventLoop) -> EventLoopFuture<[PeerAddress]> {
+        NIOThreadPool.singleton.runIfActive(eventLoop: loop) {
+            switch self.source {
+            case .dns(let name): Self.lookUp(name, self.port)
+            case .exec(let command): Self.addresses(in: Self.run(command), port: self.port)
+            }
+        }
+    }
+
+    /// All addresses of a name.
+    private static func lookUp(_ name: String, _ port: UInt16) -> [PeerAddress] {
+        var hints = addrinfo()
+        hints.ai_socktype = CInt(SOCK_STREAM.rawValue)
+        var first: UnsafeMutablePointer<addrinfo>?
+        guard getaddrinfo(name, "\(port)", &hints, &first) == 0 else { return [] }
+        defer { freeaddrinfo(first) }
+        var (found, next) = ([PeerAddress](), first)
+        while let entry = next?.pointee {
+            var text = [CChar](repeating: 0, count: Int(NI_MAXHOST))
+            let result = getnameinfo(
+                entry.ai_addr, entry.ai_addrlen, &text, socklen_t(text.count), nil, 0,
+                NI_NUMERICHOST)
+            let host = String(
+                decoding: text.prefix { $0 != 0 }.map(UInt8.init(bitPattern:)), as: UTF8.self)
+            if result == 0, let address = try? PeerAddress(host: host, port: port) {
+                found.append(address)
+            }
+            next = entry.ai_next
+        }
+        return found
+    }
+
+    /// Reads one address a line, with or without a port; others are left out.
+    static func addresses(in text: String, port: UInt16) -> [PeerAddress] {
+        text.split(whereSeparator: \.isWhitespace).compactMap { word in
+            (try? PeerAddress(String(word)))
+                ?? (try? PeerAddress(host: String(word), port: port))
+        }
+    }
+
+    /// What a command prints; nothing if it fails or takes too long.
+    private static func run(_ command: [String]) -> String {
+        var ends: [CInt] = [0, 0]
+        guard pipe(&ends) == 0 else { return "" }
+        for end in ends { _ = fcntl(end, F_SETFD, FD_CLOEXEC) }
+        defer { close(ends[0]) }
+        var actions = posix_spawn_file_actions_t()
+        posix_spawn_file_actions_init(&actions)
+        defer { posix_spawn_file_actions_destroy(&actions) }
+        posix_spawn_file_actions_addopen(&actions, STDIN_FILENO, "/dev/null", O_RDONLY, 0)
+        posix_spawn_file_actions_adddup2(&actions, ends[1], STDOUT_FILENO)
+        var attributes = posix_spawnattr_t()
+        posix_spawnattr_init(&attributes)
+        defer { posix_spawnattr_destroy(&attributes) }
+        var none = sigset_t()
+        sigemptyset(&none)
+        posix_spawnattr_setsigmask(&attributes, &none)
+        posix_spawnattr_setflags(&attributes, Int16(POSIX_SPAWN_SETSIGMASK))
+        var words = command.map { strdup($0) } + [nil]
+        defer { for word in words { free(word) } }
+        var process: pid_t = 0
+        let number = posix_spawnp(&process, command[0], &actions, &attributes, &words, environ)
+        close(ends[1])
+        guard number == 0 else { return "" }
+        let output = Self.read(ends[0])
+        kill(process, SIGKILL)
+        var status: CInt = 0
+        waitpid(process, &status, 0)
+        return output
+    }
+
+    private static func read(_ descriptor: CInt) -> String {
+        let end = NIODeadline.now() + .milliseconds(Int64(Self.patience))
+        var (output, buffer) = ([UInt8](), [UInt8](repeating: 0, count: 4096))
+        while output.count < Self.outputBytes {
+            let left = (end - .now()).nanoseconds / 1_000_000
+            var entry = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)
+            guard left > 0, poll(&entry, 1, CInt(left)) > 0 else { return "" }
+            let count = Glibc.read(descriptor, &buffer, buffer.count)
+            guard count > 0 else { break }
+            output += buffer.prefix(count)
+        }
+        return String(decoding: output, as: UTF8.self)
+    }
+}

@@ -1,0 +1,395 @@
+package import HoldfastAPI
+import HoldfastCore
+import HoldfastNode
+import HoldfastPaxos
+import HoldfastTransport
+import HoldfastTrust
+import NIOCore
+
+/// How hosts come into the cluster: this one, and those that it answers.
+extension MembershipService {
+    package func invite(
+        _ request: InvitationRequest, _ answer: @escaping Answer<InvitationDocument>
+    ) {
+        let what = "cannot invite"
+        self.port.look {
+            guard let configuration = self.view.configuration else {
+                return answer(.failure(self.failure(.inNoCluster, what)))
+            }
+            // Whoever answers can let others in, and voters are there longest.
+            let members = self.view.members.filter { !$0.isLeaving }
+            let voters = members.filter { configuration.voter($0.host) != nil }
+            let others = voters.filter { $0.host != self.facts.host }.map(\.address)
+            let own = self.facts.listen.map { "\($0)" }
+            let addresses = ([own].compactMap(\.self) + others).compactMap {
+                try? PeerAddress($0)
+            }
+            guard request.accepted != nil || !addresses.isEmpty else {
+                return answer(
+                    .failure(
+                        APIFailure(
+                            status: 409, what: what,
+                            why: "no host has a 'listen' in its file, where others would reach it",
+                            next: "add 'listen: ADDRESS:PORT' and start holdfastd again",
+                            exit: .configuration)))
+            }
+            // Not the agent's usual randomness, which can be foretold by whoever has seen enough.
+            var random = SystemRandomNumberGenerator()
+            let invitation =
+                request.accepted ?? Invitation(using: &random, addresses: addresses)
+            let now = self.view.clusterTime(at: HostDriver.now())
+            let until = WallTime(
+                milliseconds: now.milliseconds + request.span.wholeNanoseconds / 1_000_000)
+            let record = InvitationRecord(
+                verifier: InvitationVerifier(of: invitation), uses: request.uses, until: until,
+                host: request.host, replaces: request.replaces)
+            self.invitations.add(invitation, record, lasting: request.span) { failure in
+                if let failure { return answer(.failure(failure)) }
+                answer(
+                    .success(
+                        InvitationDocument(
+                            invitation: invitation.text, uses: request.uses,
+                            until: Timestamp.text(until))))
+            }
+        }
+    }
+
+    package func join(_ request: JoinRequest, _ answer: @escaping Answer<MembershipDocument>) {
+        guard self.facts.listen != nil else {
+            return answer(
+                .failure(
+                    Self.refusal(
+                        "this host's file has no 'listen', where the others would reach it",
+                        next: "add 'listen: ADDRESS:PORT' and start holdfastd again",
+                        .configuration)))
+        }
+        let addresses = request.address.map { [$0] } ?? request.invitation?.addresses ?? []
+        guard addresses.isEmpty, let discovery = self.facts.discovery else {
+            return self.join(request, at: addresses, answer)
+        }
+        discovery.find(on: self.port.loop).assumeIsolated().whenComplete { result in
+            let found = ((try? result.get()) ?? []).filter { $0 != self.facts.listen }
+            self.join(request, at: found, answer)
+        }
+    }
+
+    private func join(
+        _ request: JoinRequest, at addresses: [PeerAddress],
+        _ answer: @escaping Answer<MembershipDocument>
+    ) {
+        func fail(_ why: String, next: String, _ exit: ExitStatusCode) {
+            answer(.failure(Self.refusal(why, next: next, exit)))
+        }
+        guard !addresses.isEmpty else {
+            return fail(
+                "the invitation was made before there was a cluster, and says not where it is",
+                next: "add --at ADDRESS, or 'discover' to this host's file", .usage)
+        }
+        self.port.look {
+            let configuration = self.view.configuration
+            guard request.invitation != nil || configuration != nil || self.facts.isInsecure else {
+                return fail(
+                    "a host that belongs to no cluster needs an invitation",
+                    next:
+                        "type 'holdfast invite' on a host of the cluster, and 'holdfast join' here",
+                    .notPermitted)
+            }
+            let question = JoinQuestion(
+                admission: Admission(
+                    host: self.facts.host, acceptor: self.facts.acceptor,
+                    address: self.facts.listen.map { "\($0)" } ?? "", replaces: request.replaces),
+                term: self.facts.lease.term, cluster: configuration?.cluster)
+            self.ask(question, at: addresses[...], by: request.invitation) { result in
+                switch result {
+                case .success(.welcome(let welcome)):
+                    self.enter(welcome, replacing: request.replaces, answer)
+                case .success(.refused(let refusal)):
+                    self.isToldRemoved =
+                        refusal.why
+                        == self.failure(.wasRemoved(self.facts.host), "cannot join").why
+                    fail(
+                        refusal.why, next: refusal.next,
+                        ExitStatusCode(rawValue: refusal.exit) ?? .temporary)
+                case .failure(let failure): answer(.failure(failure))
+                }
+            }
+        }
+    }
+
+    private static func refusal(
+        _ why: String, next: String, _ exit: ExitStatusCode
+    ) -> APIFailure {
+        APIFailure(status: 409, what: "cannot join", why: why, next: next, exit: exit)
+    }
+
+    /// Asks one host after the other, until one gives an answer that counts.
+    private func ask(
+        _ question: JoinQuestion, at addresses: ArraySlice<PeerAddress>,
+        by invitation: Invitation?,
+        _ answer: @escaping (Result<JoinAnswer, APIFailure>) -> Void
+    ) {
+        guard let address = addresses.first else { return }
+        let own = self.facts.acceptor
+        // Where everybody is let in, nobody has to show a key.
+        let security =
+            invitation == nil && self.facts.security?.allowsPlain == true
+            ? nil : self.facts.security
+        Inquiry.ask(at: address, with: security, on: self.port.loop) { key in
+            guard let invitation, let key else { return question.bytes }
+            return SealedMessage(
+                question.bytes, invitation: invitation.number,
+                verifier: InvitationVerifier(of: invitation), by: .joiner, joiner: own, member: key
+            ).bytes
+        }.assumeIsolated().whenComplete { result in
+            let checked: Result<JoinAnswer, APIFailure>
+            switch result {
+            case .success(let said): checked = self.check(said, from: address, by: invitation)
+            case .failure(Inquiry.Failure.notReached(let why)):
+                checked = .failure(
+                    Self.refusal(
+                        "no host can be reached at \(address): \(why)",
+                        next: "see that holdfastd runs there, and what 'listen' in its file is",
+                        .unavailable))
+            case .failure:
+                checked = .failure(
+                    Self.refusal(
+                        "who is at \(address) does not answer as a host of Holdfast",
+                        next: "take the address that 'listen' has in a file of the cluster, "
+                            + "and try again", .unavailable))
+            }
+            // The next one may be a host of the cluster.
+            if case .failure = checked, addresses.count > 1 {
+                return self.ask(question, at: addresses.dropFirst(), by: invitation, answer)
+            }
+            answer(checked)
+        }
+    }
+
+    /// Believes only who has the right to answer: whoever knows the invitation, or a host of this
+    /// one's cluster.
+    private func check(
+        _ said: Inquiry.Answer, from address: PeerAddress, by invitation: Invitation?
+    ) -> Result<JoinAnswer, APIFailure> {
+        var content = said.bytes
+        if let invitation {
+            guard let key = said.key, let sealed = try? SealedMessage(bytes: said.bytes),
+                sealed.isProven(
+                    by: InvitationVerifier(of: invitation), .member, joiner: self.facts.acceptor,
+                    member: key)
+            else {
+                return .failure(
+                    Self.refusal(
+                        "who answers at \(address) doesn't know the invitation: another cluster, "
+                            + "or somebody between", next: "compare addresses", .notPermitted))
+            }
+            content = sealed.content
+        } else if let key = said.key {
+            guard self.view.members.contains(where: { ($0.key ?? $0.acceptor) == key }) else {
+                return .failure(
+                    Self.refusal(
+                        "who answers at \(address) is no host of \(self.clusterName)",
+                        next: "compare addresses", .notPermitted))
+            }
+        }
+        guard let answer = try? JoinAnswer(bytes: content) else {
+            return .failure(
+                Self.refusal(
+                    "the host at \(address) answered as no host of this release does",
+                    next: "install the same release on both", .unavailable))
+        }
+        return .success(answer)
+    }
+
+    private func enter(
+        _ welcome: Welcome, replacing replaced: HostName?,
+        _ answer: @escaping Answer<MembershipDocument>
+    ) {
+        self.ask(.enter(welcome), "cannot join") { result in
+            if case .failure(let failure) = result { return answer(.failure(failure)) }
+            // The host that was replaced may be listed until this one has learned the records of hosts.
+            func isListed() -> Bool {
+                self.view.hosts.contains { $0 == replaced && $0 != self.facts.host }
+            }
+            self.settle({
+                self.isServing && self.haveVotesFollowed(replacing: replaced) && !isListed()
+            }) {
+                let quorum = self.view.vitals.status.quorum
+                guard quorum.isThere else {
+                    return answer(
+                        .failure(
+                            .noQuorum(
+                                "\(self.facts.host) belongs to \(self.clusterName), but cannot "
+                                    + "work yet", have: quorum.have, of: quorum.of)))
+                }
+                answer(
+                    .success(
+                        self.document(
+                            "\(self.facts.host) belongs to \(self.clusterName)", counts: true)))
+            }
+        }
+    }
+
+    // MARK: A stranger's question
+
+    func take(_ question: StrangerQuestion, _ answer: @escaping ([UInt8]) -> Void) {
+        func note(_ reply: JoinAnswer) {
+            guard case .refused(let refusal) = reply else { return }
+            self.port.noteStranger(at: question.address, because: refusal.why)
+        }
+        guard SealedMessage.begins(question.bytes) else {
+            return self.take(question.bytes, question.key, guestOf: nil) { reply in
+                note(reply)
+                answer(reply.bytes)
+            }
+        }
+        guard let own = self.facts.security?.identity, let key = question.key,
+            let sealed = try? SealedMessage(bytes: question.bytes)
+        else { return answer(Self.ignorance.bytes) }
+        self.invitations.find(sealed.invitation) { finding in
+            guard case .known(let record, _) = finding,
+                sealed.isProven(by: record.verifier, .joiner, joiner: key, member: own)
+            else {
+                note(Self.ignorance)
+                return answer(Self.ignorance.bytes)
+            }
+            self.take(sealed.content, key, guestOf: sealed.invitation) { reply in
+                note(reply)
+                answer(
+                    SealedMessage(
+                        reply.bytes, invitation: sealed.invitation, verifier: record.verifier,
+                        by: .member, joiner: key, member: own
+                    ).bytes)
+            }
+        }
+    }
+
+    /// What somebody hears whose invitation nobody here knows.
+    private static let ignorance = JoinAnswer.refused(
+        JoinRefusal(
+            why: "nobody here knows the invitation",
+            next: "any host gives another: holdfast invite",
+            exit: ExitStatusCode.notPermitted.rawValue))
+
+    /// - Parameters:
+    ///   - question: What a host asks.
+    ///   - key: The key that it has shown; `nil` without TLS.
+    ///   - invitation: The one that it has proved to know.
+    ///   - answer: Gets what it is told.
+    private func take(
+        _ question: [UInt8], _ key: Identifier128?, guestOf invitation: UInt64?,
+        _ answer: @escaping (JoinAnswer) -> Void
+    ) {
+        func refuse(_ failure: APIFailure) {
+            answer(
+                .refused(
+                    JoinRefusal(
+                        why: failure.why, next: failure.next, exit: failure.exitStatus.rawValue)))
+        }
+        func refuse(_ why: String, next: String, _ exit: ExitStatusCode) {
+            answer(.refused(JoinRefusal(why: why, next: next, exit: exit.rawValue)))
+        }
+        guard let question = try? JoinQuestion(bytes: question) else {
+            return refuse(
+                "\(self.facts.host) has another release of Holdfast",
+                next: "install the same release on both", .unavailable)
+        }
+        self.port.look {
+            guard let configuration = self.view.configuration else {
+                return refuse(
+                    "\(self.facts.host), which is there, is in no cluster itself",
+                    next: "type 'holdfast init NAME' on it first, then try again", .unavailable)
+            }
+            let admission = question.admission
+            // The same command may be repeated. And where all addresses have changed at once, it has
+            // this host find the other one again, which takes no quorum.
+            let isMember = self.view.members.contains {
+                $0.host == admission.host && $0.acceptor == admission.acceptor && !$0.isLeaving
+                    && (key == nil || ($0.key ?? $0.acceptor) == key)
+            }
+            if isMember {
+                if let address = try? PeerAddress(admission.address) {
+                    self.port.suppose(admission.host, at: address)
+                }
+                return answer(
+                    .welcome(Welcome(configuration: configuration, members: self.view.members)))
+            }
+            // A stranger learns nothing else.
+            guard invitation != nil || self.facts.isInsecure else {
+                return refuse(
+                    "nobody is let in without an invitation",
+                    next: "any host of the cluster gives one: holdfast invite", .notPermitted)
+            }
+            guard question.cluster ?? configuration.cluster == configuration.cluster else {
+                return refuse(
+                    "this host belongs to another cluster than \(configuration.name)",
+                    next: "holdfast leave first", .configuration)
+            }
+            guard question.term == configuration.term else {
+                let term = DurationText.format(configuration.term)
+                return refuse(
+                    "its lease has a term of \(DurationText.format(question.term)), and that of "
+                        + "\(configuration.name) has \(term)",
+                    next: "write 'lease: {term: \(term)}' into its file and start holdfastd again",
+                    .configuration)
+            }
+            guard key == nil || key == admission.acceptor else {
+                return refuse(
+                    "the key of this host is not the one of its data directory",
+                    next: "holdfast leave, then join", .notPermitted)
+            }
+            guard let invitation, let key else { return self.admit(admission, answer) }
+            let wasRemoved = self.view.hostRecords.values.contains {
+                !$0.isMember && ($0.acceptor == key || $0.key == key)
+            }
+            guard !wasRemoved else {
+                return refuse(self.failure(.wasRemoved(admission.host), "cannot join"))
+            }
+            let guest = InvitationRecord.Guest(
+                key: key, host: admission.host, at: self.view.clusterTime(at: HostDriver.now()))
+            self.invitations.admit(guest, by: invitation) { result in
+                switch result {
+                case .success(let record):
+                    var admission = admission
+                    admission.replaces = record.replaces ?? admission.replaces
+                    self.admit(admission, answer)
+                case .failure(let failure): refuse(failure)
+                }
+            }
+        }
+    }
+
+    private func admit(_ admission: Admission, _ answer: @escaping (JoinAnswer) -> Void) {
+        func refuse(_ why: String, next: String, _ exit: ExitStatusCode) {
+            answer(.refused(JoinRefusal(why: why, next: next, exit: exit.rawValue)))
+        }
+        self.ask(.admit(admission), "cannot join") { result in
+            switch result {
+            case .success(.welcome(let welcome)): answer(.welcome(welcome))
+            case .failure(let failure):
+                refuse(failure.why, next: failure.next, failure.exitStatus)
+            case .success:
+                refuse("it is not known whether it was let in", next: "try again", .temporary)
+            }
+        }
+    }
+
+    // MARK: Finding the others again
+
+    /// Looks for the others as the host's file says, for as long as there is no quorum: all addresses may
+    /// have changed.
+    func lookForOthers() {
+        guard let discovery = self.facts.discovery else { return }
+        self.port.loop.assumeIsolated().scheduleTask(in: .seconds(10)) {
+            self.lookForOthers()
+            self.port.look {
+                guard self.view.configuration != nil, !self.view.vitals.status.quorum.isThere
+                else { return }
+                discovery.find(on: self.port.loop).assumeIsolated().whenSuccess { addresses in
+                    for address in addresses where address != self.facts.listen {
+                        self.join(JoinRequest(address: address)) { _ in }
+                    }
+                }
+            }
+        }
+    }
+}

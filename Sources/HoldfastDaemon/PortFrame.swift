@@ -1,0 +1,59 @@
+import HoldfastCore
+import HoldfastRecords
+
+/// What hosts say to each other about the ports of jobs.
+enum PortFrame: Equatable {
+    /// Of a host without a vote, which doesn't hear of all keys: the checksum of the list that it has.
+    case question(UInt32)
+    /// All jobs that have a port, for a host whose list differs.
+    case list([Key: JobPort])
+    /// What the sender can't listen at, in sentences.
+    case troubles([String])
+
+    /// How many jobs of a cluster can have a port.
+    static let portLimit = 2000
+    static let troubleLimit = 10
+    /// Differs from the first byte of all other relays; agents of earlier releases drop it.
+    private static let format: UInt8 = 4
+
+    static func begins(_ bytes: [UInt8]) -> Bool { bytes.first == Self.format }
+
+    var bytes: [UInt8] {
+        var out = ByteWriter()
+        out.write(Self.format)
+        switch self {
+        case .question(let sum):
+            out.write(UInt8(1))
+            out.write(sum)
+        case .list(let ports):
+            out.write(UInt8(2))
+            out.write(list: Array(ports.sorted { $0.key < $1.key }.prefix(Self.portLimit))) {
+                $0.write($1.key.text)
+                $0.write($1.value)
+            }
+        case .troubles(let texts):
+            out.write(UInt8(3))
+            out.write(list: texts) { $0.write($1) }
+        }
+        return out.bytes
+    }
+
+    init(bytes: [UInt8]) throws(MalformedBytes) {
+        var input = ByteReader(bytes)
+        switch (try input.byte(), try input.byte()) {
+        case (Self.format, 1): self = .question(try input.integer())
+        case (Self.format, 2):
+            let pairs = try input.list(limit: Self.portLimit) { (r) throws(MalformedBytes) in
+                (try r.key(), try r.jobPort())
+            }
+            self = .list(Dictionary(pairs) { $1 })
+        case (Self.format, 3):
+            self = .troubles(
+                try input.list(limit: Self.troubleLimit) { (r) throws(MalformedBytes) in
+                    try r.text(limit: Limits.textBytes)
+                })
+        default: throw .unknown
+        }
+        try input.finish()
+    }
+}

@@ -1,0 +1,257 @@
+import Glibc
+import HoldfastAPI
+import HoldfastCore
+import HoldfastGuardCore
+import HoldfastLinux
+import HoldfastNode
+import HoldfastPaxos
+import HoldfastRecords
+import HoldfastSessions
+import HoldfastSpec
+import HoldfastTransport
+import NIOCore
+
+/// Tells the loop of the streams which jobs have a port, and where each of them runs (C10).
+///
+/// Confined to the loop of the API.
+final class PortService {
+    /// Other hosts are asked or told once in so many rounds, and believed for three times as long.
+    private static let roundsPerWord = 4
+
+    private let answers: HostAnswers
+    private let entrances: NIOLoopBoundBox<Entrances?>
+    private let address: String
+    private let folder: SocketFolder
+    private var runPorts: RunPorts
+    /// The list of a voter, on a host without a vote.
+    private var listed: [Key: JobPort]?
+    /// The keys that have clients here.
+    private var busy: Set<Key> = []
+    private var routes: [Key: Switchboard.Route] = [:]
+    private var complaints: [HostName: Int] = [:]
+    private var round = 0
+    private var isUpdateDue = false
+    private var port: HostPort { self.answers.port }
+
+    /// - Parameters:
+    ///   - answers: Of this host.
+    ///   - configuration: Its file.
+    ///   - entrances: Is filled by `start`, on the loop of the streams.
+    init(
+        _ answers: HostAnswers, _ configuration: HostConfiguration,
+        _ entrances: NIOLoopBoundBox<Entrances?>
+    ) {
+        self.answers = answers
+        self.entrances = entrances
+        self.address = configuration.ports
+        self.folder = SocketFolder(beside: configuration.socket)
+        self.runPorts = RunPorts(folder: self.folder.path)
+    }
+
+    /// Begins; the port and the loops keep this object.
+    func start() {
+        guard let security = self.answers.facts.security else { return }
+        if mkdir(self.folder.path, 0o755) == 0 { chmod(self.folder.path, 0o755) }
+        let (this, box) = (NIOLoopBound(self, eventLoop: self.port.loop), self.entrances)
+        box.eventLoop.execute { [host = self.port.host, path = self.folder.entrance] in
+            let switchboard = Switchboard(host: host, security: security, loop: box.eventLoop) {
+                key in
+                this.eventLoop.execute { this.value.lookAfter(key, isWaitedFor: true) }
+            } isOfRun: { socket, processID in
+                PeerCredentials.of(socket: socket).map {
+                    LockService.ancestors(of: $0.processID).contains(processID)
+                }
+                    ?? false
+            }
+            box.value = Entrances(switchboard)
+            // If this fails, `holdfast connect` says that it finds no socket.
+            _ = try? box.value?.listenForAny(at: SocketAddress(unixDomainSocketPath: path))
+        }
+        self.port.onPortWanted = { self.launch($0) }
+        self.port.onKeyChange.append { key, _, now in
+            if now.job?.spec.port != nil || self.routes[key] != nil { self.updateSoon() }
+        }
+        let interval = TimeAmount(min(self.answers.facts.lease.heartbeat / 2, .milliseconds(500)))
+        self.port.loop.scheduleRepeatedTask(initialDelay: .zero, delay: interval) { _ in
+            this.value.goRound()
+        }
+    }
+
+    private var hasVote: Bool { self.port.view.configuration?.voter(self.port.host) != nil }
+    private var ports: [Key: JobPort] { (self.hasVote ? nil : self.listed) ?? self.port.view.ports }
+
+    private func goRound() {
+        self.round += 1
+        let isTime = self.round % Self.roundsPerWord == 0
+        if isTime, self.port.view.hosts.count > 1 { self.port.look { self.askForList() } }
+        for (host, round) in self.complaints where self.round - round > 3 * Self.roundsPerWord {
+            self.take([], of: host)
+        }
+        guard !self.ports.isEmpty || !self.routes.isEmpty else { return }
+        self.entrances.eventLoop.submit { [box = self.entrances] in
+            (box.value?.switchboard.busyKeys ?? [:], box.value?.troubles ?? [:])
+        }.hop(to: self.port.loop).assumeIsolated().whenSuccess { busy, troubles in
+            self.busy.formIntersection(busy.keys)
+            for (key, waits) in busy { self.lookAfter(key, isWaitedFor: waits) }
+            if isTime { self.complain(troubles) }
+            self.updateSoon()
+        }
+    }
+
+    /// Finds out where a key runs that has clients, and starts one that waits for that.
+    private func lookAfter(_ key: Key, isWaitedFor: Bool) {
+        func start() {
+            guard isWaitedFor, let record = self.port.view.keys[key]?.record,
+                record.job?.spec.start == .onDemand,
+                !record.isRunWanted, record.rest != .gaveUp
+            else { return }
+            self.port.ask(.change(key, .start)) { _ in }
+        }
+        guard !self.hasVote else { return start() }
+        self.port.ask(.read(key)) { response in
+            guard response.isChosen else { return }
+            self.busy.insert(key)
+            start()
+            self.updateSoon()
+        }
+    }
+
+    // MARK: Routes
+
+    private func updateSoon() {
+        guard !exchange(&self.isUpdateDue, with: true) else { return }
+        self.port.look {
+            self.isUpdateDue = false
+            self.update()
+        }
+    }
+
+    private func update() {
+        let (ports, describer, view) = (self.ports, self.answers.describer, self.port.view)
+        var changes: [(Key, Switchboard.Route?)] = []
+        for key in Set(ports.keys).union(self.routes.keys) {
+            let route = ports[key] == nil ? nil : self.route(of: key, describer)
+            guard route != self.routes[key] else { continue }
+            if route == nil { self.runPorts.forget(key) }
+            self.routes[key] = route
+            changes.append((key, route))
+        }
+        let offers = ports.mapValues {
+            Entrances.Offer(
+                address: try? self.entrance(of: $0), within: $0.within,
+                hasProxyHeader: $0.hasProxyHeader)
+        }
+        let peers = view.members.map(ListedPeer.init)
+        var leaseEnd = NIODeadline.distantPast
+        if case .serving(_, let left?) = view.vitals.status.session, !view.vitals.status.isFenced {
+            leaseEnd =
+                .uptimeNanoseconds(UInt64(clamping: view.vitals.at.moment.monotonic))
+                + TimeAmount(left)
+        }
+        self.entrances.eventLoop.execute { [box = self.entrances, changes, leaseEnd] in
+            box.value?.switchboard.set(peers: peers)
+            for (key, route) in changes { box.value?.switchboard.set(route, of: key) }
+            box.value?.switchboard.leaseEnd = leaseEnd
+            box.value?.set(offers)
+        }
+    }
+
+    private func entrance(of port: JobPort) throws -> SocketAddress {
+        switch port.place {
+        case .port(let number, _): try SocketAddress(ipAddress: self.address, port: Int(number))
+        case .socket: try SocketAddress(unixDomainSocketPath: "\(self.folder.path)/\(port.name)")
+        }
+    }
+
+    private func route(of key: Key, _ describer: KeyDescriber) -> Switchboard.Route {
+        guard let record = self.port.view.keys[key]?.record else { return .init(token: 0) }
+        // A run that has ended by itself may have last words on their way; one that was given up has none.
+        let isLost =
+            record.holder.map { self.port.view.isClosed($0.session) } ?? (record.last?.how == .lost)
+        var route = Switchboard.Route(token: record.token + (isLost ? 1 : 0))
+        guard let holder = record.holder, case .running(let processID) = holder.phase,
+            let spec = record.job?.spec,
+            describer.bareState(key, record) == .running
+        else { return route }
+        guard holder.session.host == self.port.host else {
+            // What a host without a vote knows of a key that it doesn't ask for may be of long ago.
+            if self.hasVote || self.busy.contains(key) { route.host = holder.session.host }
+            return route
+        }
+        (route.host, route.processID) = (self.port.host, processID)
+        switch spec.port?.place {
+        case .port(_, let target):
+            route.target = (target ?? self.runPorts.find(key, record.token))
+                .flatMap { try? SocketAddress(ipAddress: "127.0.0.1", port: Int($0)) }
+        case .socket(let path):
+            let start = path.text.hasPrefix("/") ? "" : (spec.directory ?? "") + "/"
+            route.target = try? SocketAddress(unixDomainSocketPath: start + path.text)
+        case nil: break
+        }
+        return route
+    }
+
+    /// Has a launch go on with the port at which the run is to listen.
+    private func launch(_ launch: NumberedLaunch) {
+        guard case .port(_, let target)? = launch.spec.port?.place,
+            let key = try? Key(launch.name.key)
+        else { return }
+        do throws(LaunchImpossible) {
+            let number =
+                if let target { target } else {
+                    try self.runPorts.choose(for: key, launch.name.token)
+                }
+            var launch = launch
+            launch.spec.environment.append(EnvironmentVariable(name: "PORT", value: "\(number)"))
+            self.port.goOn(with: launch)
+        } catch {
+            self.port.launch(launch, .failure(error))
+        }
+    }
+
+    // MARK: Other hosts
+
+    private var voters: [HostName] { self.port.view.configuration?.voters.map(\.host) ?? [] }
+
+    private func askForList() {
+        let heard = self.voters.filter { self.port.view.isHeard($0, at: HostDriver.now()) }
+        guard !self.hasVote, let voter = heard.randomElement() else { return }
+        let sum = self.listed.map { CRC32C.of(PortFrame.list($0).bytes) } ?? 0
+        self.port.tell(.relay(PortFrame.question(sum).bytes, to: voter))
+    }
+
+    func receive(_ bytes: [UInt8], from host: HostName) {
+        switch try? PortFrame(bytes: bytes) {
+        case .question(let sum):
+            let list = PortFrame.list(self.ports).bytes
+            // One that has just started may not know all of them yet.
+            guard self.port.hearsAll, self.round > 3 * Self.roundsPerWord, CRC32C.of(list) != sum
+            else { return }
+            self.port.tell(.relay(list, to: host))
+        case .list(let ports):
+            self.listed = ports
+            self.updateSoon()
+        case .troubles(let texts): self.take(texts, of: host)
+        case nil: break
+        }
+    }
+
+    private func complain(_ troubles: [Key: String]) {
+        let texts = self.ports.compactMap { key, port in
+            let why = (try? self.entrance(of: port)) == nil ? "the path is too long" : troubles[key]
+            return why.map {
+                "\(self.port.host) can't answer for '\(key)' at \(port.name): \($0); it tries again, and "
+                    + "'holdfast connect' works there"
+            }
+        }.sorted().prefix(PortFrame.troubleLimit)
+        self.take(Array(texts), of: self.port.host)
+        for voter in self.voters where voter != self.port.host && !texts.isEmpty {
+            self.port.tell(.relay(PortFrame.troubles(Array(texts)).bytes, to: voter))
+        }
+    }
+
+    private func take(_ troubles: [String], of host: HostName) {
+        self.complaints[host] = troubles.isEmpty ? nil : self.round
+        self.port.warn(troubles, about: "ports of \(host)")
+    }
+}

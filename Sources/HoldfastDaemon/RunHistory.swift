@@ -1,0 +1,121 @@
+import HoldfastCore
+import HoldfastNode
+import HoldfastRecords
+import NIOCore
+
+/// Keeps how the runs of each job ended, until the job is deleted.
+///
+/// Every voter hears of each end, and remembers it until the first of them has written it down. So an end
+/// is kept though that one dies.
+///
+/// Confined to the loop of the API.
+final class RunHistory {
+    private struct Unwritten {
+        var past = PastRuns()
+        /// Runs up to this token are those of a job that was deleted.
+        var deleted: Token = 0
+        /// The round in which it came, or was last written.
+        var round: Int
+        /// The token of the entry with which it was compared.
+        var compared: Token?
+
+        func laid(over known: PastRuns) -> PastRuns {
+            var all = known
+            all.add(self.past.runs)
+            all.forget(through: self.deleted)
+            return all
+        }
+    }
+
+    private static let interval = TimeAmount.seconds(1)
+    /// So many keys are written in a round, those that have waited longest: what fails all the time takes
+    /// no more.
+    private static let width = 25
+    /// A key waits for one round more for each so many bytes that it has.
+    private static let bytesPerRound = 1000
+    /// How many keys may have ends that are not written yet.
+    private static let limit = 20_000
+    /// For the runs of a job whose deletion nobody has heard of.
+    private static let memory = DurationText.longest
+
+    private let port: HostPort
+    private var unwritten: [Key: Unwritten] = [:]
+    private var round = 0
+
+    init(port: HostPort) { self.port = port }
+
+    /// Begins; the port and the loop keep this object.
+    func start() {
+        self.port.onKeyChange.append { self.note($0, before: $1, $2) }
+        let bound = NIOLoopBound(self, eventLoop: self.port.loop)
+        self.port.loop.scheduleRepeatedTask(initialDelay: Self.interval, delay: Self.interval) {
+            _ in
+            guard !bound.value.unwritten.isEmpty else { return }
+            // Who is first is known from the present state of the host.
+            bound.value.port.look { bound.value.write() }
+        }
+    }
+
+    private func note(_ key: Key, before: KeyRecord, _ now: KeyRecord) {
+        let ending = now.last?.token == before.last?.token ? nil : now.last
+        guard ending != nil || before.job != nil && now.job == nil,
+            self.unwritten[key] != nil || self.unwritten.count < Self.limit
+        else { return }
+        var unwritten = self.unwritten.removeValue(forKey: key) ?? Unwritten(round: self.round)
+        if let ending { unwritten.past.add([ending]) }
+        if now.job == nil { (unwritten.deleted, unwritten.compared) = (now.token, nil) }
+        self.unwritten[key] = unwritten
+    }
+
+    private static func entry(_ key: Key) -> EntryID { EntryID(bucket: .runs, key: key) }
+
+    private static func read(_ entry: EntryRecord?) -> PastRuns {
+        entry?.value.flatMap { try? PastRuns(bytes: $0) } ?? PastRuns()
+    }
+
+    private func known(_ key: Key) -> EntryRecord? {
+        self.port.view.entries[Self.entry(key)]?.record
+    }
+
+    private func write() {
+        self.round += 1
+        guard self.port.view.configuration?.voter(self.port.host) != nil else {
+            return self.unwritten = [:]
+        }
+        var due: [(round: Int, key: Key)] = []
+        for (key, var unwritten) in self.unwritten {
+            let entry = self.known(key)
+            if unwritten.compared != entry?.token ?? 0 {
+                let known = Self.read(entry)
+                unwritten.past.subtract(known)
+                unwritten.compared = entry?.token ?? 0
+                let isWritten = unwritten.laid(over: known).bytes == known.bytes
+                self.unwritten[key] = isWritten ? nil : unwritten
+                if isWritten { continue }
+            }
+            let round = unwritten.round + (entry?.value?.count ?? 0) / Self.bytesPerRound
+            if round < self.round { due.append((round, key)) }
+        }
+        self.unwritten.shrink()
+        guard self.port.isFirstVoter(at: HostDriver.now()) else { return }
+        for (_, key) in due.sorted(by: { $0.round < $1.round }).prefix(Self.width) {
+            let entry = self.known(key)
+            guard let all = self.unwritten[key]?.laid(over: Self.read(entry)) else { continue }
+            self.unwritten[key]?.round = self.round
+            self.port.replace(
+                entry, by: all.runs.isEmpty ? nil : all.bytes, in: Self.entry(key), for: Self.memory
+            )
+        }
+    }
+
+    /// The runs of a key, the newest last; with `stale` those that this host has heard of, if it hears all.
+    func find(_ key: Key, stale: Bool, _ answer: @escaping (NodeResponse, [Ending]) -> Void) {
+        func found(_ response: NodeResponse) {
+            guard case .entry(let entry, _) = response else { return answer(response, []) }
+            let known = Self.read(entry)
+            answer(response, (self.unwritten[key]?.laid(over: known) ?? known).runs)
+        }
+        guard !stale || !self.port.hearsAll else { return found(.entry(self.known(key), nil)) }
+        self.port.ask(.readEntry(Self.entry(key), within: nil), found)
+    }
+}

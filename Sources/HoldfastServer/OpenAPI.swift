@@ -1,0 +1,193 @@
+internal import HoldfastAPI
+internal import HoldfastCore
+internal import HoldfastJSON
+
+/// Describes the API by its own routes and documents (OpenAPI 3.1).
+enum OpenAPI {
+    static let document: [UInt8] = Self.value.bytes(pretty: true)
+
+    private static var value: JSON {
+        var schemas = JSONSchema()
+        var paths: [JSON.Field] = []
+        for route in APIRoute.all {
+            let operation = JSON.Field(
+                route.method.lowercased(), Self.operation(route, &schemas))
+            if let index = paths.firstIndex(where: { $0.name == route.path }),
+                case .object(let others) = paths[index].value
+            {
+                paths[index].value = .object(others + [operation])
+            } else {
+                paths.append(.init(route.path, .object([operation])))
+            }
+        }
+        let failure = schemas.schema(of: ErrorDocument.self)
+        let definitions = schemas.definitions.sorted { $0.key < $1.key }
+            .map { JSON.Field($0.key, $0.value) }
+        return .object([
+            .init("openapi", .string("3.1.0")),
+            .init("info", Self.info),
+            .init("servers", .array([.object([.init("url", .string("http://localhost"))])])),
+            .init("paths", .object(paths)),
+            .init(
+                "components",
+                .object([
+                    .init("schemas", .object(definitions)),
+                    .init(
+                        "responses",
+                        .object([
+                            .init(
+                                "Failure",
+                                .object([
+                                    .init("description", .string(Self.failures)),
+                                    .init("content", Self.content("application/json", failure)),
+                                ]))
+                        ])),
+                ])),
+        ])
+    }
+
+    private static var info: JSON {
+        .object([
+            .init("title", .string("Holdfast")), .init("version", .string(Version.text)),
+            .init(
+                "license",
+                .object([
+                    .init("name", .string("Apache 2.0")),
+                    .init("identifier", .string("Apache-2.0")),
+                ])),
+            .init(
+                "description",
+                .string(
+                    """
+                    Every host's agent answers at a Unix socket, /run/holdfast/holdfast.sock; from elsewhere it \
+                    is reached through ssh. Who asks is known by the user of the process: root, the agent's \
+                    own user and the group 'holdfast' may change things, others look, as the host's file says.
+
+                    Keys in a path are percent-encoded. Instants are RFC 3339, spans are seconds. Paths begin \
+                    with the version of the API; within it fields are only added, so pass over those that you \
+                    don't know. In a request an unknown field is a mistake.
+
+                    A body has at most \(ApplyRequest.byteLimit) bytes, and a call at most \
+                    \(Limits.jobsPerCall) jobs. Each user has a share of connections and of memory; beyond \
+                    it the answer is 503.
+                    """)),
+        ])
+    }
+
+    private static let failures = """
+        400 the request is wrong; 403 not permitted; 404 unknown path or key; 405 wrong method; 409 it can't \
+        be as things are; 412 a condition refuses it; 413 too long; 503 no quorum, or a share is used up; 504 \
+        the outcome is not known. 'exit' is the exit status that the command line has for it.
+        """
+
+    private static func operation(_ route: APIRoute, _ schemas: inout JSONSchema) -> JSON {
+        let words = route.path.split(whereSeparator: { "/{}-.".contains($0) }).filter { $0 != "v1" }
+        let name = route.method.lowercased() + words.map(\.capitalized).joined()
+        var answer = Self.content(route.answer, &schemas)
+        if let stream = route.stream { answer += Self.content(stream, &schemas) }
+        let placed = route.path.split(separator: "/").filter { $0.hasPrefix("{") }
+            .map { Self.parameter(String($0.dropFirst().dropLast()), in: "path", true, Self.text) }
+        var fields: [JSON.Field] = [
+            .init("operationId", .string(name)), .init("summary", .string(route.summary)),
+            .init(
+                "parameters",
+                .array(
+                    placed
+                        + route.parameters.map {
+                            Self.parameter(
+                                $0.name, in: "query", $0.isRequired, Self.schema($0.kind),
+                                $0.summary)
+                        })),
+        ]
+        if let body = route.body {
+            fields.append(
+                .init(
+                    "requestBody",
+                    .object([
+                        .init("required", .bool(true)),
+                        .init("content", .object(Self.content(body, &schemas))),
+                    ])))
+        }
+        fields.append(
+            .init(
+                "responses",
+                .object([
+                    .init(
+                        "200",
+                        .object([
+                            .init("description", .string(route.summary)),
+                            .init("content", .object(answer)),
+                        ])),
+                    .init(
+                        "default",
+                        .object([.init("$ref", .string("#/components/responses/Failure"))])),
+                ])))
+        return .object(fields)
+    }
+
+    private static let text = JSON.object([.init("type", .string("string"))])
+
+    private static func parameter(
+        _ name: String, in place: String, _ isRequired: Bool, _ schema: JSON,
+        _ summary: String? = nil
+    ) -> JSON {
+        .object(
+            [
+                .init("name", .string(name)), .init("in", .string(place)),
+                .init("required", .bool(isRequired)), .init("schema", schema),
+            ] + (summary.map { [.init("description", .string($0))] } ?? []))
+    }
+
+    private static func schema(_ kind: APIRoute.Parameter.Kind) -> JSON {
+        func type(_ name: String, _ more: [JSON.Field] = []) -> JSON {
+            .object([.init("type", .string(name))] + more)
+        }
+        switch kind {
+        case .text: return Self.text
+        case .flag: return type("boolean")
+        case .seconds: return type("number", [.init("minimum", .integer(0))])
+        case .number(let range):
+            let bounds = range.map {
+                [
+                    JSON.Field("minimum", .integer($0.lowerBound)),
+                    JSON.Field("maximum", .integer($0.upperBound)),
+                ]
+            }
+            return type("integer", bounds ?? [.init("minimum", .integer(0))])
+        case .words(let words):
+            return type(
+                "string",
+                [
+                    .init(
+                        "description",
+                        .string("With commas between: " + words.joined(separator: ", ")))
+                ])
+        }
+    }
+
+    private static func content(_ type: String, _ schema: JSON) -> JSON {
+        .object([.init(type, .object([.init("schema", schema)]))])
+    }
+
+    private static func content(
+        _ content: APIRoute.Content, _ schemas: inout JSONSchema
+    ) -> [JSON.Field] {
+        let (type, schema): (String, JSON) =
+            switch content {
+            case .json(let document): (APIDispatch.json, schemas.schema(of: document))
+            case .events(let document): (APIDispatch.eventStream, schemas.schema(of: document))
+            case .lines(let document): (APIDispatch.jsonLines, schemas.schema(of: document))
+            case .text: ("text/plain", Self.text)
+            case .bytes:
+                (
+                    "application/octet-stream",
+                    .object([.init("type", .string("string")), .init("format", .string("binary"))])
+                )
+            }
+        return [.init(type, .object([.init("schema", schema)]))]
+    }
+}
+
+extension Substring {
+    fileprivate var capitalized: String { self.prefix(1).uppercased() + self.dropFirst() }
+}

@@ -1,0 +1,293 @@
+package import HoldfastAPI
+
+/// What a host shows to everybody who reaches its `http` address: states, and nothing that a job is
+/// given or writes.
+package struct Overview: Sendable {
+    package var status: StatusDocument
+    package var hosts: [HostDocument]
+    /// In the order of their names, without what was declared.
+    package var keys: [KeyDocument]
+    package var timers: [TimerDocument]
+    package var figures: HostFigures
+
+    package init(
+        status: StatusDocument, hosts: [HostDocument] = [], keys: [KeyDocument] = [],
+        timers: [TimerDocument] = [], figures: HostFigures = HostFigures()
+    ) {
+        self.status = status
+        self.hosts = hosts
+        self.keys = keys
+        self.timers = timers
+        self.figures = figures
+    }
+}
+
+// MARK: For Prometheus
+
+extension Overview {
+    /// The text format of Prometheus, version 0.0.4.
+    package var metrics: String {
+        var out = ""
+        func metric(
+            _ name: String, _ help: String, _ samples: [(labels: String, value: String)],
+            type: String = "gauge"
+        ) {
+            guard !samples.isEmpty else { return }
+            out += "# HELP holdfast_\(name) \(help)\n# TYPE holdfast_\(name) \(type)\n"
+            let name = type == "histogram" ? name + "_bucket" : name
+            for sample in samples {
+                let labels = sample.labels.isEmpty ? "" : "{\(sample.labels)}"
+                out += "holdfast_\(name)\(labels) \(sample.value)\n"
+            }
+        }
+        func label(_ name: String, _ value: String) -> String {
+            guard value.utf8.contains(where: { $0 == 0x5C || $0 == 0x22 || $0 == 0x0A }) else {
+                return "\(name)=\"\(value)\""
+            }
+            let escaped = value.unicodeScalars.flatMap { character in
+                switch character {
+                case "\\": #"\\"#
+                case "\"": #"\""#
+                case "\n": #"\n"#
+                default: String(character)
+                }
+            }
+            return "\(name)=\"\(String(escaped))\""
+        }
+        let (quorum, jobs) = (self.status.quorum, self.status.jobs)
+        metric(
+            "info", "The release of the agent.",
+            [(label("version", self.status.version) + "," + label("host", self.status.host), "1")])
+        metric(
+            "quorum", "Whether a majority of the votes answers this host.",
+            [("", quorum.ok ? "1" : "0")])
+        metric("votes", "How many hosts vote.", [("", "\(quorum.of)")])
+        metric("votes_answering", "How many of them answer this host.", [("", "\(quorum.have)")])
+        metric(
+            "session_open", "Whether this host may run jobs.",
+            [("", self.status.session.state == "open" ? "1" : "0")])
+        metric(
+            "lease_left_seconds", "How long it may, if nobody answers from now on.",
+            self.status.session.leaseLeft.map { [("", "\($0)")] } ?? [])
+        metric(
+            "jobs", "How many declared keys are in each state.",
+            [
+                ("running", jobs.running), ("paused", jobs.paused), ("waiting", jobs.waiting),
+                ("stopped", jobs.stopped), ("finished", jobs.finished ?? 0),
+                ("failed", jobs.failed), ("locked", jobs.locked),
+            ].map { (label("state", $0.0), "\($0.1)") })
+        metric(
+            "jobs_last_failed",
+            "How many of them are not given up, and had a last run that failed.",
+            [("", "\(jobs.lastFailed ?? 0)")])
+        metric(
+            "host_up", "Whether each host of the cluster has an open session and is heard.",
+            self.hosts.filter { $0.state != .removed }
+                .map { (label("host", $0.host), $0.state == .up ? "1" : "0") })
+        metric(
+            "host_jobs", "How many jobs run on each host.",
+            self.hosts.filter { $0.state != .removed }
+                .map { (label("host", $0.host), "\($0.running)") })
+        metric(
+            "schedule_next_run_seconds", "How long until the next run of a scheduled key.",
+            self.timers.compactMap { timer in
+                timer.left.map { (label("key", timer.key), "\($0)") }
+            })
+        metric(
+            "schedule_last_failed", "Whether the last run of a scheduled key failed or was lost.",
+            self.timers.compactMap { timer in
+                timer.fate.map { (label("key", timer.key), $0.isFailure ? "1" : "0") }
+            })
+        metric(
+            "loop_longest_wait_seconds",
+            "The longest wait of anything where the lease is renewed, since the agent started.",
+            self.status.loop.map { [("", "\($0.longestWait)")] } ?? [])
+        metric(
+            "events_total", "What happened since the agent started, by kind.",
+            self.figures.events.sorted { $0.key < $1.key }.map {
+                (label("kind", $0.key), "\($0.value)")
+            },
+            type: "counter")
+        metric(
+            "runs_total",
+            "How many runs have ended in the cluster, as far as this agent has heard.",
+            self.figures.runs.sorted { $0.key < $1.key }.map {
+                (label("end", $0.key), "\($0.value)")
+            },
+            type: "counter")
+        metric(
+            "commits_total", "How often this agent has made writes durable.",
+            [("", "\(self.figures.commits)")], type: "counter")
+        metric(
+            "queue_length", "How many writes, requests, askers for locks and ticks wait.",
+            self.figures.queues.sorted { $0.key < $1.key }.map {
+                (label("queue", $0.key), "\($0.value)")
+            })
+        metric(
+            "host_session", "The number of each host's session, which rises when it has lost one.",
+            self.hosts.compactMap { host in host.epoch.map { (label("host", host.host), "\($0)") } }
+        )
+        let bounds = HostFigures.latenessBounds.map { "\($0)" } + ["+Inf"]
+        metric(
+            "tick_lateness_seconds", "How long after their time the runs of ticks began.",
+            zip(bounds, self.figures.lateness).map { (label("le", $0), "\($1)") }, type: "histogram"
+        )
+        out += "holdfast_tick_lateness_seconds_sum \(self.figures.latenessSum)\n"
+        out += "holdfast_tick_lateness_seconds_count \(self.figures.lateness.last ?? 0)\n"
+        return out
+    }
+}
+
+extension TickDocument.Fate {
+    fileprivate var isFailure: Bool {
+        switch self {
+        case .failed, .failedToStart, .lost, .held: true
+        case .ran, .running, .missed, .skipped, .pending, .queued, .redeclared, .undecided,
+            .forgotten, .none:
+            false
+        }
+    }
+}
+
+// MARK: For people
+
+extension Overview {
+    /// A page that needs nothing else, no script included.
+    package var page: String {
+        let failed = self.keys.filter(\.hasFailed)
+        let quorum = self.status.quorum.ok ? "good" : "bad"
+        var out = """
+            <!doctype html>
+            <html lang="en">
+            <head>
+            <meta charset="utf-8">
+            <meta name="viewport" content="width=device-width">
+            <meta http-equiv="refresh" content="5">
+            <title>\(Self.escape(self.title(failed.count)))</title>
+            <style>\(Self.style)</style>
+            </head>
+            <body>
+            <h1>\(Self.escape(self.status.cluster.isEmpty ? "No cluster" : self.status.cluster))</h1>
+            <p class="\(quorum)">\(Self.escape(self.status.summary))</p>
+
+            """
+        for warning in self.status.warnings + self.status.missing.map(\.text) {
+            out += "<p class=\"doubtful\">\(Self.escape(warning))</p>\n"
+        }
+        out += Self.table(
+            "Failed", ["Key", "Why"],
+            failed.prefix(Self.failedCount).map { [$0.key, Self.why($0)] }, ["", "bad"])
+        if failed.count > Self.failedCount {
+            out += "<p>… and \(failed.count - Self.failedCount) more: holdfast ps --failed</p>\n"
+        }
+        out += Self.table(
+            "Hosts", ["Host", "State", "Jobs", "Votes", "Release"],
+            self.hosts.filter { $0.state != .removed }.map {
+                [
+                    $0.host, $0.state.rawValue, "\($0.running)", $0.votes == true ? "yes" : "",
+                    $0.version ?? "",
+                ]
+            })
+        out += Self.table(
+            "Next runs", ["Key", "In", "Last"],
+            self.timers.prefix(Self.timerCount).map {
+                [$0.key, $0.left.map(Self.span) ?? $0.state.rawValue, $0.result ?? ""]
+            })
+        out += Self.table(
+            "Jobs (\(self.keys.count))", ["Key", "State", "Host"],
+            self.keys.prefix(Self.keyCount).map { [$0.key, $0.state.rawValue, $0.host ?? ""] })
+        if self.keys.count > Self.keyCount {
+            out += "<p>… and \(self.keys.count - Self.keyCount) more: holdfast ps</p>\n"
+        }
+        return out
+            + "<footer>\(Self.escape(self.status.host)), Holdfast \(self.status.version)</footer>\n</body>\n</html>\n"
+    }
+
+    private static let failedCount = 50
+    private static let timerCount = 20
+    private static let keyCount = 5000
+
+    private func title(_ failed: Int) -> String {
+        let name = self.status.cluster.isEmpty ? "Holdfast" : self.status.cluster
+        if !self.status.quorum.ok { return "no quorum: \(name)" }
+        return failed > 0 ? "\(failed) failed: \(name)" : name
+    }
+
+    private static func why(_ key: KeyDocument) -> String {
+        let how = key.last.map { last in
+            switch last.how {
+            case .exited: "exited \(last.code ?? 0) on \(last.host)"
+            case .signalled, .core: "killed by signal \(last.signal ?? 0) on \(last.host)"
+            case .stopped, .failedToStart, .lost, .neverStarted:
+                "\(last.how.rawValue) on \(last.host)"
+            }
+        }
+        return [key.state.rawValue, how].compactMap(\.self).joined(separator: ": ")
+    }
+
+    private static func table(
+        _ title: String, _ heads: [String], _ rows: [[String]], _ classes: [String] = []
+    ) -> String {
+        guard !rows.isEmpty else { return "" }
+        var out = "<h2>\(Self.escape(title))</h2>\n<table>\n<tr>"
+        for head in heads { out += "<th>\(head)" }
+        out += "\n"
+        for row in rows {
+            out += "<tr>"
+            for (column, cell) in row.enumerated() {
+                let name =
+                    classes.indices.contains(column) ? classes[column] : Self.classes[cell] ?? ""
+                out += name.isEmpty ? "<td>" : "<td class=\"\(name)\">"
+                out += Self.escape(cell)
+            }
+            out += "\n"
+        }
+        return out + "</table>\n"
+    }
+
+    private static let classes = [
+        "running": "good", "up": "good", "locked": "good", "failed": "bad", "gone": "bad",
+        "paused": "doubtful", "suspected": "doubtful", "waiting": "doubtful",
+    ]
+
+    /// Names, reasons and outputs are what others wrote: as text they can do nothing.
+    private static func escape(_ text: String) -> String {
+        let isPlain = text.utf8.allSatisfy {
+            (0x28...0x3B).contains($0) || (0x40...0x7E).contains($0) || $0 == 0x20
+        }
+        guard !isPlain else { return text }
+        var out = ""
+        for scalar in text.unicodeScalars {
+            switch scalar {
+            case "&": out += "&amp;"
+            case "<": out += "&lt;"
+            case ">": out += "&gt;"
+            case "\"": out += "&quot;"
+            case "'": out += "&#39;"
+            default:
+                out.unicodeScalars.append(
+                    scalar.properties.generalCategory == .control ? " " : scalar)
+            }
+        }
+        return out
+    }
+
+    private static func span(_ seconds: Double) -> String {
+        let whole = Int(max(0, min(seconds, 1e9)))
+        switch whole {
+        case ..<60: return "\(whole) s"
+        case ..<3600: return "\(whole / 60) min"
+        case ..<172_800: return "\(whole / 3600) h \(whole % 3600 / 60) min"
+        default: return "\(whole / 86_400) d"
+        }
+    }
+
+    private static let style = """
+        :root{color-scheme:light dark}body{font:16px/1.4 system-ui,sans-serif;margin:1rem auto;max-width:60rem;\
+        padding:0 1rem}h1{margin:0}h2{font-size:1.1rem;margin:1.5rem 0 .3rem}table{border-collapse:collapse;\
+        width:100%}th,td{text-align:left;padding:.25rem .5rem .25rem 0;border-bottom:1px solid #8884;\
+        vertical-align:top;overflow-wrap:anywhere}th{font-weight:normal;opacity:.7}.good{color:#1a7f37}\
+        .bad{color:#d1242f;font-weight:bold}.doubtful{color:#9a6700}footer{margin:2rem 0;opacity:.7}\
+        @media(prefers-color-scheme:dark){.good{color:#3fb950}.bad{color:#ff7b72}.doubtful{color:#d29922}}
+        """
+}

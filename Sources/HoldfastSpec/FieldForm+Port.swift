@@ -1,0 +1,83 @@
+internal import HoldfastCore
+internal import HoldfastRecords
+
+/// How a job is reached.
+extension FieldForm {
+    /// `8080`, or `{at: 8080, to: 18080, within: 30s, proxy: true}`.
+    static var port: Self {
+        Self.reach(.port, parts: ["at", "to"]) { main, table, diagnosis in
+            // An agent has no right to those below.
+            guard let port = diagnosis.integer(main, of: "port", in: 1024...65_535) else {
+                return nil
+            }
+            let target = table["to"].flatMap { diagnosis.integer($0, of: "to", in: 1...65_535) }
+            if target == port {
+                diagnosis.report(
+                    main.position, "every host listens at \(port) itself; 'to' must be another port"
+                )
+            }
+            return .port(UInt16(port), to: target.map { UInt16($0) })
+        } write: { place in
+            guard case .port(let port, let target) = place else { return [] }
+            return [("at", .word("\(port)"))] + (target.map { [("to", .word("\($0)"))] } ?? [])
+        }
+    }
+
+    /// `app.sock`, or `{path: app.sock, within: 30s, proxy: true}`.
+    static var socket: Self {
+        Self.reach(.socket, parts: ["path"]) { main, _, diagnosis in
+            guard let path = diagnosis.text(main, of: "socket")?.value else { return nil }
+            let name = JobPort(.socket(ExactText(path))).name
+            if name.utf8.first ?? 0x2E == 0x2E || holdsControl(path)
+                || path.utf8.count > Limits.socketPathBytes
+            {
+                diagnosis.report(
+                    main.position,
+                    "'socket' is a path of up to \(Limits.socketPathBytes) bytes, to a name without a dot before it"
+                )
+            }
+            return .socket(ExactText(path))
+        } write: { place in
+            guard case .socket(let path) = place else { return [] }
+            return [("path", .text(path.text))]
+        }
+    }
+
+    private static func reach(
+        _ field: JobField, parts: [String],
+        read: @escaping (_ main: YAMLNode, FieldTable, inout Diagnosis) -> JobPort.Place?,
+        write: @escaping (JobPort.Place) -> [(String, YAMLNode)]
+    ) -> Self {
+        Self(
+            read: { node, job, diagnosis in
+                let isShort = if case .scalar = node.content { true } else { false }
+                let table = FieldTable(
+                    isShort ? .mapping([(parts[0], node)]) : node, of: field.rawValue,
+                    known: parts + ["within", "proxy"], &diagnosis)
+                guard let main = table[parts[0]] else {
+                    return diagnosis.report(
+                        node.position, "'\(field.rawValue)' has no '\(parts[0])'")
+                }
+                guard job.spec.port == nil else {
+                    return diagnosis.report(node.position, "a job has 'port' or 'socket', not both")
+                }
+                guard var port = read(main, table, &diagnosis).map(JobPort.init) else { return }
+                let within = table["within"].flatMap {
+                    diagnosis.duration($0, of: "within", in: .milliseconds(100) ... .seconds(3600))
+                }
+                port.within = within?.value ?? port.within
+                port.hasProxyHeader =
+                    table["proxy"].flatMap { diagnosis.boolean($0, of: "proxy") } ?? false
+                job.spec.port = port
+            },
+            write: { spec, isComplete in
+                guard let port = spec.port, case var pairs = write(port.place), !pairs.isEmpty
+                else { return nil }
+                if isComplete || port.within != JobPort(port.place).within {
+                    pairs.append(("within", .word(DurationText.format(port.within))))
+                }
+                if port.hasProxyHeader { pairs.append(("proxy", .word("true"))) }
+                return pairs.count == 1 ? pairs[0].1 : .mapping(pairs)
+            }, holdsInstance: true, replaced: [.port, .socket])
+    }
+}

@@ -1,0 +1,53 @@
+package import HoldfastRecords
+
+/// How two declarations of one key differ, field by field.
+package struct JobDifference: Equatable, Sendable {
+    package struct Field: Equatable, Sendable {
+        /// As a jobs file has it.
+        package var name: String
+        /// In the form of a jobs file; `nil`: it had its default value.
+        package var old: String?
+        package var new: String?
+
+        package init(name: String, old: String?, new: String?) {
+            self.name = name
+            self.old = old
+            self.new = new
+        }
+    }
+
+    /// In the order in which a jobs file is written; empty if they are the same.
+    package var fields: [Field]
+
+    /// - Parameters:
+    ///   - old: What is declared; `nil`: nothing.
+    ///   - new: What is to be.
+    package init(from old: JobSpec?, to new: JobSpec) {
+        let (before, after) = (Self.texts(old), Self.texts(new))
+        self.fields = JobField.allCases.map(\.rawValue).compactMap { name in
+            before[name] == after[name]
+                ? nil : Field(name: name, old: before[name], new: after[name])
+        }
+    }
+
+    private static func texts(_ spec: JobSpec?) -> [String: String] {
+        guard case .mapping(let pairs)? = spec?.document(isComplete: false).content else {
+            return [:]
+        }
+        var texts: [String: String] = [:]
+        for pair in pairs {
+            guard case .scalar(let name, _) = pair.key.content else { continue }
+            texts[name] = String(
+                YAMLWriter.write(.mapping([(name, pair.value)])).trimmingSuffix { $0 == "\n" })
+        }
+        return texts
+    }
+}
+
+extension String {
+    fileprivate func trimmingSuffix(while fits: (Character) -> Bool) -> Substring {
+        var rest = self[...]
+        while let last = rest.last, fits(last) { rest.removeLast() }
+        return rest
+    }
+}

@@ -1,0 +1,122 @@
+internal import Glibc
+package import HoldfastCore
+package import NIOCore
+internal import NIOPosix
+
+/// The addresses at which this host answers for jobs.
+///
+/// Confined to the loop of its switchboard.
+package final class Entrances {
+    package struct Offer: Equatable, Sendable {
+        /// `nil`: it is reached by its key only.
+        package var address: SocketAddress?
+        package var within: Duration
+        package var hasProxyHeader: Bool
+
+        package init(address: SocketAddress?, within: Duration, hasProxyHeader: Bool) {
+            self.address = address
+            self.within = within
+            self.hasProxyHeader = hasProxyHeader
+        }
+    }
+
+    package let switchboard: Switchboard
+    /// Why this host can't answer for a key at its address.
+    package private(set) var troubles: [Key: String] = [:]
+    private var offers: [Key: Offer] = [:]
+    private var listeners: [Key: EventLoopFuture<any Channel>] = [:]
+
+    package init(_ switchboard: Switchboard) { self.switchboard = switchboard }
+
+    /// Listens for these, and no others; what has failed before is tried again.
+    package func set(_ offers: [Key: Offer]) {
+        for (key, old) in self.offers where offers[key]?.address != old.address {
+            self.troubles[key] = nil
+            self.listeners.removeValue(forKey: key)?.whenSuccess {
+                $0.close(promise: nil)
+                if let path = old.address?.pathname { unlink(path) }
+            }
+        }
+        self.offers = offers
+        for (key, offer) in offers where self.listeners[key] == nil {
+            guard let address = offer.address else { continue }
+            let listener = self.listen(at: address) { try self.admit($0, to: key, isFramed: false) }
+            self.listeners[key] = listener
+            listener.assumeIsolated().whenComplete { result in
+                guard self.listeners[key] === listener else { return }
+                guard case .failure(let error) = result else { return self.troubles[key] = nil }
+                self.listeners[key] = nil
+                self.troubles[key] =
+                    (error as? IOError).map { Clause.of(String(cString: strerror($0.errnoCode))) }
+                    ?? "\(error)"
+            }
+        }
+    }
+
+    /// Listens for clients that begin with a line that has the key.
+    package func listenForAny(at address: SocketAddress) -> EventLoopFuture<Void> {
+        self.listen(at: address) { channel in
+            try channel.pipeline.syncOperations.addHandler(
+                KeyLine { try self.admit(channel, to: $0, isFramed: true) })
+        }.map { _ in }
+    }
+
+    private func listen(
+        at address: SocketAddress, _ admit: @escaping (any Channel) throws -> Void
+    ) -> EventLoopFuture<any Channel> {
+        if let path = address.pathname { unlink(path) }
+        let bound = NIOLoopBound((self.switchboard, admit), eventLoop: self.switchboard.loop)
+        return ServerBootstrap(group: self.switchboard.loop)
+            .serverChannelOption(.backlog, value: 4096)
+            .serverChannelOption(.maxMessagesPerRead, value: 64)
+            .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
+            .childChannelOption(.socketOption(.so_keepalive), value: 1)
+            .childChannelInitializer { channel in
+                channel.eventLoop.makeCompletedFuture {
+                    try bound.value.0.count(channel)
+                    try bound.value.1(channel)
+                }
+            }
+            .bind(to: address).map { channel in
+                // As a port is: open to all users of the machine.
+                if let path = address.pathname { chmod(path, 0o666) }
+                return channel
+            }
+    }
+
+    private func admit(_ channel: any Channel, to key: Key, isFramed: Bool) throws {
+        guard let offer = self.offers[key] else { throw ChannelError.ioOnClosedChannel }
+        let end = SocketEnd(
+            header: offer.hasProxyHeader
+                ? ProxyHeader.bytes(from: channel.remoteAddress, to: channel.localAddress) : nil)
+        end.isFramed = isFramed
+        try end.attach(to: channel)
+        // The channel is not at work before the next turn.
+        channel.eventLoop.assumeIsolated().execute {
+            guard self.offers[key] != nil, !end.isClosed else { return end.cut() }
+            self.switchboard.connect(end, to: key, within: offer.within)
+        }
+    }
+}
+
+/// Reads the key that a client begins with; the client waits for the answer before it says more.
+private final class KeyLine: ChannelInboundHandler, RemovableChannelHandler {
+    typealias InboundIn = ByteBuffer
+
+    private let take: (Key) throws -> Void
+    private var line: [UInt8] = []
+
+    init(_ take: @escaping (Key) throws -> Void) { self.take = take }
+
+    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        self.line += Self.unwrapInboundIn(data).readableBytesView
+        guard self.line.contains(0x0A) || self.line.count > Limits.keyBytes else { return }
+        do {
+            try self.take(Key(String(decoding: self.line.dropLast(), as: UTF8.self)))
+            context.pipeline.syncOperations.removeHandler(self, promise: nil)
+        } catch {
+            context.channel.writeAndFlush(ByteBuffer(string: "?"), promise: nil)
+            context.close(promise: nil)
+        }
+    }
+}

@@ -1,0 +1,25 @@
+version: 1
+defaults:
+  # By mail, with whatever `mail` this machine has.
+  on_failure: 'mail -s "$HOLDFAST_ALARM_SUBJECT" ops@example.org'
+  on_recovery: 'mail -s "$HOLDFAST_ALARM_SUBJECT" ops@example.org'
+jobs:
+  nightly-report:
+    shell: "echo the disk is full >&2; exit 1"
+    schedule: {cron: "30 2 * * *"}
+    # It is also told if the job has not run well for more than a day.
+    expect: {every: 26h}
+  # By a webhook that takes text, such as ntfy's.
+  import:
+    shell: "echo no such table >&2; exit 1"
+    restart: never
+    on_failure: 'curl -sf --data-binary @- https://ntfy.example.org/ops'
+  # To a pager: the same id opens no second incident.
+  payments:
+    command: [/bin/sleep, infinity]
+    on_failure: >-
+      jq -n --rawfile text /dev/stdin '{routing_key: env.PAGER_KEY, event_action: "trigger",
+      dedup_key: env.HOLDFAST_ALARM_ID, payload: {summary: env.HOLDFAST_ALARM_SUBJECT, source: "holdfast",
+      severity: "critical", custom_details: {text: $text}}}'
+      | curl -sf -H 'Content-Type: application/json' -d @- https://events.pagerduty.com/v2/enqueue
+    env: {PAGER_KEY: put-yours-here}
