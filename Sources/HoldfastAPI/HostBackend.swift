@@ -37,13 +37,15 @@ package struct HostBackends {
     package let sequences: any SequenceBackend
     package let membership: any MembershipBackend
     package let recovery: any RecoveryBackend
+    package let queues: any QueueBackend
 
     package init(
         jobs: any JobBackend, locks: any LockBackend, schedules: any ScheduleBackend,
         entries: any EntryBackend, cluster: any ClusterBackend,
         sequences: any SequenceBackend, membership: any MembershipBackend,
-        recovery: any RecoveryBackend
+        recovery: any RecoveryBackend, queues: any QueueBackend
     ) {
+        self.queues = queues
         self.jobs = jobs
         self.locks = locks
         self.schedules = schedules

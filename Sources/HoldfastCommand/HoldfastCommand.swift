@@ -42,7 +42,7 @@ struct HoldfastCommand: ParsableCommand {
                 name: "Run",
                 subcommands: [
                     RunCommand.self, LockCommand.self, StartCommand.self, StopCommand.self,
-                    RestartCommand.self, ConnectCommand.self, EachCommand.self,
+                    RestartCommand.self, ConnectCommand.self, EachCommand.self, QueueCommand.self,
                 ]),
             CommandGroup(
                 name: "Store", subcommands: [KVCommand.self, SeqCommand.self]),
@@ -66,6 +66,6 @@ struct HoldfastCommand: ParsableCommand {
         "check", "diff", "get", "show", "whereis", "ps", "hosts", "status", "events", "logs",
         "doctor", "timers", "next",
         "history", "why", "audit", "kv", "kv get", "kv list", "kv owner", "kv watch",
-        "seq", "seq info", "seq map", "seq watch",
+        "seq", "seq info", "seq map", "seq watch", "queue", "queue ls", "queue show",
     ]
 }

@@ -239,6 +239,7 @@ package final class Agent: Sendable {
                 allow: configuration.allow, threads: self.threads, loop: loop),
             machine: machine, logs: logs, news: news, lease: configuration.lease,
             logger: self.logger, loop: loop)
+        peers.onDown = { news.post(.disconnected($0, at: HostDriver.now())) }
         driver.refusals = { peers.complaints }
         driver.isRefusedAsRemoved = { peers.isRemoved }
         peers.onQuestion = { question, answer in
@@ -376,6 +377,7 @@ private final class HostAPI {
         service.membership.lookForOthers()
         JobNumbers(port: port, sequences: service.sequences, logger: logger).start(sequences)
         AlarmService(port: port, jobs: service.jobs, logger: logger).start()
+        QueueDriver(port: port).start()
         port.onWatchProcess = { processes.begin($0) }
         let ports = PortService(HostAnswers(port: port, facts: facts), configuration, entrances)
         self.ports = ports

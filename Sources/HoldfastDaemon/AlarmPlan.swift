@@ -15,6 +15,8 @@ package struct ToldTrouble: Codable, Hashable, Sendable {
     package var isOver = false
     /// The id of the message that has yet to be sent about it.
     package var unsent: String?
+    /// How often in a row the job has failed again soon after it was said to be well.
+    package var relapses: Int?
 }
 
 /// Decides who is told what, and when: what fails together is told together, and what goes on failing
@@ -103,6 +105,10 @@ package struct AlarmPlan {
     private static let receiverCount = 20
     /// Jobs of more surroundings than this are told of in those of the first.
     private static let surroundingsCount = 3
+    /// A first voter that was started anew may never have seen a failure that has passed: after so long another one speaks.
+    private static let deputyDelay: Int64 = 60_000
+    /// For so long a job that keeps failing again must be well before that is told.
+    private static let probation: Int64 = 900_000
     private static let firstRepetition: Int64 = 3_600_000
     private static let laterRepetition: Int64 = 86_400_000
 
@@ -136,7 +142,13 @@ package struct AlarmPlan {
             let isSame = isStarting ? before?.trouble == trouble : before?.trouble?.kind != .waits
             let since = isSame ? min(now, before?.since ?? now) : now
             self.waiting[subject.key] = Waiting(since: since, trouble: trouble)
-            guard isFirst, subject.told?.unsent == nil, !isStarting || now - since >= Self.starting
+            let isOverlooked = trouble != subject.trouble && now - since >= Self.deputyDelay
+            if told.isOver, subject.isWanted, told.relapses ?? 0 >= 2, now - since < Self.probation
+            {
+                continue
+            }
+            guard isFirst || isOverlooked, subject.told?.unsent == nil,
+                !isStarting || now - since >= Self.starting
             else { continue }
             let note = Note(key: subject.key, spec: subject.spec, told: told)
             // Of a job that somebody has stopped nothing is said any more, but its next failure counts anew.
@@ -159,7 +171,7 @@ package struct AlarmPlan {
     private static func trouble(of subject: Subject, _ before: Waiting?) -> KeyTrouble? {
         guard subject.isWanted, subject.trouble == nil || subject.trouble?.kind == .waits,
             let passed = before?.trouble, passed.kind != .waits, passed.kind != .isOverdue,
-            passed.token > subject.told?.token ?? 0
+            passed.token > subject.told?.token ?? 0, subject.spec.queue == nil
         else { return subject.trouble }
         return passed
     }
@@ -189,7 +201,7 @@ package struct AlarmPlan {
             guard subject.isWell || !subject.isWanted, let told else { return nil }
             return ToldTrouble(
                 kind: told.kind, token: told.token, reason: "it is well again", at: now,
-                count: told.count, isOver: true)
+                count: told.count, isOver: true, relapses: told.relapses)
         }
         // Only what has become worse is told at once.
         let isWorse =
@@ -198,9 +210,11 @@ package struct AlarmPlan {
             let pause = told.count > 1 ? Self.laterRepetition : Self.firstRepetition
             guard abs(now - told.at) >= pause else { return nil }
         }
+        let isRelapse = subject.told.map { $0.isOver && now - $0.at < Self.probation } ?? false
         return ToldTrouble(
             kind: trouble.kind.rawValue, token: trouble.token, host: trouble.host?.text,
-            reason: trouble.text, at: now, count: (told?.count ?? 0) + 1)
+            reason: trouble.text, at: now, count: (told?.count ?? 0) + 1,
+            relapses: isRelapse ? (subject.told?.relapses ?? 0) + 1 : told?.relapses)
     }
 
     /// The messages that were agreed on, and are not known to be sent.

@@ -1,5 +1,6 @@
 import HoldfastAPI
 import HoldfastCore
+import HoldfastGuardCore
 import HoldfastJSON
 import HoldfastNode
 import HoldfastRecords
@@ -78,14 +79,14 @@ final class AlarmService {
                 self.known[key] = isSame ? earlier[key] : (entry, entry.note(ToldTrouble.self))
             }
             return AlarmPlan.Subject(
-                key: key, spec: job.spec, trouble: record.trouble(at: time),
+                key: key, spec: job.spec, trouble: view.trouble(of: key, record, at: time),
                 isWell: record.isWell(at: time), isWanted: job.isWanted, told: self.known[key]?.told
             )
         }
         let isFirst = self.busyCount == 0 && self.port.isFirstVoter(at: now)
         let notes = self.plan.notes(subjects, at: time, isFirst: isFirst)
-        guard isFirst else { return }
         self.agree(notes)
+        guard isFirst else { return }
         for message in AlarmPlan.unsent(subjects) { self.tell(message) }
     }
 
@@ -128,8 +129,9 @@ final class AlarmService {
     /// Collects the last lines of the run that has failed.
     private func quote(_ note: AlarmPlan.Note, _ answer: @escaping (String) -> Void) {
         let token = note.told.token
+        let key = self.slot(of: note) ?? note.key
         // The command runs as the job's user, who may not see what was written for another.
-        guard token > self.port.view.keys[note.key]?.record.job?.ownRunsAbove ?? .max else {
+        guard token > self.port.view.keys[key]?.record.job?.ownRunsAbove ?? .max else {
             return answer("")
         }
         var (bytes, text) = ([UInt8](), LogText())
@@ -147,7 +149,7 @@ final class AlarmService {
         let question = LogQuestion(
             lines: Self.quotedLines, host: note.told.host.flatMap { try? HostName($0) },
             filter: LogFilter(runs: token...token))
-        cancel = self.jobs.logs(note.key, question, refusal: { _ in nil }) { signal in
+        cancel = self.jobs.logs(key, question, refusal: { _ in nil }) { signal in
             switch signal {
             case .opened: break
             case .element(let piece): take(piece)
@@ -155,6 +157,16 @@ final class AlarmService {
             case .ended: end()
             }
         }
+    }
+
+    /// The key under which the task ran that a note of a queue is about.
+    private func slot(of note: AlarmPlan.Note) -> Key? {
+        let view = self.port.view
+        guard let id = view.tasks[note.key]?.newestTrouble, let name = TaskName(id, in: note.key),
+            let last = view.entries[name.entry]?.record.task?.attempts.last,
+            last.ending.token == note.told.token
+        else { return nil }
+        return SlotTask.key(of: last.assignment.slot, in: note.key)
     }
 
     /// A process can't be given a zero byte, nor somebody's terminal what steers it.
@@ -209,7 +221,9 @@ final class AlarmService {
         return JobSpec(
             command: ["/bin/sh", "-c", Self.script, "holdfast-alarm"] + first.command,
             environment: environment.sorted { ExactText($0.name) < ExactText($1.name) },
-            directory: spec.directory, user: spec.user, group: spec.group,
+            // Its directory may be the very reason.
+            directory: first.told.reason.contains(LaunchStep.directory.description)
+                ? nil : spec.directory, user: spec.user, group: spec.group,
             // Where the job may run, its user and its programs most likely are.
             placement: Placement(prefer: spec.placement.require),
             restart: RestartPolicy(
@@ -238,6 +252,9 @@ final class AlarmService {
             for line in (output[note.key] ?? "").split(separator: "\n") { text += "    \(line)\n" }
         }
         let (key, told) = (Printable.shellWord(notes[0].key.text), notes[0].told)
+        if notes[0].spec.queue != nil {
+            return text + "\nSee:\n    holdfast queue ls \(key) --failed\n"
+        }
         text += "\nSee:\n    holdfast show \(key)\n"
         if told.host != nil { text += "    holdfast logs \(key) --run \(told.token)\n" }
         return text + (notes.count > 1 ? "    holdfast ps --failed\n" : "")

@@ -97,11 +97,14 @@ package final class ClusterService: ClusterBackend {
         let isHere = !self.port.hearsAll
         for (key, known) in view.keys
         where !isHere || known.record.holder?.session.host == self.facts.host {
+            guard !known.record.isIdleSlot else { continue }
             let state = describer.bareState(key, known.record)
             // A frozen holder of a lock is not a paused job.
             let isHeld = known.record.lock != nil && state == .paused
             Self.count(isHeld ? .locked : state, in: &jobs)
-            if state != .failed, Self.hasFailedLast(known.record) {
+            if state != .failed,
+                Self.hasFailedLast(known.record) || describer.trouble(key, known.record) != nil
+            {
                 jobs.lastFailed = (jobs.lastFailed ?? 0) + 1
             }
         }
@@ -149,7 +152,7 @@ package final class ClusterService: ClusterBackend {
 
     /// Whether the last run failed and no newer one runs; a service that runs again is well.
     private static func hasFailedLast(_ record: KeyRecord) -> Bool {
-        record.job?.isWanted == true && record.last?.outcome == .failed
+        record.job?.isWanted == true && record.task == nil && record.last?.outcome == .failed
             && (record.isScheduled || record.holder == nil)
     }
 

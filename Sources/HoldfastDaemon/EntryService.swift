@@ -22,7 +22,7 @@ package final class EntryService: EntryBackend {
         self.processes = processes
         let log = EntryLog(startedAt: UInt64(max(0, WallClock.read().milliseconds)) * 1000)
         self.log = log
-        answers.port.onEntryChange = { entry, before, now in
+        answers.port.onEntryChange.append { entry, before, now in
             // Changes of Holdfast's own would push those of users out.
             guard !entry.bucket.isOwn else { return }
             log.append(entry, before: before, now: now)

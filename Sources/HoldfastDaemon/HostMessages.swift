@@ -55,6 +55,8 @@ package enum HostNews: Sendable {
     case lock(LockID, LockNews)
     case relayed([UInt8], from: HostName)
     case members([Member])
+    /// The connection to a host has ended.
+    case disconnected(HostName, at: Now)
     /// A host that belongs to no cluster asks something; the number is for the answer.
     case asked(UInt64, StrangerQuestion)
     case gaveBack

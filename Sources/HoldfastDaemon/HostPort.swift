@@ -31,7 +31,7 @@ package final class HostPort {
     /// Has a process watched; the watcher reports `processEnded` once it is gone.
     var onWatchProcess: ((ProcessMark) -> Void)?
     /// Gets each newer record of an entry, after the one before it.
-    var onEntryChange: ((EntryID, EntryRecord?, EntryRecord) -> Void)?
+    var onEntryChange: [(EntryID, EntryRecord?, EntryRecord) -> Void] = []
     /// Gets what becomes of a request for a lock.
     var onLock: ((LockID, LockNews) -> Void)?
 
@@ -155,6 +155,7 @@ package final class HostPort {
         let records = self.view.keys.values.lazy.map(\.record)
         figures.queues["requests"] = self.responders.count
         figures.queues["locks"] = records.reduce(0) { $0 + ($1.lock?.waiters.count ?? 0) }
+        figures.queues["tasks"] = self.view.tasks.values.reduce(0) { $0 + $1.waitingCount }
         figures.queues["ticks"] = records.reduce(0) { $0 + ($1.schedule?.queue.count ?? 0) }
         return figures
     }
@@ -171,7 +172,7 @@ package final class HostPort {
             self.view.learn(news)
             switch news {
             case .entry(let entry, let before, let now):
-                self.onEntryChange?(entry, before, now.record)
+                for take in self.onEntryChange { take(entry, before, now.record) }
             case .key(let key, let before, let now):
                 // Of what is learned at the start nothing has happened now.
                 let before = before ?? now.record
@@ -191,6 +192,7 @@ package final class HostPort {
         case .observed(let event, let time): self.observe(event, at: time)
         case .lock(let id, let news): self.onLock?(id, news)
         case .relayed(let bytes, let host): self.onRelay?(bytes, host)
+        case .disconnected(let host, let now): self.view.disconnections[host] = now
         case .members(let members): self.view.members = members
         case .asked(let number, let question):
             self.onQuestion?(question) { self.orders.post(.answer(number, $0)) }
@@ -252,7 +254,12 @@ package final class HostPort {
         self.observe(event, at: WallClock.read())
     }
 
-    private func observe(_ event: ObservedEvent, at time: WallTime) {
+    func observe(_ event: ObservedEvent, at time: WallTime) {
+        // The comings and goings of tasks would push all else out; each task knows its own.
+        if event.key?.text.hasPrefix(SlotTask.prefix) == true, Self.level(of: event.kind) < .warning
+        {
+            return
+        }
         self.events.append(event, at: time)
         self.tally.events[event.kind.rawValue, default: 0] += 1
         let level = Self.level(of: event.kind)

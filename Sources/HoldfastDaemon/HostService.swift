@@ -13,6 +13,7 @@ package final class HostService {
     package let sequences: SequenceService
     package let membership: MembershipService
     package let recovery: RecoveryService
+    private let queues: QueueService
 
     /// - Parameters:
     ///   - port: The way to the host's node.
@@ -35,12 +36,13 @@ package final class HostService {
         self.sequences = SequenceService(answers, sequences)
         self.membership = MembershipService(answers, restart: restart)
         self.recovery = RecoveryService(answers)
+        self.queues = QueueService(answers)
     }
 
     package var backends: HostBackends {
         HostBackends(
             jobs: self.jobs, locks: self.locks, schedules: self.schedules, entries: self.entries,
             cluster: self.cluster, sequences: self.sequences, membership: self.membership,
-            recovery: self.recovery)
+            recovery: self.recovery, queues: self.queues)
     }
 }

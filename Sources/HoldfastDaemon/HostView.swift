@@ -27,7 +27,13 @@ struct HostView {
     private(set) var watchedKeys: Set<Key> = []
     /// Of the jobs that have one.
     private(set) var ports: [Key: JobPort] = [:]
+    /// Keys that are declared as queues.
+    private(set) var queueKeys: Set<Key> = []
+    /// Of the queues that have tasks, declared or not.
+    private(set) var tasks: [Key: TaskIndex] = [:]
     var vitals: HostVitals
+    /// When the connection to each host last ended.
+    var disconnections: [HostName: Now] = [:]
     private var keyOrder = GrowingOrder<Key>()
     private var entryOrder = GrowingOrder<EntryID>()
     /// How many names in the orders may be those of forgotten records.
@@ -49,6 +55,11 @@ struct HostView {
                 self.watchedKeys.remove(key)
             }
             self.ports[key] = now.record.job?.spec.port
+            if now.record.job?.spec.queue == nil {
+                self.queueKeys.remove(key)
+            } else {
+                self.queueKeys.insert(key)
+            }
             if self.keys[key] == nil {
                 self.tidyOrders()
                 self.keyOrder.add(key)
@@ -58,6 +69,7 @@ struct HostView {
         case .host(let host, _, let now): self.hostRecords[host] = now.record
         case .successor: break
         case .entry(let entry, let before, let now):
+            self.index(entry, now.record)
             if self.entries[entry] == nil {
                 self.tidyOrders()
                 self.entryOrder.add(entry)
@@ -73,13 +85,40 @@ struct HostView {
         }
     }
 
+    private mutating func index(_ entry: EntryID, _ record: EntryRecord?) {
+        guard let name = TaskName(entry) else { return }
+        let before = self.entries[entry]?.record.task
+        self.tasks[name.queue, default: TaskIndex()].note(name.id, before: before, record?.task)
+        if self.tasks[name.queue]?.isEmpty == true { self.tasks[name.queue] = nil }
+    }
+
+    /// What is wrong with a job, or with the tasks of a queue.
+    func trouble(of key: Key, _ record: KeyRecord, at time: WallTime) -> KeyTrouble? {
+        guard record.job?.spec.queue != nil else {
+            var trouble = record.trouble(at: time)
+            if let last = record.last, last.token == trouble?.token,
+                case .launchFailed(let step, let number) = last.how
+            {
+                trouble?.text += ": " + KeyDescriber.reason(step, number)
+            }
+            return trouble
+        }
+        guard let index = self.tasks[key], let id = index.newestTrouble,
+            let name = TaskName(id, in: key)
+        else { return nil }
+        return self.entries[name.entry]?.record.task?.trouble(
+            id, others: index.failedCount + index.heldCount - 1)
+    }
+
     /// Drops records that nobody keeps any more, since they were empty.
     mutating func forget(_ registers: [RegisterID]) {
         for register in registers {
             if let entry = EntryID(register) {
+                self.index(entry, nil)
                 self.entries[entry] = nil
             } else if let key = try? Key(register.key) {
                 (self.keys[key], self.ports[key]) = (nil, nil)
+                self.queueKeys.remove(key)
                 self.numberedKeys.remove(key)
                 self.watchedKeys.remove(key)
             }
@@ -159,6 +198,14 @@ struct HostView {
         return (peer?.renewed ?? peer?.heard).map {
             $0 + now.moment.voterElapsed(since: self.vitals.at.moment)
         }
+    }
+
+    /// Whether the connection to a host has ended since its last heartbeat, which is not long ago.
+    func isInDoubt(_ host: HostName, at now: Now) -> Bool {
+        guard let end = self.disconnections[host], let silence = self.silence(of: host, at: now)
+        else { return false }
+        let since = now.moment.voterElapsed(since: end.moment)
+        return since < silence && since < self.vitals.status.silence
     }
 
     /// Whether messages of a host arrive, even if it has no session.

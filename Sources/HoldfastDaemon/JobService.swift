@@ -2,6 +2,7 @@ package import HoldfastAPI
 package import HoldfastCore
 import HoldfastNode
 package import HoldfastRecords
+import NIOCore
 
 /// Answers the API's questions about jobs: each becomes a read or a change of its key, and a wait.
 ///
@@ -51,9 +52,20 @@ package final class JobService: JobBackend {
             return answer.abandon
         }
         self.port.ask(.read(key)) { response in
-            self.found(key, question, response, answer)
+            self.beyondDoubt(key, response) { self.found(key, question, response, answer) }
         }
         return answer.abandon
+    }
+
+    /// Waits until a host that may have just died with the run of a key is heard again, or counts as silent.
+    private func beyondDoubt(_ key: Key, _ response: NodeResponse, _ body: @escaping () -> Void) {
+        guard case .chosen(let record?) = response, let host = record.holder?.session.host,
+            self.port.view.isInDoubt(host, at: HostDriver.now()),
+            self.answers.describer.bareState(key, record) == .running
+        else { return body() }
+        self.port.loop.assumeIsolated().scheduleTask(in: .milliseconds(20)) {
+            self.port.look { self.beyondDoubt(key, response, body) }
+        }
     }
 
     /// Calls `body` once the view shows what is known here of a key: whatever a voter says, if this
@@ -107,7 +119,8 @@ package final class JobService: JobBackend {
     private static func isRunning(_ document: KeyDocument) -> Bool {
         switch document.state {
         case .running, .locked, .failed, .finished: true
-        case .unknown, .stopped, .waiting, .starting, .paused, .stopping: false
+        case .waiting: document.tasks != nil
+        case .unknown, .stopped, .starting, .paused, .stopping: false
         }
     }
 
@@ -119,7 +132,9 @@ package final class JobService: JobBackend {
             let keys = self.port.sortedKeys().from { query.range.begins(behind: $0) }
             for key in keys {
                 guard query.range.contains(key) else { break }
-                guard let record = describer.view.keys[key]?.record, record.isKnown else {
+                guard let record = describer.view.keys[key]?.record, record.isKnown,
+                    !record.isIdleSlot
+                else {
                     continue
                 }
                 guard list.keys.count < query.range.limit, count < Self.listedCount else {
@@ -144,7 +159,7 @@ package final class JobService: JobBackend {
     package func apply(
         _ jobs: [(Key, JobSpec)], _ answer: @escaping Answer<ApplyResult>
     ) -> Cancellation {
-        if let failure = self.objection(to: jobs) {
+        if let failure = self.answers.objection(to: jobs) {
             answer(.failure(failure))
             return {}
         }
@@ -163,27 +178,6 @@ package final class JobService: JobBackend {
         }
         run.start()
         return run.abandon
-    }
-
-    /// Why jobs can't be declared beside those that this host knows of.
-    private func objection(to jobs: [(Key, JobSpec)]) -> APIFailure? {
-        guard jobs.contains(where: { $0.1.port != nil }) else { return nil }
-        let keys = Set(jobs.map(\.0))
-        var owners: [ExactText: Key] = [:]
-        for (key, port) in self.port.view.ports where !keys.contains(key) {
-            owners[ExactText(port.name)] = key
-        }
-        for (key, job) in jobs {
-            guard let name = job.port?.name else { continue }
-            let other = owners.updateValue(key, forKey: ExactText(name))
-            guard other != nil || owners.count > PortFrame.portLimit else { continue }
-            return APIFailure(
-                status: 409, what: "cannot declare '\(key)'",
-                why: other.map { "'\($0)' is reached at \(name) already" }
-                    ?? "\(PortFrame.portLimit) jobs have a port already",
-                next: "choose another, or delete a job; nothing was changed", exit: .badData)
-        }
-        return nil
     }
 
     package func previous(_ key: Key, _ answer: @escaping Answer<PreviousList>) {
@@ -225,7 +219,7 @@ package final class JobService: JobBackend {
     package func run(
         _ key: Key, _ job: JobSpec, wait: Duration?, _ answer: @escaping Answer<KeyDocument>
     ) -> Cancellation {
-        if let failure = self.objection(to: [(key, job)]) {
+        if let failure = self.answers.objection(to: [(key, job)]) {
             answer(.failure(failure))
             return {}
         }
@@ -247,6 +241,12 @@ package final class JobService: JobBackend {
     }
 
     private static func declared(_ key: Key, _ record: KeyRecord?) -> APIFailure {
+        if record?.job?.spec.queue != nil {
+            return APIFailure(
+                status: 409, what: "cannot run a command as '\(key)'", why: "it is a queue",
+                next: "use 'holdfast queue add', or choose another key; nothing was changed",
+                exit: .badData)
+        }
         let isScheduled = record?.isScheduled ?? false
         let next =
             isScheduled && record?.job?.isWanted == true
@@ -329,6 +329,13 @@ package final class JobService: JobBackend {
         case .chosen(let record), .refused(.already, let record),
             .refused(.running, let record):
             self.waits.wait(for: key, within: wait, until: isDone, record, answer)
+        case .refused(.declared, let record) where record?.task != nil:
+            answer(
+                .failure(
+                    APIFailure(
+                        status: 409, what: "cannot \(verb) '\(key)'",
+                        why: "it runs the tasks of a queue",
+                        next: "see 'holdfast queue --help'; nothing was changed", exit: .badData)))
         case .refused(.unknownKey, let record) where record?.lock == nil:
             answer(.failure(.unknownKey(key)))
         case .refused(.locked, let record), .refused(.unknownKey, let record):

@@ -45,7 +45,17 @@ struct KeyDescriber {
             wanted: record.job.map { $0.isWanted ? .running : .stopped } ?? .absent,
             restarts: UInt64(record.restarts), last: record.last.map(Self.describe))
         document.port = record.job?.spec.port?.name
+        if record.job?.spec.queue != nil {
+            (document.tasks, document.last) = (self.queue(key), nil)
+        }
+        document.trouble = self.trouble(key, record)
+        if let trouble = document.trouble {
+            document.reason = trouble + (reason.map { "; " + $0 } ?? "")
+        }
         document.zone = record.job?.spec.schedule?.zone
+        if let task = record.task {
+            (document.reason, document.last) = (reason ?? "task \(task.id)", nil)
+        }
         if let lock = record.lock { self.describe(lock, in: &document) }
         if let holder = record.holder, !self.view.isClosed(holder.session) {
             document.host = holder.session.host.text
@@ -68,6 +78,14 @@ struct KeyDescriber {
             document.nextTickIn = TickDescriber(key, record, self.view, at: self.now)?.left
         }
         return document
+    }
+
+    /// What is wrong that no run of the key shows.
+    func trouble(_ key: Key, _ record: KeyRecord) -> String? {
+        let time = self.view.clusterTime(at: self.now)
+        return
+            (record.job?.spec.queue == nil
+            ? record.overdue(at: time) : self.view.trouble(of: key, record, at: time))?.text
     }
 
     /// The first holder also fills the fields that a job has for its process.
@@ -157,6 +175,17 @@ struct KeyDescriber {
         }
         guard job.isWanted else {
             return (.stopped, job.spec.start == .onDemand ? "started on demand" : nil)
+        }
+        if job.spec.queue != nil {
+            // A host without a vote doesn't hear of all tasks.
+            guard self.view.configuration?.voter(self.host) != nil else {
+                return (.waiting, "a queue")
+            }
+            let tasks = self.queue(key)
+            return (
+                .waiting,
+                tasks.note ?? "a queue: \(tasks.running) running, \(tasks.waiting) waiting"
+            )
         }
         if let left = self.delayLeft(key, record), left > .zero {
             return (.waiting, "between two attempts")

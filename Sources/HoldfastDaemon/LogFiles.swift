@@ -81,6 +81,13 @@ struct LogFiles {
             openat(folder, "\(inode)", how | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK, 0o640))
     }
 
+    /// The last mark of each file that was written, also of one that somebody has taken away since.
+    var lastMarks: [LogMarks.Mark] {
+        Self.names(in: self.openMarksFolder()).compactMap { UInt64($0) }.compactMap {
+            self.marks(of: $0).marks(before: .max).last
+        }
+    }
+
     private func openMarksFolder() -> Int32 {
         Glibc.open(self.marksFolder, O_RDONLY | O_DIRECTORY | O_CLOEXEC | O_NOFOLLOW)
     }

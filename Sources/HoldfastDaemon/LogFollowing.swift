@@ -134,6 +134,12 @@ final class LogFollowing {
         case .element(let part): self.pass(part)
         case .backlog(let next): while let part = next() { self.pass(part) }
         case .ended(let failure):
+            // The job will be elsewhere soon.
+            if failure?.exitStatus == .unavailable, !self.outlet.hasOpened,
+                self.currentHost(self.key) != nil
+            {
+                self.outlet.open()
+            }
             guard self.outlet.hasOpened, let source = self.source else {
                 self.end()
                 self.outlet.finish(failure)

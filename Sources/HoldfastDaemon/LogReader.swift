@@ -66,6 +66,10 @@ final class LogReader {
         self.position = written
         self.phase = .searching(lines: lines, bytes: bytes)
         if self.open(0) { self.offset = LogFiles.Identity(self.descriptor)?.byteCount ?? 0 }
+        if self.offset == 0, !follows, lines > 0, files.identity(1) == nil {
+            self.cutRun = files.lastMarks.filter(self.wants).map(\.run).max()
+            self.lineCount = self.cutRun == nil ? 0 : 1
+        }
     }
 
     deinit {
@@ -128,11 +132,11 @@ final class LogReader {
 
     private func wants(_ mark: LogMarks.Mark) -> Bool { self.filter.wants(mark.run, at: mark.time) }
 
-    /// Whoever asks for all of a run or a time is told if that isn't there any more.
+    /// Whoever asks for more of a run is told if that isn't there any more.
     private func reachBeginning() {
         self.phase = .reading
         let first = self.marks.marks(from: 0).marks[0]
-        guard self.filter.selects, first.goesOn, self.wants(first) else { return }
+        guard self.filter.selects || !self.follows, first.goesOn, self.wants(first) else { return }
         self.cutRun = first.run
         self.lineCount = UInt32(clamping: Int(self.lineCount) + 1)
     }
@@ -162,7 +166,7 @@ final class LogReader {
     // MARK: - Reading
 
     private func read(_ limit: Int, _ written: Int) -> Step {
-        guard self.follows || self.rest > 0 else { return .over }
+        guard self.follows || self.rest > 0 || self.cutRun != nil else { return .over }
         if let run = self.cutRun.take() {
             let note = "[holdfast: what came before was rotated away, moved or deleted]\n"
             return .read(LogPart(Array(note.utf8), run: run, lineCount: self.lineCount))

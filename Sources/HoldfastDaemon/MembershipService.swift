@@ -199,12 +199,21 @@ package final class MembershipService: MembershipBackend {
             return ""
         }
         let total = configuration.voters.count
-        let spare = total - 1 - total / 2 - 1
+        let status = self.view.vitals.status
+        let away = status.peers.filter {
+            $0.host != host && $0.host != self.facts.host && configuration.voter($0.host) != nil
+                && $0.isSilent(for: status.silence)
+        }.map(\.host.text)
+        let spare = total - 1 - away.count - configuration.majority
+        guard spare >= 0 || away.isEmpty else {
+            return
+                ". Don't switch it off while \(away.joined(separator: ", ")) can't vote: all jobs would pause"
+        }
         guard spare >= 0 else {
             return ". It has the only vote: while it is off, nothing is decided"
         }
         let rest = spare == 0 ? "none of them may fail" : "\(spare) of them may fail"
-        return ". While it is off, \(total - 1) of \(total) votes remain, and \(rest)"
+        return ". While it is off, \(total - 1 - away.count) of \(total) votes remain, and \(rest)"
     }
 
     package func undrain(_ host: HostName, _ answer: @escaping Answer<MembershipDocument>) {

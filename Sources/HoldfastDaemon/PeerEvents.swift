@@ -21,6 +21,8 @@ package struct StrangerQuestion: Sendable {
 final class PeerEvents: PeerNetworkDelegate {
     private let logger: Logger
     private let deliver: ([UInt8], HostName) -> Void
+    /// Gets a host whose connection has ended.
+    var onDown: ((HostName) -> Void)?
     /// Gets what strangers ask.
     var onQuestion: ((StrangerQuestion, @escaping ([UInt8]) -> Void) -> Void)?
     /// Gets the key by which another host knows this one, if it has another.
@@ -48,6 +50,7 @@ final class PeerEvents: PeerNetworkDelegate {
     }
 
     func peerDown(_ host: HostName) {
+        self.onDown?(host)
         self.logger.info("disconnected", metadata: ["host": "\(host)"])
     }
 

@@ -31,6 +31,8 @@ final class RunHistory {
     /// So many keys are written in a round, those that have waited longest: what fails all the time takes
     /// no more.
     private static let width = 25
+    /// For so many rounds the other voters leave a key to the first.
+    private static let deputyRounds = 8
     /// A key waits for one round more for each so many bytes that it has.
     private static let bytesPerRound = 1000
     /// How many keys may have ends that are not written yet.
@@ -58,7 +60,7 @@ final class RunHistory {
 
     private func note(_ key: Key, before: KeyRecord, _ now: KeyRecord) {
         let ending = now.last?.token == before.last?.token ? nil : now.last
-        guard ending != nil || before.job != nil && now.job == nil,
+        guard now.task == nil, ending != nil || before.job != nil && now.job == nil,
             self.unwritten[key] != nil || self.unwritten.count < Self.limit
         else { return }
         var unwritten = self.unwritten.removeValue(forKey: key) ?? Unwritten(round: self.round)
@@ -97,8 +99,13 @@ final class RunHistory {
             if round < self.round { due.append((round, key)) }
         }
         self.unwritten.shrink()
-        guard self.port.isFirstVoter(at: HostDriver.now()) else { return }
-        for (_, key) in due.sorted(by: { $0.round < $1.round }).prefix(Self.width) {
+        let isFirst = self.port.isFirstVoter(at: HostDriver.now())
+        guard isFirst || self.port.view.vitals.status.quorum.isThere else { return }
+        // The first one may have been started anew, and not know of these.
+        if !isFirst { due = due.filter { $0.round + Self.deputyRounds < self.round } }
+        for (_, key) in due.sorted(by: { $0.round < $1.round }).prefix(
+            isFirst ? Self.width : Self.width / 5)
+        {
             let entry = self.known(key)
             guard let all = self.unwritten[key]?.laid(over: Self.read(entry)) else { continue }
             self.unwritten[key]?.round = self.round

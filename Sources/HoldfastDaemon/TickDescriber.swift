@@ -43,6 +43,7 @@ struct TickDescriber {
         guard let schedule = self.schedule else { return nil }
         var timer = TimerDocument(
             key: self.key.text, state: self.timerState, schedule: Self.text(of: schedule))
+        timer.zone = schedule.zone
         if let next = self.nextRun {
             timer.next = Timestamp.text(next)
             timer.left = self.seconds(from: self.now, to: next)

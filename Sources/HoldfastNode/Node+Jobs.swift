@@ -95,10 +95,18 @@ extension Node {
         last: Ending? = nil
     ) -> [HostName] {
         // Whoever may have the next run, a key whose holder is gone can be freed by anybody.
-        let placement = record.isRunWanted ? record.job?.spec.placement : nil
+        let isClaimed = self.isToBeClaimed(record)
+        let placement = isClaimed ? record.job?.spec.placement : nil
         return Ranking.order(
-            candidates ?? (record.isRunWanted ? self.candidates : self.presentHosts), for: key,
+            candidates ?? (isClaimed ? self.candidates : self.presentHosts), for: key,
             placement: placement ?? Placement(), last: last, destination: record.destination)
+    }
+
+    /// Whether a next run is to follow at once; a loss is written down also where no host fits for that.
+    private func isToBeClaimed(_ record: KeyRecord) -> Bool {
+        guard record.isRunWanted, let placement = record.job?.spec.placement else { return false }
+        return record.holder == nil || placement.require.isEmpty
+            || self.presentHosts.contains { Ranking.fits($0, placement) }
     }
 
     /// How many hosts are to try before this one; `nil`: this host doesn't.
@@ -140,7 +148,7 @@ extension Node {
             self.outbox.setTimer(.reconcile(key), after: Runs.retry)
             return
         }
-        guard known.record.isRunWanted else {
+        guard self.isToBeClaimed(known.record) else {
             guard known.record.holder != nil else { return }
             self.submit(
                 .key(.reap(at: self.wall)), to: .key(key), for: .reap(key),
@@ -220,7 +228,7 @@ extension Node {
             case .running(let processID) = run.phase
         {
             if holder.phase == .starting { self.recordStart(key, holder.nonce, processID) }
-            if record.isScheduled { self.limitTick(key, record) }
+            if record.isScheduled || record.task != nil { self.limitTick(key, record) }
         }
         let facts = self.runs.reconcile(key, record, holder, &self.outbox)
         self.considerGivingUp(key, record)

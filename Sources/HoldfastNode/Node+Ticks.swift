@@ -243,17 +243,19 @@ extension Node {
         return spec
     }
 
-    /// Limits how long this host's run of a tick may last.
+    /// Limits how long this host's run of a tick, or of a task, may last.
     mutating func limitTick(_ key: Key, _ record: KeyRecord) {
         let timer = TimerName.tickTimeout(key, record.token)
-        guard let limit = record.job?.spec.schedule?.timeout, let run = record.schedule?.run,
-            run.token == record.token
+        let run = record.schedule?.run
+        guard
+            let limit = run?.token == record.token
+                ? record.job?.spec.schedule?.timeout : record.task?.timeout
         else {
             self.outbox.timers.cancel(timer)
             return
         }
         guard !self.outbox.timers.isSet(timer) else { return }
-        let started = run.started ?? self.wall
+        let started = (record.task == nil ? run?.started : record.holder?.since) ?? self.wall
         let ran = Duration.milliseconds(
             max(0, self.wall.milliseconds - started.milliseconds))
         self.outbox.setTimer(timer, after: max(.zero, limit - ran))
@@ -261,7 +263,7 @@ extension Node {
 
     mutating func endOverdueTick(_ key: Key, _ token: Token) {
         guard self.runs[key]?.token == token, let record = self.learner.keys[key]?.record,
-            record.token == token, record.schedule?.run?.token == token
+            record.token == token, record.schedule?.run?.token == token || record.task != nil
         else { return }
         self.runs.endOverdue(key, self.settings.host, &self.outbox)
     }

@@ -35,6 +35,7 @@ enum APICall: Equatable {
     case description
     case schedule(ScheduleCall)
     case sequences(SequenceCall)
+    case queues(QueueCall)
     case membership(MembershipCall)
     case recovery(RecoveryCall)
 
@@ -47,6 +48,7 @@ enum APICall: Equatable {
         case .entries(let call): call.changesThings
         case .schedule(let call): call.changesThings
         case .sequences(let call): call.changesThings
+        case .queues(let call): call.changesThings
         case .membership(let call): call.changesThings
         case .recovery(let call): call.changesThings
         case .keys, .key, .previous, .runs, .hosts, .status, .events, .pastEvents, .logs, .lock,
@@ -66,10 +68,10 @@ enum APICall: Equatable {
         }
     }
 
-    /// Whether events say who asked for it; values and numbers change too often for that.
+    /// Whether events say who asked for it; values, numbers and tasks change too often for that.
     var isOrder: Bool {
         switch self {
-        case .entries, .sequences: false
+        case .entries, .sequences, .queues(.add): false
         default: self.changesThings
         }
     }
@@ -90,12 +92,13 @@ enum APICall: Equatable {
         case .apply: ApplyRequest.byteLimit
         case .deleteMany: 4 * 1024 * 1024
         // Each byte of a text can take six: \u0000.
-        case .run: 6 * Limits.commandBytes + 64 * 1024
+        case .run, .queues(.add): 6 * Limits.commandBytes + 64 * 1024
         case .entries(.put): 6 * Limits.entryBytes + 4 * 1024
         case .lock: 16 * 1024
         case .recovery(.restore): RecoveryCall.pieceBytes
         case .delete, .start, .stop, .restart, .takeLock, .unlock, .leaveLock, .breakLock,
-            .schedule, .sequences, .membership, .recovery, .entries, .keys, .previous, .runs,
+            .schedule, .sequences, .queues, .membership, .recovery, .entries, .keys, .previous,
+            .runs,
             .key, .hosts, .status, .events, .pastEvents, .logs, .health, .readiness,
             .description:
             0
@@ -122,7 +125,7 @@ enum APICall: Equatable {
     var showsValues: Bool {
         switch self {
         case .entries(let call): call.showsValues
-        case .recovery(.backup), .previous: true
+        case .recovery(.backup), .previous, .queues(.tasks), .queues(.task): true
         default: false
         }
     }
@@ -153,6 +156,7 @@ enum APICall: Equatable {
             return entry.lookingCommand
         }
         if case .sequences = self { return "holdfast seq info" }
+        if case .queues = self { return "holdfast queue ls" }
         if case .membership = self { return "holdfast hosts" }
         if case .recovery = self { return "holdfast status" }
         return "holdfast ps"
@@ -181,8 +185,7 @@ enum APICall: Equatable {
             .pastEvents, .logs,
             .lock,
             .takeLock, .unlock, .leaveLock, .health, .readiness, .description, .schedule,
-            .sequences,
-            .membership, .recovery:
+            .sequences, .queues, .membership, .recovery:
             nil
         }
     }

@@ -58,6 +58,7 @@ struct APIDispatch {
         case .description: self.send(status: 200, OpenAPI.document, type: Self.json)
         case .schedule(let call): self.perform(call)
         case .sequences(let call): self.perform(call)
+        case .queues(let call): self.perform(call, body)
         case .membership(let call): self.perform(call)
         case .recovery(let call): self.perform(call, body)
         }

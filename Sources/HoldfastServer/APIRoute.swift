@@ -73,7 +73,7 @@ struct APIRoute: Sendable {
     static let all =
         [
             Self.looks, Self.jobs, Self.schedules, Self.locks, Self.values, Self.sequences,
-            Self.hosts,
+            Self.queues, Self.hosts,
         ]
         .flatMap(\.self)
 }

@@ -47,13 +47,33 @@ package struct CommandLookup {
     func complaint(about program: String) -> String? {
         guard let found = self.find(program) else { return "is not found in \(self.path)" }
         switch self.state(of: found) {
-        case .executable: return nil
+        case .executable: return self.complaint(aboutScript: found)
         case .missing: return "does not exist on this host"
         case .notExecutable: return "is not executable"
         case .notAFile: return "is not a file"
         case .unreadable(let number):
             return "cannot be looked at: \(String(cString: strerror(number)))"
         }
+    }
+
+    /// What is wrong with the interpreter of a script; the kernel only says that a file is missing.
+    package func complaint(aboutScript path: String) -> String? {
+        let file = open(
+            path.hasPrefix("/") ? path : "\(self.directory)/\(path)",
+            O_RDONLY | O_CLOEXEC | O_NONBLOCK)
+        guard file >= 0 else { return nil }
+        defer { close(file) }
+        var bytes = [UInt8](repeating: 0, count: 256)
+        guard read(file, &bytes, bytes.count) > 2, bytes.starts(with: "#!".utf8) else { return nil }
+        let line = bytes.dropFirst(2).prefix { $0 != 0x0A && $0 != 0 }
+        guard line.last != 0x0D else {
+            return
+                "begins with \(quoted("#!" + String(decoding: line.dropLast(), as: UTF8.self))) and a carriage return; save it with the line ends of Unix"
+        }
+        let name = String(
+            decoding: line.split { $0 == 0x20 || $0 == 0x09 }.first ?? [], as: UTF8.self)
+        return self.state(of: name) == .missing
+            ? "needs the interpreter \(quoted(name)), which does not exist on this host" : nil
     }
 
     private enum State: Equatable {

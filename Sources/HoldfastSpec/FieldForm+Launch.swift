@@ -8,7 +8,7 @@ extension FieldForm {
     /// Variables that Holdfast itself sets.
     private static let reserved = [
         "HOLDFAST_KEY", "HOLDFAST_TOKEN", "HOLDFAST_HOST", "HOLDFAST_TICK",
-        "HOLDFAST_ATTEMPT", "HOLDFAST_NUMBER",
+        "HOLDFAST_ATTEMPT", "HOLDFAST_NUMBER", "HOLDFAST_QUEUE", "HOLDFAST_TASK",
     ]
 
     static var command: Self {

@@ -46,6 +46,8 @@ struct FieldTable {
             diagnosis.report(position, "\(quoted(name)) is not supported by this version")
         case .belongs(under: let parent)?:
             diagnosis.report(position, "\(quoted(name)) belongs under '\(parent)'")
+        case .isOtherwise(let how)?:
+            diagnosis.report(position, "there is no \(quoted(name)): \(how)")
         case .isGone(let instead)?:
             diagnosis.report(position, "\(quoted(name)) is no longer set here: \(instead)")
         case .means(let other)?:
@@ -69,7 +71,7 @@ extension FieldTable {
         switch refused[nearest] {
         case .means(let other)?: return "'\(other)'"
         case .belongs(under: let parent)?: return "'\(nearest)' under '\(parent)'"
-        case .isGone?, .unsupported?, nil: return "'\(nearest)'"
+        case .isGone?, .isOtherwise?, .unsupported?, nil: return "'\(nearest)'"
         }
     }
 }
@@ -78,6 +80,8 @@ extension FieldTable {
 enum FieldRefusal: Equatable {
     /// Earlier releases had it; the text says what takes its place.
     case isGone(String)
+    /// Other programs have it; the text says how that is done here.
+    case isOtherwise(String)
     /// The field is planned, but this version does not have it.
     case unsupported
     case belongs(under: String)
@@ -87,7 +91,7 @@ enum FieldRefusal: Equatable {
     /// Whether whoever means this field can write it elsewhere, or otherwise.
     fileprivate var isOfUse: Bool {
         switch self {
-        case .isGone, .unsupported: false
+        case .isGone, .isOtherwise, .unsupported: false
         case .belongs, .means: true
         }
     }

@@ -18,7 +18,9 @@ package enum HostCheck {
                     job.place(.directory), "directory \(quoted(directory, atMost: 300)) \(message)")
             }
             let program = job.spec.command[0]
-            if let message = CommandLookup(job.spec).complaint(about: program) {
+            if job.spec.queue == nil,
+                let message = CommandLookup(job.spec).complaint(about: program)
+            {
                 diagnosis.report(
                     job.place(.command), "command \(quoted(program, atMost: 300)) \(message)")
             }

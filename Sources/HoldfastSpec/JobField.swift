@@ -7,6 +7,7 @@ internal import HoldfastRecords
 package enum JobField: String, Hashable, Sendable, CaseIterable {
     case command
     case shell
+    case queue
     case env
     case directory
     case user
@@ -33,6 +34,7 @@ package enum JobField: String, Hashable, Sendable, CaseIterable {
         switch self {
         case .command: .command
         case .shell: .shell
+        case .queue: .queue
         case .env: .environment
         case .directory: .text(self, \.directory) { $0.checkDirectory($1) }
         case .user: .text(self, \.user) { $0.checkAccount($1, of: "user") }
@@ -59,6 +61,9 @@ package enum JobField: String, Hashable, Sendable, CaseIterable {
 
     static let names = Self.allCases.map(\.rawValue)
 
+    private static let copies = FieldRefusal.isOtherwise(
+        "of a key there is one process; declare a template 'NAME@', and 'NAME@1', 'NAME@2'")
+
     static let refused: [String: FieldRefusal] = [
         "ready": .unsupported, "health": .unsupported,
         "watchdog": .unsupported, "limits": .unsupported, "capabilities": .unsupported,
@@ -75,5 +80,10 @@ package enum JobField: String, Hashable, Sendable, CaseIterable {
         "alert": .means("on_failure"), "left_overs": .means("leftovers"),
         "leftover": .means("leftovers"), "ports": .means("port"), "listen": .means("port"),
         "within": .belongs(under: "port"), "proxy": .belongs(under: "port"),
+        "autorestart": .means("restart"), "autostart": .means("start"),
+        "stopsignal": .means("stop: {signal: …}"), "stopwaitsecs": .means("stop: {grace: …}"),
+        "timezone": .means("schedule: {zone: …}"), "zone": .belongs(under: "schedule"),
+        "timeout": .belongs(under: "schedule"), "retries": .belongs(under: "schedule"),
+        "replicas": Self.copies, "numprocs": Self.copies, "instances": Self.copies,
     ]
 }

@@ -30,6 +30,12 @@ struct JobReader {
         }
         // A default that does not fit a job is ignored; it is no mistake.
         if layers.isEmpty { self.checkTogether(table, &diagnosis) }
+        for field in FieldForm.unfitForQueues where self.spec.queue != nil {
+            guard let position = self.places[field] else { continue }
+            diagnosis.report(
+                position,
+                "a queue has no '\(field.rawValue)': it runs what 'holdfast queue add' gives it")
+        }
         self.isSound = diagnosis.count == before
     }
 
@@ -57,12 +63,13 @@ struct JobReader {
     /// something is missing.
     func completed(at position: SourcePosition, _ diagnosis: inout Diagnosis) -> JobSpec? {
         let before = diagnosis.count
-        if self.launchPosition == nil, self.isSound {
+        if self.launchPosition == nil, self.spec.queue == nil, self.isSound {
             diagnosis.report(position, "the job has nothing to run; give it a 'command' or 'shell'")
         }
         self.checkCounts(at: position, &diagnosis)
         guard self.isSound, diagnosis.count == before else { return nil }
         var spec = self.spec
+        if spec.queue != nil { spec.command = QueuePolicy.noCommand }
         if spec.schedule != nil {
             spec.start = .automatic
             spec.restart = RestartPolicy()
@@ -74,15 +81,18 @@ struct JobReader {
 
     private func checkCounts(at position: SourcePosition, _ diagnosis: inout Diagnosis) {
         let bytes = self.spec.commandBytes
-        if bytes > Limits.commandBytes {
+        // The other half is for each task, so that any task fits any queue.
+        let share = self.spec.queue == nil ? 1 : 2
+        if bytes > Limits.commandBytes / share {
             diagnosis.report(
                 self.launchPosition ?? position,
                 "command and environment have \(bytes) bytes together; "
-                    + "at most \(Limits.commandBytes) are possible")
+                    + "at most \(Limits.commandBytes / share) are possible")
         }
-        if self.spec.environment.count > Limits.environmentCount {
+        if self.spec.environment.count > Limits.environmentCount / share {
             diagnosis.report(
-                position, "the job has more than \(Limits.environmentCount) variables in 'env'")
+                position,
+                "the job has more than \(Limits.environmentCount / share) variables in 'env'")
         }
     }
 }
@@ -101,7 +111,8 @@ extension JobSpec {
     func document(isComplete: Bool) -> YAMLNode {
         .mapping(
             JobField.allCases.compactMap { field in
-                field.form.write(self, isComplete).map { (field.rawValue, $0) }
+                if self.queue != nil, FieldForm.unfitForQueues.contains(field) { return nil }
+                return field.form.write(self, isComplete).map { (field.rawValue, $0) }
             })
     }
 }

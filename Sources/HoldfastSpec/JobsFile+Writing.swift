@@ -7,9 +7,14 @@ extension JobsFile {
     /// Default values are left out. A key that a jobs file takes for a template can't be declared
     /// in one; see `isTemplate`.
     package static func write(_ jobs: [(key: Key, spec: JobSpec)]) -> String {
-        let blocks = jobs.map { ($0.key.text, $0.spec.document(isComplete: false)) }
-        return YAMLWriter.write(
-            .mapping([("version", .word("1")), ("jobs", .mapping(blocks))]))
+        var root: [(String, YAMLNode)] = [("version", .word("1"))]
+        for (name, isQueue) in [("jobs", false), ("queues", true)] {
+            let blocks = jobs.filter { ($0.spec.queue != nil) == isQueue }.map {
+                ($0.key.text, $0.spec.document(isComplete: false).jobAsQueue)
+            }
+            if !blocks.isEmpty || jobs.isEmpty && !isQueue { root.append((name, .mapping(blocks))) }
+        }
+        return YAMLWriter.write(.mapping(root))
     }
 
     /// Whether `key` names a template in a jobs file, because its only `@` is at its end.

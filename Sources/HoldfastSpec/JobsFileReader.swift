@@ -23,6 +23,7 @@ struct JobsFileReader {
     private(set) var jobs: [JobsFile.Declaration] = []
     private(set) var notes: [Problem] = []
     private var noted: Set<Problem> = []
+    private var habits = Habits([])
     private var defaults: Base?
     /// The templates by name, which ends in `@`.
     private var templates: [ExactText: Base] = [:]
@@ -33,19 +34,21 @@ struct JobsFileReader {
         guard let root = YAMLReader.read(bytes, beginsWith: "version: 1", &diagnosis) else {
             return
         }
+        self.habits = Habits(bytes)
         guard case .mapping = root.content else {
             diagnosis.report(
                 root.position, "a jobs file is a mapping that begins with 'version: 1'")
             return
         }
         let table = FieldTable(
-            root, of: "a jobs file", known: ["version", "defaults", "jobs"], &diagnosis)
+            root, of: "a jobs file", known: ["version", "defaults", "jobs", "queues"], &diagnosis)
         guard Self.checkVersion(table["version"], root: root, &diagnosis) else { return }
         if let node = table["defaults"] {
             self.defaults = Base(node, of: "defaults", &diagnosis)
         }
+        defer { if let node = table["queues"] { self.readQueues(node, &diagnosis) } }
         guard let node = table["jobs"] else {
-            if table.isSound {
+            if table.isSound, table["queues"] == nil {
                 diagnosis.report(root.position, "'jobs' is missing: the file declares nothing")
             }
             return
@@ -79,18 +82,35 @@ struct JobsFileReader {
             diagnosis.report(node.position, "more than \(Limits.jobsPerFile) jobs in one file")
             return
         }
-        var blocks: [Block] = []
-        for (name, body) in pairs {
-            do throws(InvalidName) {
-                blocks.append(
-                    Block(key: try Key(name.value), position: name.position, body: body))
-            } catch {
-                diagnosis.report(name.position, "\(quoted(name.value)) is no key: \(error.reason)")
-            }
+        let blocks = pairs.compactMap { name, body in
+            Self.key(name, &diagnosis).map { Block(key: $0, position: name.position, body: body) }
         }
         self.readTemplates(blocks, &diagnosis)
         for block in blocks where self.templates[ExactText(block.key.text)] == nil {
             self.declare(block, &diagnosis)
+        }
+    }
+
+    private mutating func readQueues(_ node: YAMLNode, _ diagnosis: inout Diagnosis) {
+        let jobs = Set(self.jobs.map(\.key))
+        for (name, body) in diagnosis.pairs(node, of: "queues") {
+            guard let key = Self.key(name, &diagnosis), let body = body.queueAsJob(&diagnosis)
+            else { continue }
+            if let why = jobs.contains(key)
+                ? "a job has this key already" : QueuePolicy.objection(to: key)
+            {
+                diagnosis.report(name.position, why)
+            }
+            self.declare(Block(key: key, position: name.position, body: body), &diagnosis)
+        }
+    }
+
+    private static func key(_ name: Located<String>, _ diagnosis: inout Diagnosis) -> Key? {
+        do throws(InvalidName) {
+            return try Key(name.value)
+        } catch {
+            diagnosis.report(name.position, "\(quoted(name.value)) is no key: \(error.reason)")
+            return nil
         }
     }
 
@@ -123,6 +143,10 @@ struct JobsFileReader {
         else { return }
         self.remark(on: job.schedule, of: block.key, &diagnosis)
         self.checkPort(of: block.key, job, &diagnosis)
+        for (position, text) in self.habits.remarks(on: job) {
+            let note = diagnosis.problem(at: position, text)
+            if self.noted.insert(note).inserted { self.notes.append(note) }
+        }
         let bytes = spec.commandBytes
         guard self.commandBytes <= Limits.jobsFileCommandBytes else { return }
         self.commandBytes += bytes

@@ -61,6 +61,7 @@ struct ScheduleCheck: Sendable {
             }
         }
         remarks += self.missedRemarks(calendar.schedule, after: now, slots)
+        remarks += self.driftRemarks(after: now)
         guard let timeout = self.schedule.timeout,
             let (gap, tick) = calendar.schedule.shortestGap(after: now), timeout > gap
         else { return remarks }
@@ -73,6 +74,21 @@ struct ScheduleCheck: Sendable {
                 "'timeout: \(DurationText.format(gap))'"
             ))
         return remarks
+    }
+
+    /// Remarks that a span of whole days doesn't keep its time of day where clocks are changed.
+    private func driftRemarks(after now: WallTime) -> [ScheduleRemark] {
+        let second = now.milliseconds / 1000
+        guard case .every(let period, _) = self.schedule.rule,
+            period.components.seconds % 86_400 == 0,
+            self.rules.span(at: second).end < second + 366 * 86_400
+        else { return [] }
+        return [
+            ScheduleRemark(
+                self.rulePosition,
+                "'every' counts the time that passes, so its time of day moves when clocks are changed in \(self.rules.name.text); 'cron' and 'calendar' keep it",
+                nil)
+        ]
     }
 
     /// Remarks that `missed: all` without a `max` runs only the newest ticks, if more can be

@@ -114,9 +114,24 @@ struct YAMLEvents: ~Copyable {
                     position: position,
                     message: "a tab cannot stand here: YAML is indented with spaces")
             }
-            return self.unquoted(position)
+            return self.shellLine(position) ?? self.unquoted(position)
                 ?? YAMLFault(position: position, message: "not YAML: \(problem)\(self.context())")
         }
+    }
+
+    /// The fault for a line of a shell that has signs of YAML in it.
+    private func shellLine(_ position: SourcePosition) -> YAMLFault? {
+        let line = self.bytes.split(
+            separator: 0x0A, maxSplits: position.line, omittingEmptySubsequences: false
+        ).dropFirst(position.line - 1).first
+        guard let line, case let text = line.drop(while: { $0 == 0x20 }),
+            text.starts(with: "shell: ".utf8),
+            position.column > line.count - text.count + "shell: ".utf8.count
+        else { return nil }
+        return YAMLFault(
+            position: position,
+            message:
+                "YAML takes signs of this command for its own; put it on a line after 'shell: |'")
     }
 
     /// The fault for a text such as `*/5 * * * *` or `@daily`, which YAML misreads without quotes.

@@ -65,7 +65,7 @@ extension YAMLNode.Pair {
         if case .scalar(let name, _) = self.key.content { name } else { "" }
     }
 
-    fileprivate var field: JobField? { JobField(rawValue: self.name) }
+    var field: JobField? { JobField(rawValue: self.name) }
 
     /// The same field with a mapping in place of a single value that stands for one.
     fileprivate var spelledOut: Self {

@@ -74,6 +74,11 @@ package final class ClientDoor {
                     certificate.notValidAfter >= time(nil),
                     let name = CommonName.of(try certificate.toDERBytes())
                 else { throw ChannelError.ioOnClosedChannel }
+                let left = Int64(min(certificate.notValidAfter - time(nil), 365 * 86_400))
+                let expiry = channel.eventLoop.scheduleTask(in: .seconds(left + 1)) {
+                    channel.close(promise: nil)
+                }
+                channel.closeFuture.whenComplete { _ in expiry.cancel() }
                 try self.admit(channel, name, channel.origin)
             })
     }

@@ -74,7 +74,7 @@ package final class TestBackend: JobBackend, LockBackend, ScheduleBackend, Entry
     package var backends: HostBackends {
         HostBackends(
             jobs: self, locks: self, schedules: self, entries: self, cluster: self,
-            sequences: self, membership: self, recovery: self)
+            sequences: self, membership: self, recovery: self, queues: self)
     }
 
     @discardableResult

@@ -83,6 +83,7 @@ struct Reader: Sendable {
         Reader(name: "record of a host") { try HostRecord(bytes: $0).bytes },
         Reader(name: "record of an invitation") { try InvitationRecord(bytes: $0).bytes },
         Reader(name: "past runs") { try PastRuns(bytes: $0).bytes },
+        Reader(name: "task") { try QueuedTask(bytes: $0).bytes },
         Reader(name: "members") { Member.bytes(of: try Member.list(bytes: $0)) },
         Reader(name: "configuration") { try ClusterConfiguration(bytes: $0).bytes },
         .oneWay("backup", Self.backup),

@@ -12,7 +12,7 @@ struct AlarmPlanTests {
         var sent: [(second: Int64, id: String, keys: [String])] = []
         /// The first voter dies when it has written or sent so often.
         var stepsLeft = Int.max
-        private var plans = [AlarmPlan(), AlarmPlan()]
+        var plans = [AlarmPlan(), AlarmPlan()]
         private var second: Int64 = 0
 
         var keys: [[String]] { self.sent.map(\.keys) }
@@ -140,5 +140,30 @@ struct AlarmPlanTests {
         voters.set(0, nil)
         voters.run(100)
         #expect(voters.keys == [["stuck"]] && voters.sent.map(\.second) == [61])
+    }
+
+    @Test(
+        "a job that fails and recovers all the time is told of a few times, and once it stays well")
+    func flapping() throws {
+        var voters = Voters()
+        try voters.add("a", nil)
+        for round in 0..<50 {
+            voters.set(0, round % 2 == 0 ? .failed : nil)
+            voters.run(60)
+        }
+        #expect(voters.keys == [["a"], ["+a"], ["a"], ["+a"], ["a"]])
+        voters.run(1000)
+        #expect(voters.keys.dropFirst(5) == [["+a"]])
+    }
+
+    @Test("a failure that passes while the first voter is started anew is told all the same")
+    func overlooked() throws {
+        var voters = Voters()
+        try voters.add("a", .failed)
+        voters.run(1)
+        voters.set(0, nil)
+        voters.plans[0] = AlarmPlan()
+        voters.run(200)
+        #expect(voters.keys == [["a"], ["+a"]])
     }
 }

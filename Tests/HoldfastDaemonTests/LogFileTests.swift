@@ -63,7 +63,9 @@ struct LogFileTests {
         _ = write(try #require(pipe.number), "after\n", 6)
         try folder.wait { folder.text(of: "job.log") == "after\n" }
         #expect(loss != .moved || folder.text(of: "old") == "before\n")
-        #expect(try folder.read(.lines(9)) == "after\n")
+        #expect(
+            try folder.read(.lines(9))
+                == "[holdfast: what came before was rotated away, moved or deleted]\nafter\n")
         try folder.wait { followed.text == "before\nafter\n" }
         reading.end()
         try folder.end()

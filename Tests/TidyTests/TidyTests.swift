@@ -60,7 +60,7 @@ struct TidyTests {
     static let banned = [
         "Clock.now": "an instant passed to receive(_:at:)",
         "Date()": "an instant passed in",
-        "Task {": "an effect",
+        " Task {": "an effect",
         "Task.sleep": "an effect that sets a timer",
         " async ": "an effect",
         "await ": "an effect",

@@ -60,6 +60,10 @@ package struct KeyDocument: Codable, Sendable {
     package var zone: String?
     /// The port, or the name of the socket, at which every host answers for the job.
     package var port: String?
+    /// There if the key is a queue.
+    package var tasks: QueueDocument?
+    /// What is wrong that no run of the key shows: it is overdue, or a task of it has failed.
+    package var trouble: String?
     package var lock: LockStateDocument?
     /// Fields that have a value which the client may not see, such as `job.env`.
     package var withheld: [String]?
@@ -91,7 +95,8 @@ package struct KeyDocument: Codable, Sendable {
 
     /// Whether it was given up, or its last run failed or was lost and no other is under way.
     package var hasFailed: Bool {
-        switch self.state {
+        guard self.trouble == nil, self.tasks == nil else { return self.trouble != nil }
+        return switch self.state {
         case .failed: true
         case .waiting, .finished: self.last?.failed == true || self.last?.interrupted == true
         case .unknown, .stopped, .starting, .running, .locked, .paused, .stopping: false
@@ -104,7 +109,7 @@ package struct KeyDocument: Codable, Sendable {
         case basis, job, wanted, restarts, last
         case nextAttemptIn = "next_attempt_in"
         case nextTickIn = "next_tick_in"
-        case zone, port, lock, withheld
+        case zone, port, tasks, trouble, lock, withheld
     }
 }
 

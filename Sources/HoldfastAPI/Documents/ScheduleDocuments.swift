@@ -37,6 +37,8 @@ package struct TimerDocument: Codable, Hashable, Sendable {
     package var host: String?
     /// How long runs usually last: the median of those that are kept, from the third on.
     package var usual: Double?
+    /// The time zone of the schedule.
+    package var zone: String?
     package var note: String?
 
     package init(key: String, state: State, schedule: String) {

@@ -125,12 +125,15 @@ package enum CronText {
         case 5, 6: return
         case 0: throw ScheduleMistake(offset: 0, reason: "empty")
         case 1...4:
+            // Stars that have lost the spaces between them.
+            let meant = words.flatMap { word in
+                word.allSatisfy { $0 == "*" } ? word.map { String($0) } : [word.text]
+            }
             throw ScheduleMistake(
                 offset: words[words.count - 1].endIndex,
                 reason: "only \(words.count) of five fields (minute, hour, day of the month, "
                     + "month, day of the week)",
-                suggestion: words.map(\.text).joined(separator: " ")
-                    + String(repeating: " *", count: 5 - words.count))
+                suggestion: (meant + repeatElement("*", count: 5)).prefix(5).joined(separator: " "))
         default:
             throw ScheduleMistake(
                 offset: words[6].startIndex,

@@ -57,7 +57,7 @@ struct ApplyCommand: ParsableCommand {
             // Messages that are on their way are nobody's declaration.
             others += keys.filter {
                 $0.wanted != .absent && !named.contains(ExactText($0.key))
-                    && !MadeUpKeys.passing.contains(where: $0.key.hasPrefix)
+                    && !MadeUpKeys.contains($0.key)
             }
             .map(\.key)
         }

@@ -26,6 +26,9 @@ struct CheckCommand: ParsableCommand {
     @Flag(help: "Ask the cluster how long the runs of these jobs usually last.")
     var cluster = false
 
+    @Flag(help: "Print every note, also of many that are alike.")
+    var allNotes = false
+
     @OptionGroup var connection: ConnectionOptions
 
     func run() throws {
@@ -38,8 +41,10 @@ struct CheckCommand: ParsableCommand {
             throw ExitCode(ExitStatusCode.negative.rawValue)
         }
         let lacking = HostCheck.checkOnThisHost(jobs)
-        Output.notes(jobs.notes)
-        if self.cluster { Output.notes(try jobs.overlaps(self.connection.client())) }
+        Output.notes(jobs.notes, all: self.allNotes)
+        if self.cluster {
+            Output.notes(try jobs.overlaps(self.connection.client()), all: self.allNotes)
+        }
         for problem in lacking {
             Output.error(self.host ? "\(problem)" : "\(problem) (only a note without --host)")
         }

@@ -2,6 +2,8 @@ internal import ArgumentParser
 internal import Glibc
 internal import HoldfastAPI
 internal import HoldfastCore
+internal import HoldfastRecords
+internal import HoldfastSpec
 
 /// How a command declares jobs, and waits until they run.
 struct DeclaringOptions: ParsableArguments {
@@ -32,32 +34,50 @@ struct DeclaringOptions: ParsableArguments {
         _ jobs: [ApplyRequest.Job], from source: String, _ client: APIClient
     ) throws {
         // Without the tokens from before, an old failure would look like a new one.
-        let before = self.noWait ? nil : try? Self.tokens(client)
+        let before = self.noWait ? nil : try? Self.all(client)
         var result = try WaitNotice.during("the cluster to take \(source)") {
             try client.apply(all: jobs)
         }
+        // A rollout that has failed doesn't succeed by being repeated.
+        for (index, row) in result.results.enumerated() where row.outcome == .unchanged {
+            guard let key = before?[row.key], key.zone == nil, key.hasFailed, let last = key.last,
+                last.failed == true
+            else { continue }
+            (result.results[index].runs, result.results[index].note) = (
+                false, "still doesn't run: \(Words.ending(last))"
+            )
+        }
         var table = Self.table(result, isFollowed: before != nil)
         if !self.json { Output.lines(of: &table) }
-        if let before { self.follow(&result, since: before, &table, client) }
+        if let before { self.follow(&result, of: jobs, since: before, &table, client) }
         if self.json { try Output.json(result) }
         try Self.conclude(result)
     }
 
-    /// The greatest token that each key has had.
-    private static func tokens(_ client: APIClient) throws -> [String: UInt64] {
-        var tokens: [String: UInt64] = [:]
-        try client.eachPage(of: nil) { keys in
-            for key in keys { tokens[key.key] = max(key.token ?? 0, key.last?.token ?? 0) }
+    private static func all(_ client: APIClient) throws -> [String: KeyDocument] {
+        var documents: [String: KeyDocument] = [:]
+        try client.eachPage(of: nil) { page in for key in page { documents[key.key] = key } }
+        return documents
+    }
+
+    /// Says which program it is that could not be executed, and what is wrong with it on this machine.
+    private static func explain(_ text: String, _ job: ApplyRequest.Job?) -> String {
+        guard text.contains("cannot execute its command"), let spec = try? job?.job.spec() else {
+            return text
         }
-        return tokens
+        let fault = CommandLookup(spec).complaint(aboutScript: spec.command[0])
+        return "\(text) (\(Printable.shellWord(spec.command[0]))\(fault.map { " " + $0 } ?? ""))"
     }
 
     /// Waits until what was declared anew runs or fails, and tells of each as soon as that is clear.
     private func follow(
-        _ result: inout ApplyResult, since before: [String: UInt64], _ table: inout Table,
+        _ result: inout ApplyResult, of jobs: [ApplyRequest.Job],
+        since before: [String: KeyDocument], _ table: inout Table,
         _ client: APIClient
     ) {
-        let declared = result.results.filter(\.isNew).map { ($0.key, before[$0.key] ?? 0) }
+        let declared = result.results.filter(\.isNew).map {
+            ($0.key, before[$0.key].flatMap { $0.token ?? $0.last?.token } ?? 0)
+        }
         var rollout = Rollout(declared)
         let places = Dictionary(
             result.results.enumerated().map { (ExactText($1.key), $0) }, uniquingKeysWith: { $1 })
@@ -71,7 +91,7 @@ struct DeclaringOptions: ParsableArguments {
             for outcome in outcomes {
                 guard let index = places[ExactText(outcome.key)] else { continue }
                 result.results[index].runs = outcome.isGood
-                result.results[index].note = outcome.text
+                result.results[index].note = Self.explain(outcome.text, jobs.dropFirst(index).first)
                 table.add(Self.cells(result.results[index]))
             }
             if !self.json { Output.lines(of: &table) }
@@ -84,13 +104,10 @@ struct DeclaringOptions: ParsableArguments {
     private static func look(
         _ keys: [String], _ client: APIClient
     ) throws -> [String: KeyDocument] {
+        guard keys.count <= 20 else { return try Self.all(client) }
         var documents: [String: KeyDocument] = [:]
-        if keys.count <= 20 {
-            for key in keys {
-                documents[key] = try client.whereis(Key(key), WhereisQuestion(stale: true))
-            }
-        } else {
-            try client.eachPage(of: nil) { page in for key in page { documents[key.key] = key } }
+        for key in keys {
+            documents[key] = try client.whereis(Key(key), WhereisQuestion(stale: true))
         }
         return documents
     }

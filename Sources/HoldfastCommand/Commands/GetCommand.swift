@@ -70,7 +70,7 @@ struct GetCommand: ParsableCommand {
         var heard: [KeyDocument] = []
         try client.eachPage(of: nil, withJobs: self.stale) { keys in
             // Every other key is a lock.
-            heard += keys.filter { $0.wanted != .absent }
+            heard += keys.filter { $0.wanted != .absent && !MadeUpKeys.contains($0.key) }
         }
         guard !self.stale else { return heard }
         // A key may have been deleted meanwhile.

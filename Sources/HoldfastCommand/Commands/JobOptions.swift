@@ -57,14 +57,14 @@ struct JobOptions: ParsableArguments {
         return JobDocument(try JobDocument(spec).spec())
     }
 
-    private static func absolute(_ path: String) throws(CommandFailure) -> String {
+    static func absolute(_ path: String) throws(CommandFailure) -> String {
         if path.hasPrefix("/") { return path }
         let directory = try Self.presentDirectory()
         let plain = path.hasPrefix("./") ? String(path.dropFirst(2)) : path
         return directory == "/" ? "/\(plain)" : "\(directory)/\(plain)"
     }
 
-    private static func presentDirectory() throws(CommandFailure) -> String {
+    static func presentDirectory() throws(CommandFailure) -> String {
         try ExactInput.presentDirectory(
             next: "name one with --directory, and the command by its whole path")
     }
@@ -76,7 +76,7 @@ struct JobOptions: ParsableArguments {
         return value
     }
 
-    private static func variable(_ text: String) throws -> EnvironmentVariable {
+    static func variable(_ text: String) throws -> EnvironmentVariable {
         let (name, value) = try Self.pair(text)
         return EnvironmentVariable(name: name, value: value)
     }

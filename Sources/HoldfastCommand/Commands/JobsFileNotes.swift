@@ -18,7 +18,19 @@ extension JobsFile {
 
 extension Output {
     /// Prints notes on what is allowed, but perhaps not meant.
-    static func notes(_ notes: [Problem]) {
-        for note in notes.sorted() { Self.error(Words.spoken("\(note) (a note, not a mistake)")) }
+    ///
+    /// Of many that differ only in names and numbers the first one is printed, with a count.
+    static func notes(_ notes: [Problem], all: Bool = false) {
+        let kinds = Dictionary(grouping: notes.sorted()) { note in
+            note.message.split(separator: "'", omittingEmptySubsequences: false).enumerated()
+                .flatMap { $0 % 2 == 0 ? $1.filter(\.isLetter) : "" }
+        }
+        let shown = kinds.values.flatMap { kind in
+            all || kind.count <= 3 ? kind.map { ($0, 0) } : [(kind[0], kind.count - 1)]
+        }
+        for (note, more) in shown.sorted(by: <) {
+            let others = more == 0 ? "" : "; 'holdfast check --all-notes' has \(more) more like it"
+            Self.error(Words.spoken("\(note) (a note, not a mistake\(others))"))
+        }
     }
 }

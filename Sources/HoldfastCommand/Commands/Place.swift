@@ -35,6 +35,8 @@ enum Place {
                     exitStatus: .negative)
             }
             outcome = "has finished: \(Words.ending(last))"
+        } else if document.state == .waiting, let tasks = document.tasks {
+            outcome = "takes tasks" + (tasks.note.map { ", but \($0)" } ?? "")
         } else if document.state == .waiting, let span = document.nextTickIn {
             outcome = "runs at its next tick, in \(Words.span(span))"
         } else {

@@ -91,10 +91,16 @@ package struct Rollout {
             return (true, "runs on \(document.host ?? "?") (pid \(document.pid ?? 0))")
         case .stopped:
             return (true, document.reason.map { "is not started: \($0)" } ?? "stays stopped")
+        case .waiting where document.tasks != nil:
+            return (document.tasks?.note == nil, document.tasks?.note ?? "takes tasks")
         case .waiting where document.nextTickIn != nil && failure == nil:
             return (true, "runs at its next tick, in \(Words.span(document.nextTickIn ?? 0))")
         case .waiting where document.reason?.hasPrefix("paused") == true && failure == nil:
             return (true, "is \(Words.spoken(document.reason ?? "paused"))")
+        case .waiting
+        where failure == nil && document.last?.how == .exited && document.last?.code == 0
+            && document.last?.token ?? 0 > key.token:
+            return (true, "exited 0 on \(document.last?.host ?? "?"), and is started again")
         case .finished where failure == nil:
             return (
                 true, document.last.map { "has finished: \(Words.ending($0))" } ?? "has finished"

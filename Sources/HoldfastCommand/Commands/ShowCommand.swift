@@ -45,7 +45,7 @@ struct ShowCommand: ParsableCommand {
         let events = (try? client.events(query).events) ?? []
         if !events.isEmpty { title("Events") }
         for event in events { Output.line(EventsCommand.line(event, past.clock, style)) }
-        if document.job != nil {
+        if document.job != nil, document.tasks == nil {
             title("Last output")
             // Who may not read it is told so, and has seen the rest.
             do throws(APIFailure) {
@@ -102,11 +102,12 @@ struct ShowCommand: ParsableCommand {
     }
 
     static func conclude(_ document: KeyDocument) throws {
+        if document.trouble != nil { throw ExitCode(ExitStatusCode.negative.rawValue) }
         switch document.state {
         case .failed: throw ExitCode(ExitStatusCode.negative.rawValue)
         case .waiting, .finished:
             if document.last?.failed == true { throw ExitCode(ExitStatusCode.negative.rawValue) }
-            if document.nextTickIn == nil, document.state == .waiting {
+            if document.nextTickIn == nil, document.tasks == nil, document.state == .waiting {
                 throw ExitCode(ExitStatusCode.notRunning.rawValue)
             }
         case .stopped, .unknown: throw ExitCode(ExitStatusCode.notRunning.rawValue)

@@ -1,5 +1,6 @@
 internal import ArgumentParser
 internal import HoldfastAPI
+internal import HoldfastCalendar
 internal import HoldfastCore
 
 /// How a command that changes a schedule prints the result.
@@ -11,7 +12,9 @@ struct TickChangeOptions: ParsableArguments {
         if self.json {
             try Output.json(timer)
         } else {
-            Output.line(Words.spoken(text))
+            let clock = SpokenTime.of(zone: timer.zone)
+            if clock.rewrite(text) != text { clock.mentionZone() }
+            Output.line(Printable.text(clock.rewrite(text)))
         }
     }
 }
@@ -102,7 +105,7 @@ struct ResumeCommand: ParsableCommand {
 
     func run() throws {
         let timer = try self.connection.client().change(self.key, .resume)
-        let next = timer.next.map { "; its next tick is \(Words.spoken($0))" } ?? ""
+        let next = timer.next.map { "; its next tick is \($0)" } ?? ""
         try self.options.show(timer, "'\(self.key)' goes by its schedule\(next)")
     }
 }

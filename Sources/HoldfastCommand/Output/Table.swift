@@ -102,6 +102,9 @@ package struct Table: Sendable {
             self.widths =
                 self.leastWidths.isEmpty
                 ? [Int](repeating: 0, count: self.titles.count) : self.leastWidths
+            if let width = style.width {
+                self.widths[0] = max(self.titles[0].count, min(self.widths[0], width / 3))
+            }
         }
         self.widths = Self.widths(self.widths, all, style)
         return all.flatMap { self.lines(of: $0, style) }

@@ -19,10 +19,12 @@ package struct BucketName: Hashable, Comparable, Sendable, CustomStringConvertib
     package static let runs = BucketName(known: ".runs")
     /// What somebody was told of jobs that fail.
     package static let alarms = BucketName(known: ".alarms")
+    /// The tasks of all queues.
+    package static let tasks = BucketName(known: ".tasks")
 
     /// Those of Holdfast itself that hold entries.
     fileprivate static let own = [
-        Self.sequences, Self.invitations, Self.declarations, Self.alarms, Self.runs,
+        Self.sequences, Self.invitations, Self.declarations, Self.alarms, Self.runs, Self.tasks,
     ]
 
     /// Whether it belongs to Holdfast itself.

@@ -64,12 +64,16 @@ extension ByteWriter {
         self.write(leftOverCount)
     }
 
-    mutating func write(_ spec: JobSpec) {
-        self.write(list: spec.command) { $0.write($1) }
-        self.write(list: spec.environment) {
+    mutating func write(_ environment: [EnvironmentVariable]) {
+        self.write(list: environment) {
             $0.write($1.name)
             $0.write($1.value)
         }
+    }
+
+    mutating func write(_ spec: JobSpec) {
+        self.write(list: spec.command) { $0.write($1) }
+        self.write(spec.environment)
         self.write(spec.directory) { $0.write($1) }
         self.write(spec.user) { $0.write($1) }
         self.write(spec.group) { $0.write($1) }
@@ -79,14 +83,17 @@ extension ByteWriter {
         self.write(spec.restart, spec.number)
         self.write(spec.stop.signal)
         self.write(spec.stop.grace)
-        let flags =
-            (spec.leftOvers == nil ? 0 : LaterField.flag)
-            | (spec.watch.isEmpty ? 0 : LaterField.secondFlag)
-            | (spec.port == nil ? 0 : LaterField.thirdFlag)
+        var flags: UInt8 = spec.leftOvers == nil ? 0 : LaterField.flag
+        if !spec.watch.isEmpty { flags |= LaterField.watch }
+        if spec.port != nil { flags |= LaterField.port }
+        if spec.queue != nil { flags |= LaterField.queue }
+        if spec.task != nil { flags |= LaterField.task }
         self.write(spec.onQuorumLoss.rawValue | flags)
         if let leftOvers = spec.leftOvers { self.write(leftOvers.rawValue) }
         if !spec.watch.isEmpty { self.write(spec.watch) }
         if let port = spec.port { self.write(port) }
+        if let queue = spec.queue { self.write(queue) }
+        if let task = spec.task { self.write(task) }
         self.write(spec.freezeLimit) { $0.write($1) }
         self.write(spec.logs.fileBytes)
         self.write(
@@ -137,8 +144,10 @@ extension ByteWriter {
 private enum LaterField {
     static let flag: UInt8 = 0x80
     /// The marks of other such fields.
-    static let secondFlag: UInt8 = 0x40
-    static let thirdFlag: UInt8 = 0x20
+    static let watch: UInt8 = 0x40
+    static let port: UInt8 = 0x20
+    static let queue: UInt8 = 0x10
+    static let task: UInt8 = 0x08
 }
 
 extension ByteReader {
@@ -208,12 +217,7 @@ extension ByteReader {
         let command = try self.texts(limit: Limits.argumentCount)
         guard !command.isEmpty else { throw .unknown }
         var spec = JobSpec(command: command)
-        spec.environment = try self.list(limit: Limits.environmentCount) {
-            (r) throws(MalformedBytes) in
-            EnvironmentVariable(
-                name: try r.text(limit: Limits.commandBytes),
-                value: try r.text(limit: Limits.commandBytes))
-        }
+        spec.environment = try self.environment()
         spec.directory = try self.shortText()
         spec.user = try self.shortText()
         spec.group = try self.shortText()
@@ -228,12 +232,14 @@ extension ByteReader {
         let byte = try self.byte()
         guard
             let onQuorumLoss = QuorumLossAction(
-                rawValue: byte & ~LaterField.flag & ~LaterField.secondFlag & ~LaterField.thirdFlag)
+                rawValue: byte & (LaterField.task - 1))
         else { throw .unknown }
         spec.onQuorumLoss = onQuorumLoss
         if byte & LaterField.flag != 0 { spec.leftOvers = try self.tag() }
-        if byte & LaterField.secondFlag != 0 { spec.watch = try self.watch() }
-        if byte & LaterField.thirdFlag != 0 { spec.port = try self.jobPort() }
+        if byte & LaterField.watch != 0 { spec.watch = try self.watch() }
+        if byte & LaterField.port != 0 { spec.port = try self.jobPort() }
+        if byte & LaterField.queue != 0 { spec.queue = try self.queuePolicy() }
+        if byte & LaterField.task != 0 { spec.task = try self.slotTask() }
         spec.freezeLimit = try self.optional { (r) throws(MalformedBytes) in try r.configured() }
         spec.logs = try self.logPolicy()
         guard hasSchedule else { return spec }
@@ -274,13 +280,21 @@ extension ByteReader {
         return Dictionary(uniqueKeysWithValues: values)
     }
 
-    private mutating func texts(limit: Int) throws(MalformedBytes) -> [String] {
+    mutating func environment() throws(MalformedBytes) -> [EnvironmentVariable] {
+        try self.list(limit: Limits.environmentCount) { (r) throws(MalformedBytes) in
+            EnvironmentVariable(
+                name: try r.text(limit: Limits.commandBytes),
+                value: try r.text(limit: Limits.commandBytes))
+        }
+    }
+
+    mutating func texts(limit: Int) throws(MalformedBytes) -> [String] {
         try self.list(limit: limit) { (r) throws(MalformedBytes) in
             try r.text(limit: Limits.commandBytes)
         }
     }
 
-    private mutating func shortText() throws(MalformedBytes) -> String? {
+    mutating func shortText() throws(MalformedBytes) -> String? {
         try self.optional { (r) throws(MalformedBytes) in try r.text(limit: Limits.textBytes) }
     }
 

@@ -33,6 +33,10 @@ package struct JobSpec: Hashable, Sendable {
     package var watch = JobWatch()
     /// `nil`: nobody reaches it by way of Holdfast.
     @Boxed package var port: JobPort?
+    /// There if this declares a queue.
+    @Boxed package var queue: QueuePolicy?
+    /// There if this is what a slot of a queue runs.
+    @Boxed package var task: SlotTask?
 
     package init(
         command: [String], environment: [EnvironmentVariable] = [], directory: String? = nil,

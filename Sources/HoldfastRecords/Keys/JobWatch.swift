@@ -82,7 +82,7 @@ extension KeyRecord {
                 ending.outcome == .failed ? .failed : .lost, token: ending.token, host: ending.host,
                 ending.how.text(by: ending.cause))
         }
-        return self.overdue(job.spec.watch, at: now) ?? self.waiting(at: now)
+        return self.overdue(at: now) ?? self.waiting(at: now)
     }
 
     private var isRunning: Bool { if case .running? = self.holder?.phase { true } else { false } }
@@ -107,8 +107,11 @@ extension KeyRecord {
             .flatMap { if case .ended(let ending) = $0.how { ending } else { nil } }
     }
 
-    private func overdue(_ watch: JobWatch, at now: WallTime) -> KeyTrouble? {
-        guard let span = watch.expectedEvery, self.isScheduled || !self.isRunning else {
+    /// That the job has not run well for longer than is expected.
+    package func overdue(at now: WallTime) -> KeyTrouble? {
+        guard let job, job.isWanted, let span = job.spec.watch.expectedEvery,
+            self.isScheduled || !self.isRunning
+        else {
             return nil
         }
         let ends = (self.schedule?.fates ?? []).compactMap { fate -> WallTime? in
@@ -138,9 +141,22 @@ extension KeyRecord {
     /// Whether it is certain that the key does what it is for.
     package func isWell(at now: WallTime) -> Bool {
         guard let job = self.job, job.isWanted else { return false }
+        if job.spec.queue != nil { return true }
         if job.spec.schedule != nil { return self.lastTickEnding?.outcome == .succeeded }
         guard self.isRunning else { return self.last?.outcome == .succeeded }
         return self.restarts == 0 || self.isSettled(at: now)
+    }
+}
+
+extension QueuedTask {
+    /// Why somebody should look at this task, beside so many others.
+    package func trouble(_ id: Key, others: Int = 0) -> KeyTrouble? {
+        guard self.phase == .failed || self.phase == .held, let last = self.attempts.last?.ending
+        else { return nil }
+        return KeyTrouble(
+            self.phase == .held ? .held : .failed, token: last.token, host: last.session.host,
+            "task '\(id)' \(self.phase == .held ? "is held" : "has failed"): \(last.how.text(by: last.cause))"
+                + (others > 0 ? "; \(others) more before it" : ""))
     }
 }
 

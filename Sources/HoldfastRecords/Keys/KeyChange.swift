@@ -101,12 +101,16 @@ package enum KeyChange: Hashable, Sendable {
         to record: KeyRecord?, counter: UInt64, isClosed: (SessionID) -> Bool
     ) -> Result {
         var next = record ?? KeyRecord()
+        if next.task != nil, self.wouldUpsetSlot { return .keep(.declared) }
         switch self {
         case .declare(let spec, let request):
             guard next.forgetLock(isClosed) else { return .keep(.locked) }
             return Self.declare(spec, request, isTransient: false, counter: counter, &next)
         case .run(let spec, let request):
             guard next.forgetLock(isClosed) else { return .keep(.locked) }
+            if let task = spec.task { return next.taking(task, spec, request, counter: counter) }
+            // A queue takes the place of nothing, and nothing takes its place.
+            if let job = next.job, spec.queue ?? job.spec.queue != nil { return .keep(.declared) }
             if next.isRunWanted, next.holder != nil { return .keep(.running) }
             if next.isRunWanted, next.delay == .zero, next.job?.isTransient == true,
                 next.job?.spec == spec
@@ -184,6 +188,15 @@ package enum KeyChange: Hashable, Sendable {
             guard next.mayMove else { return .keep(.notWanted) }
             next.destination = host
             return .write(next)
+        }
+    }
+
+    /// C11: whether it would run the task of a slot again, or have the slot forget its turn.
+    private var wouldUpsetSlot: Bool {
+        switch self {
+        case .declare, .remove, .start, .restart, .schedule: true
+        case .run(let spec, _): spec.task == nil
+        case .stop, .claim, .started, .vacate, .reap, .lock, .move: false
         }
     }
 
@@ -286,6 +299,7 @@ package enum KeyChange: Hashable, Sendable {
         // P12: strictly greater than every token before it.
         // mutant p12TokenRises: true
         guard counter > next.token else { return .needsCounter(above: next.token) }
+        if let floor = next.task?.floor, counter <= floor { return .needsCounter(above: floor) }
         next.token = counter
         next.holder = Holder(
             session: session, nonce: nonce, phase: .starting, generation: job.generation,

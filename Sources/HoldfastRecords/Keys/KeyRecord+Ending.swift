@@ -27,6 +27,8 @@ extension KeyRecord {
         case .fenced, .hostEnding:
             self.afterLoss(job)
         }
+        // C11: whether a task runs again is for its queue to say.
+        if job.spec.task != nil { self.rest = .finished }
         if vacancy.how == .neverStarted {
             // Nothing was executed, so the job is still to run, whatever its policy.
             self.rest = .none
@@ -88,7 +90,7 @@ extension KeyRecord {
     }
 
     /// `delay`, doubled with each failure, up to `maximumDelay`.
-    private static func delay(after restarts: UInt32, _ policy: RestartPolicy) -> Duration {
+    static func delay(after restarts: UInt32, _ policy: RestartPolicy) -> Duration {
         var delay = policy.delay
         for _ in 0..<min(restarts, 62) where delay < policy.maximumDelay { delay += delay }
         return min(delay, max(policy.delay, policy.maximumDelay))

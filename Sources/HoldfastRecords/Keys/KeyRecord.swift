@@ -54,7 +54,7 @@ package struct KeyRecord: Hashable, Sendable {
     /// Whether some host should run the key, if nobody does.
     package var isRunWanted: Bool {
         guard let job = self.job else { return false }
-        guard job.isWanted, self.rest == .none else { return false }
+        guard job.isWanted, self.rest == .none, job.spec.queue == nil else { return false }
         return job.spec.schedule == nil || self.schedule?.isRunWanted == true
     }
 

@@ -143,6 +143,12 @@ final class SocketEnd: ChannelDuplexHandler, StreamEnd {
 
     func handlerRemoved(context: ChannelHandlerContext) {
         self.context = nil
+        // NIO tells of the second end of a socket only by closing it.
+        if self.hasHeardAll, self.pendingWrites == 0, !self.hasSaidAll, !self.isBroken,
+            !self.isClosed
+        {
+            self.say(.end)
+        }
         self.end()
     }
 

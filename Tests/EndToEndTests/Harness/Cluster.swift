@@ -26,6 +26,8 @@ final class Cluster {
         var isNetworked = false
         /// Gives each host a disk of its own, which can stall.
         var canStall = false
+        /// Gives each host a loopback address of its own for the ports of jobs.
+        var hasPorts = false
     }
 
     let scratch: Scratch
@@ -119,6 +121,7 @@ final class Cluster {
         return """
             name: \(name ?? host.name)
             listen: \(host.address)
+            \(self.options.hasPorts ? "ports: 127.0.0.\(host.name.dropFirst())" : "")
             \(self.options.userID == nil ? "users: any" : "")
             lease: {\(lease.joined(separator: ", "))}
             labels: {zone: z\(host.name.dropFirst())}

@@ -1,4 +1,5 @@
 import Glibc
+import Testing
 
 /// A command of `holdfast` that ended, and what it printed on both outputs.
 struct CommandRun {
@@ -39,5 +40,35 @@ extension Cluster {
         return try .of(
             program: (host.namespace?.prefix ?? []) + ["/bin/bash", "-c", start + script],
             socket: host.socket, self.scratch, limit: limit)
+    }
+}
+
+extension Cluster {
+    /// Runs a script, which is to end with this status and to print these texts.
+    @discardableResult
+    func type(
+        _ script: String, at host: TestHost? = nil, status: Int32 = 0, says texts: String...,
+        sourceLocation: SourceLocation = #_sourceLocation
+    ) throws -> String {
+        let run = try self.shell(script, at: host, limit: 180)
+        #expect(
+            run.status == status && texts.allSatisfy(run.output.contains),
+            "\(script): \(run.status), \(run.output)", sourceLocation: sourceLocation)
+        return run.output
+    }
+
+    /// Runs a script until it succeeds.
+    func until(_ script: String, at host: TestHost? = nil, within limit: Double = 60) throws {
+        try Instant.wait(limit, every: 0.2, until: script) {
+            try self.shell(script, at: host).status == 0
+        }
+    }
+
+    /// Kills a host, and has it serve again after a pause.
+    func crash(_ host: TestHost, for pause: Double = 0) throws {
+        host.kill()
+        Instant.pause(pause)
+        try host.start()
+        try self.waitUntilServing(within: 60)
     }
 }

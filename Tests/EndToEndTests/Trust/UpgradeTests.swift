@@ -34,6 +34,12 @@ extension EndToEndTests {
                     host.programs.agent = Programs.agent
                     try host.startAgent()
                     try cluster.waitUntilServing()
+                    let new = "holdfast queue add new -- true"
+                    if index < 2 {
+                        try cluster.type(new, at: host, status: 75, says: "is older")
+                    } else {
+                        try cluster.until(new, at: host)
+                    }
                     for (number, other) in cluster.hosts.enumerated() {
                         let put = try CommandRun.of(
                             ["kv", "put", "k\(index).\(number)", "x"], socket: other.socket,

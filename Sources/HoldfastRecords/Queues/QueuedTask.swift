@@ -1,0 +1,188 @@
+package import HoldfastCore
+
+/// A command that is kept until it is done: the value of its entry (C11).
+package struct QueuedTask: Hashable, Sendable {
+    /// The one place at which a task may run next.
+    package struct Assignment: Hashable, Sendable {
+        package var slot: UInt16
+        /// Counts the tasks of that slot.
+        package var turn: UInt64
+        /// The token that the entry had while the task waited: no other assignment of its name has the same.
+        package var ticket: Token
+    }
+
+    package enum Phase: Hashable, Sendable {
+        case waiting
+        case assigned(Assignment, isDropped: Bool)
+        case done
+        /// Its last retry has failed.
+        case failed
+        /// It was lost with its host, and is to run at most once.
+        case held
+    }
+
+    package struct Attempt: Hashable, Sendable {
+        package var assignment: Assignment
+        package var ending: Ending
+    }
+
+    /// How many bytes a new task may have; the rest of its entry is for its attempts.
+    package static let byteLimit = 32 * 1024
+    package static let priorities: ClosedRange<Int8> = -100...100
+    private static let attemptLimit = 10
+    private static let format: UInt8 = 1
+
+    package var phase = Phase.waiting
+    @Exact package var command: [String]
+    package var environment: [EnvironmentVariable]
+    /// Unless the queue names one.
+    @Exact package var directory: String?
+    /// Higher ones go first.
+    package var priority: Int8
+    package var added: WallTime
+    /// When it may run next, by the cluster's clock.
+    package var due: WallTime
+    /// Since it was added, or retried by hand.
+    package var failureCount: UInt32 = 0
+    package var attemptCount: UInt64 = 0
+    /// The last ones, oldest first.
+    package var attempts: [Attempt] = []
+
+    package init(
+        command: [String], environment: [EnvironmentVariable] = [], directory: String? = nil,
+        priority: Int8 = 0, added: WallTime, delay: Duration = .zero
+    ) {
+        self.command = command
+        self.environment = environment
+        self.directory = directory
+        self.priority = priority
+        self.added = added
+        self.due = Self.time(delay, after: added)
+    }
+
+    package var assignment: Assignment? {
+        if case .assigned(let assignment, _) = self.phase { assignment } else { nil }
+    }
+
+    package var isDropped: Bool { if case .assigned(_, true) = self.phase { true } else { false } }
+
+    /// The task once its assignment is over; `nil` if it was dropped.
+    ///
+    /// Without an ending it has not run.
+    func settled(_ ending: Ending?, _ queue: QueuePolicy, at now: WallTime) -> QueuedTask? {
+        guard let assignment, !self.isDropped else { return nil }
+        var next = self
+        next.phase = .waiting
+        guard let ending, ending.how != .neverStarted else { return next }
+        next.attempts =
+            self.attempts.suffix(Self.attemptLimit - 1) + [
+                Attempt(assignment: assignment, ending: ending)
+            ]
+        next.attemptCount += 1
+        switch ending.outcome {
+        case .succeeded: next.phase = .done
+        case .interrupted: if queue.delivery == .atMostOnce { next.phase = .held }
+        case .failed, .none:
+            let backOff = RestartPolicy(delay: queue.delay, maximumDelay: queue.maximumDelay)
+            next.due = Self.time(KeyRecord.delay(after: self.failureCount, backOff), after: now)
+            if self.failureCount < queue.retries {
+                next.failureCount += 1
+            } else {
+                next.phase = .failed
+            }
+        }
+        return next
+    }
+
+    private static func time(_ span: Duration, after time: WallTime) -> WallTime {
+        WallTime(milliseconds: time.milliseconds + span.wholeNanoseconds / 1_000_000)
+    }
+
+    /// What is launched for it, with the fields of its queue.
+    package func job(in queue: JobSpec) -> JobSpec {
+        var spec = queue
+        let own = Set(self.environment.map { ExactText($0.name) })
+        spec.environment =
+            (queue.environment.filter { !own.contains(ExactText($0.name)) } + self.environment)
+            .sorted { ExactText($0.name) < ExactText($1.name) }
+        (spec.command, spec.directory) = (self.command, queue.directory ?? self.directory)
+        (spec.queue, spec.watch, spec.restart) = (nil, JobWatch(), RestartPolicy(condition: .never))
+        return spec
+    }
+
+    // MARK: Bytes
+
+    package var bytes: [UInt8] {
+        var out = ByteWriter()
+        out.write(Self.format)
+        out.write(list: self.command) { $0.write($1) }
+        out.write(self.environment)
+        out.write(self.directory) { $0.write($1) }
+        out.write(self.priority)
+        out.write(self.added)
+        out.write(self.due)
+        out.write(self.failureCount)
+        out.write(self.attemptCount)
+        out.write(list: self.attempts) {
+            $0.write($1.assignment)
+            $0.write($1.ending)
+        }
+        switch self.phase {
+        case .waiting: out.write(UInt8(1))
+        case .assigned(let assignment, let isDropped):
+            out.write(UInt8(2))
+            out.write(assignment)
+            out.write(isDropped)
+        case .done: out.write(UInt8(3))
+        case .failed: out.write(UInt8(4))
+        case .held: out.write(UInt8(5))
+        }
+        return out.bytes
+    }
+
+    package init(bytes: [UInt8]) throws(MalformedBytes) {
+        var input = ByteReader(bytes)
+        guard try input.byte() == Self.format else { throw .unknown }
+        self.init(
+            command: try input.texts(limit: Limits.argumentCount),
+            environment: try input.environment(), directory: try input.shortText(),
+            priority: try input.integer(in: Self.priorities), added: try input.wallTime())
+        guard !self.command.isEmpty else { throw .unknown }
+        self.due = try input.wallTime()
+        self.failureCount = try input.integer()
+        self.attemptCount = try input.ordinal()
+        self.attempts = try input.list(limit: Self.attemptLimit) { (r) throws(MalformedBytes) in
+            Attempt(assignment: try r.assignment(), ending: try r.ending())
+        }
+        switch try input.byte() {
+        case 1: self.phase = .waiting
+        case 2: self.phase = .assigned(try input.assignment(), isDropped: try input.bool())
+        case 3: self.phase = .done
+        case 4: self.phase = .failed
+        case 5: self.phase = .held
+        default: throw .unknown
+        }
+        try input.finish()
+    }
+}
+
+extension EntryRecord {
+    /// Its value as a task.
+    package var task: QueuedTask? { self.value.flatMap { try? QueuedTask(bytes: $0) } }
+}
+
+extension ByteWriter {
+    mutating func write(_ assignment: QueuedTask.Assignment) {
+        self.write(assignment.slot)
+        self.write(assignment.turn)
+        self.write(assignment.ticket)
+    }
+}
+
+extension ByteReader {
+    mutating func assignment() throws(MalformedBytes) -> QueuedTask.Assignment {
+        QueuedTask.Assignment(
+            slot: try self.integer(in: 1...QueuePolicy.slotLimit), turn: try self.ordinal(),
+            ticket: try self.ordinal())
+    }
+}

@@ -1,0 +1,83 @@
+internal import HoldfastAPI
+internal import HoldfastCore
+internal import NIOCore
+
+/// What a request asks of queues.
+enum QueueCall: Equatable, Sendable {
+    case list
+    case tasks(Key, KeyRange, Set<TaskDocument.State>)
+    case add(Key)
+    case task(TaskOrder, Key, of: Key, Set<TaskDocument.State>)
+
+    var changesThings: Bool {
+        switch self {
+        case .list, .tasks, .task(.show, _, _, _): false
+        case .add, .task: true
+        }
+    }
+}
+
+extension APIRoute {
+    private static let taskStates = Parameter(
+        name: "state", kind: .words(TaskDocument.State.allCases.map(\.rawValue)),
+        summary: "Only in one of these states.")
+
+    static let queues = [
+        Self(
+            method: "GET", path: "/v1/queues", summary: "The queues, and how many tasks they have.",
+            answer: .json(QueueList.self), read: { _, _ in .queues(.list) }),
+        Self(
+            method: "GET", path: "/v1/queues/{queue}/tasks",
+            summary: "A page of the tasks of a queue.",
+            parameters: Parameter.range + [Self.taskStates], answer: .json(TaskList.self),
+            read: { values, query throws(APIFailure) in
+                .queues(
+                    .tasks(
+                        try APICall.key(values[0]), try query.range(),
+                        try query.words("state", TaskDocument.State.self)))
+            }),
+        Self(
+            method: "POST", path: "/v1/queues/{queue}/tasks",
+            summary: "Add a task; the answer comes once a majority has it.",
+            body: .json(TaskRequest.self), answer: .json(TaskDocument.self),
+            read: { values, _ throws(APIFailure) in .queues(.add(try APICall.key(values[0]))) }),
+        Self.task(.show, "GET", "", "A task, asked of a quorum."),
+        Self.task(
+            .retry, "POST", "/retry",
+            "Run a task now that has failed, is held, or waits for its time."),
+        Self.task(.drop, "DELETE", "", "Forget a task; one that runs is stopped."),
+    ]
+
+    private static func task(
+        _ order: TaskOrder, _ method: String, _ verb: String, _ summary: String
+    ) -> Self {
+        Self(
+            method: method, path: "/v1/queues/{queue}/tasks/{task}" + verb, summary: summary,
+            parameters: [Self.taskStates], answer: .json(TaskDocument.self),
+            read: { values, query throws(APIFailure) in
+                .queues(
+                    .task(
+                        order, try APICall.key(values[1]), of: try APICall.key(values[0]),
+                        try query.words("state", TaskDocument.State.self)))
+            })
+    }
+}
+
+extension APIDispatch {
+    func perform(_ call: QueueCall, _ body: ByteBuffer) {
+        let backend = self.backend.queues
+        switch call {
+        case .list: backend.queues(self.reply())
+        case .tasks(let queue, let range, let states):
+            backend.tasks(of: queue, range, in: states, self.reply())
+        case .task(let order, let id, let queue, let states):
+            backend.perform(order, id, of: queue, in: states, self.reply())
+        case .add(let queue):
+            do throws(APIFailure) {
+                backend.add(try Self.read(TaskRequest.self, body), to: queue, self.reply())
+            } catch {
+                self.fail(error)
+            }
+        }
+    }
+}

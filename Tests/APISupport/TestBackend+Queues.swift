@@ -1,0 +1,23 @@
+package import HoldfastAPI
+package import HoldfastCore
+
+/// A host without queues.
+extension TestBackend: QueueBackend {
+    package func queues(_ answer: @escaping Answer<QueueList>) {
+        answer(.success(QueueList(queues: [])))
+    }
+
+    package func tasks(
+        of queue: Key, _ range: KeyRange, in states: Set<TaskDocument.State>,
+        _ answer: @escaping Answer<TaskList>
+    ) { answer(.failure(.unknownKey(queue))) }
+
+    package func add(
+        _ request: TaskRequest, to queue: Key, _ answer: @escaping Answer<TaskDocument>
+    ) { answer(.failure(.unknownKey(queue))) }
+
+    package func perform(
+        _ order: TaskOrder, _ id: Key, of queue: Key, in states: Set<TaskDocument.State>,
+        _ answer: @escaping Answer<TaskDocument>
+    ) { answer(.failure(.unknownKey(queue))) }
+}
