@@ -4,7 +4,10 @@ private let readers =
     getenv("HOLDFAST_FUZZ").flatMap { Reader.entrances[String(cString: $0)] } ?? []
 
 /// Tries one input, whose first byte chooses the decoder.
-private func tryInput(_ data: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
+///
+/// libFuzzer's own `main` asks for it by this name wherever the linker takes that in, used or not.
+@_cdecl("LLVMFuzzerTestOneInput")
+public func tryInput(_ data: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     guard let data, count > 0 else { return 0 }
     let reader = readers[Int(data[0]) % readers.count]
     let bytes = Array(UnsafeBufferPointer(start: data + 1, count: count - 1))
