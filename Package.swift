@@ -31,11 +31,13 @@ func program(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
         linkerSettings: released(["-Xlinker", "-s"]))
 }
 
+/// Never optimised themselves: that would take longer than they run.
 func tests(
     _ name: String, _ dependencies: [Target.Dependency], exclude: [String] = []
 ) -> Target {
     .testTarget(
-        name: name, dependencies: dependencies, exclude: exclude, swiftSettings: settings)
+        name: name, dependencies: dependencies, exclude: exclude,
+        swiftSettings: settings + [.unsafeFlags(["-Onone"])])
 }
 
 let argumentParser = Target.Dependency.product(
