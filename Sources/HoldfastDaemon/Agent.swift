@@ -383,6 +383,7 @@ private final class HostAPI {
         self.ports = ports
         port.onRelay = { bytes, host in
             if PortFrame.begins(bytes) { return ports.receive(bytes, from: host) }
+            if let probe = try? LockProbe(bytes: bytes) { return service.locks.take(probe) }
             guard ChangeNotice.begins(bytes) else { return relay.receive(bytes, from: host) }
             if let notice = try? ChangeNotice(bytes: bytes) { port.note(notice, from: host) }
         }

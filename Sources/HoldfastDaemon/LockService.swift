@@ -4,6 +4,7 @@ import HoldfastGuardCore
 import HoldfastLinux
 import HoldfastNode
 import HoldfastRecords
+import NIOCore
 
 /// Handles requests for locks: checks who may ask, and tells clients what the node decides.
 ///
@@ -12,6 +13,10 @@ package final class LockService: LockBackend {
     private struct Subscription {
         let key: Key
         let hold: AttachmentHold
+        /// The asker and its ancestors.
+        let around: [Int32]
+        /// In microseconds, of which the last digits are chance, so that no two are alike.
+        let since = WallClock.read().milliseconds * 1000 + .random(in: 0..<1000)
         var subscriber: Subscriber<LockDocument>
         /// Whether the client has been sent anything.
         var isOpen = false
@@ -26,6 +31,9 @@ package final class LockService: LockBackend {
     private var port: HostPort { self.answers.port }
     private var subscriptions: [LockID: Subscription] = [:]
     private var last: LockID = 0
+    private var isProbingDue = false
+    /// How many more probes may be passed on until the next are begun.
+    private var probeRoom = 0
 
     init(_ answers: HostAnswers, _ waits: KeyWaits) {
         self.answers = answers
@@ -47,7 +55,8 @@ package final class LockService: LockBackend {
         }
         self.last += 1
         let id = self.last
-        self.subscriptions[id] = Subscription(key: key, hold: request.hold, subscriber: subscriber)
+        self.subscriptions[id] = Subscription(
+            key: key, hold: request.hold, around: request.around, subscriber: subscriber)
         self.port.tell(.lock(.asked(id, request)))
         return { [weak self] in
             guard let self, let subscription = self.subscriptions[id] else { return }
@@ -116,6 +125,70 @@ package final class LockService: LockBackend {
         answer(.success(LockDocument(key: key.text, state: .held, id: id)))
     }
 
+    // MARK: Circles over several hosts
+
+    private var waiters: [LockID: Subscription] {
+        self.subscriptions.filter { $1.isOpen && $1.id == nil }
+    }
+
+    private func holder(of key: Key) -> LockHolder? {
+        self.port.view.keys[key]?.record.lock.flatMap { $0.permits == 1 ? $0.holders.first : nil }
+    }
+
+    private func probeSoon() {
+        guard !exchange(&self.isProbingDue, with: true) else { return }
+        self.port.loop.assumeIsolated().scheduleTask(in: .seconds(1)) {
+            self.isProbingDue = false
+            self.probeRoom = 256
+            let keys = Set(self.waiters.values.map(\.key))
+            for key in keys.shuffled().prefix(64) {
+                guard let holder = self.holder(of: key) else { continue }
+                self.send(LockProbe(from: .init(key: key, token: holder.token)), to: holder)
+            }
+            if !keys.isEmpty { self.probeSoon() }
+        }
+    }
+
+    private func send(_ probe: LockProbe, to holder: LockHolder) {
+        let host = holder.place.session.host
+        if host == self.port.host {
+            self.take(probe)
+        } else {
+            self.port.tell(.relay(probe.bytes, to: host))
+        }
+    }
+
+    /// As within one host only trees count: what a connection holds, another thread may give back.
+    func take(_ probe: LockProbe) {
+        guard self.isProbingDue, let last = probe.path.last, let own = self.holder(of: last.key),
+            own.token == last.token
+        else { return }
+        let nonce = own.place.nonce.description
+        guard
+            !self.subscriptions.values.contains(where: {
+                $0.hold == .processAlone && $0.id == nonce
+            })
+        else { return }
+        for (id, waiter) in self.waiters
+        where waiter.key != last.key && waiter.around.contains(own.place.processID) {
+            guard let holder = self.holder(of: waiter.key) else { continue }
+            let next = LockProbe.Holding(key: waiter.key, token: holder.token)
+            if next == probe.path[0], waiter.since >= probe.youngest {
+                self.port.tell(.lock(.abandoned(id)))
+                self.take(.refused(.circle(probe.path.map(\.key))), for: id)
+            } else if !probe.path.contains(next), probe.path.count < LockProbe.lengthLimit,
+                self.probeRoom > 0
+            {
+                var longer = probe
+                (longer.path, longer.youngest) = (
+                    probe.path + [next], max(probe.youngest, waiter.since)
+                )
+                self.probeRoom -= 1
+                self.send(longer, to: holder)
+            }
+        }
+    }
+
     // MARK: Who may ask
 
     private static let earlierCount = 64
@@ -124,6 +197,11 @@ package final class LockService: LockBackend {
         _ key: Key, _ question: LockQuestion, _ peer: PeerCredentials
     ) throws(APIFailure) -> LockRequest {
         let what = "cannot lock '\(key)' for process \(question.pid)"
+        guard !key.text.hasPrefix(SlotTask.prefix) else {
+            throw APIFailure(
+                status: 409, what: what, why: "keys that begin so belong to queues",
+                next: "choose another key", exit: .badData)
+        }
         let permits = question.permits ?? 1
         guard (1...Limits.lockPermitCount).contains(permits) else {
             throw .badRequest(
@@ -255,6 +333,7 @@ package final class LockService: LockBackend {
         let subscriber = subscription.subscriber
         switch news {
         case .queued(let ahead, let lock):
+            self.probeSoon()
             self.subscriptions[id]?.isOpen = true
             subscriber(
                 .element(

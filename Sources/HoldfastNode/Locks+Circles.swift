@@ -3,7 +3,8 @@ import HoldfastRecords
 
 /// Finds locks that are taken in opposite orders: the waiter that closes the circle is refused.
 ///
-/// Only trees of this host count, where a circle is certain. A tree holds as long as anything of it
+/// Only trees of this host count, where a circle is certain at once; agents find longer ones
+/// by probes. A tree holds as long as anything of it
 /// lives, so a waiter inside of it keeps it from giving back. What a connection holds, another
 /// thread may give back.
 extension Locks {

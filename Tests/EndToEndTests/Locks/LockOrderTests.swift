@@ -42,5 +42,22 @@ extension EndToEndTests {
                 #expect(order == living, "seed \(chance.seed)")
             }
         }
+
+        @Test(
+            "Of locks that three hosts take in a circle one is refused, and the others go on",
+            .timeLimit(.minutes(3)))
+        func circle() throws {
+            try Cluster.runFormed { cluster in
+                for (own, host) in cluster.hosts.enumerated() {
+                    let next = (own + 1) % 3
+                    try cluster.type(
+                        "(holdfast lock k\(own) -- sh -c 'touch \(own); until [ -e 0 -a -e 1 -a -e 2 ]; do sleep 0.1; done; holdfast lock k\(next) -- true'; echo $? >> ends) 2>> told &",
+                        at: host)
+                }
+                try cluster.until("[ $(wc -l < ends) = 3 ]")
+                try cluster.type(
+                    "sort ends; cat told", says: "0\n0\n75\n", "it would wait for ever")
+            }
+        }
     }
 }
