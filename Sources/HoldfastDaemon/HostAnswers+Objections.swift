@@ -8,10 +8,13 @@ extension HostAnswers {
     /// Why jobs can't be declared in this cluster, though each is right by itself.
     func objection(to jobs: [(Key, JobSpec)]) -> APIFailure? {
         for (key, job) in jobs {
-            let why =
+            var why =
                 key.text.hasPrefix(SlotTask.prefix)
                 ? "keys that begin so belong to queues"
                 : job.queue.flatMap { _ in QueuePolicy.objection(to: key) }
+            if job.queue == nil, self.port.view.tasks[key]?.isDone == false {
+                why = "a queue of this name still has tasks"
+            }
             if let why {
                 return APIFailure(
                     status: 409, what: "cannot declare '\(key)'", why: why,
@@ -47,16 +50,15 @@ extension HostAnswers {
         let keys = Set(jobs.map(\.0))
         var owners: [ExactText: Key] = [:]
         for (key, port) in self.port.view.ports where !keys.contains(key) {
-            owners[ExactText(port.name)] = key
+            for name in port.names { owners[ExactText(name)] = key }
         }
-        for (key, job) in jobs {
-            guard let name = job.port?.name else { continue }
+        for (key, name) in jobs.flatMap({ key, job in (job.port?.names ?? []).map { (key, $0) } }) {
             let other = owners.updateValue(key, forKey: ExactText(name))
             guard other != nil || owners.count > PortFrame.portLimit else { continue }
             return APIFailure(
                 status: 409, what: "cannot declare '\(key)'",
                 why: other.map { "'\($0)' is reached at \(name) already" }
-                    ?? "\(PortFrame.portLimit) jobs have a port already",
+                    ?? "\(PortFrame.portLimit) ports are in use already",
                 next: "choose another, or delete a job; nothing was changed", exit: .badData)
         }
         return nil

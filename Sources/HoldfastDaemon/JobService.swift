@@ -200,11 +200,22 @@ package final class JobService: JobBackend {
             if let lock = record?.lock {
                 return answer(.failure(.isLock("cannot tell the runs of '\(key)'", lock)))
             }
+            if record?.job?.spec.queue != nil {
+                return answer(.failure(Self.isQueue("cannot tell the runs of", key)))
+            }
             guard record?.isKnown == true || record?.schedule != nil || !self.port.hearsAll else {
                 return answer(.failure(.unknownKey(key)))
             }
             answer(.success(RunList(runs: runs.map(KeyDescriber.describe))))
         }
+    }
+
+    private static func isQueue(_ what: String, _ key: Key) -> APIFailure {
+        APIFailure(
+            status: 409, what: "\(what) '\(key)'", why: "it is a queue",
+            next:
+                "see 'holdfast queue ls \(Printable.shellWord(key.text))', and 'queue show' of a task",
+            exit: .badData)
     }
 
     private static func locked(_ what: String, _ locks: [(Key, LockState)]) -> APIFailure {
@@ -386,6 +397,10 @@ package final class JobService: JobBackend {
                     .isLock(
                         "there is no log of '\(key)'", lock,
                         next: "look where its command writes: only of jobs a log is kept")))
+            return {}
+        }
+        guard record.job?.spec.queue == nil else {
+            subscriber(.ended(Self.isQueue("there is no log of", key)))
             return {}
         }
         if let failure = refusal(record.job?.spec.user) {

@@ -45,7 +45,8 @@ struct KeyDescriber {
             wanted: record.job.map { $0.isWanted ? .running : .stopped } ?? .absent,
             restarts: UInt64(record.restarts), last: record.last.map(Self.describe))
         document.port = record.job?.spec.port?.name
-        if record.job?.spec.queue != nil {
+        if record.job?.spec.queue != nil || !record.isKnown && self.view.tasks[key]?.isDone == false
+        {
             (document.tasks, document.last) = (self.queue(key), nil)
         }
         document.trouble = self.trouble(key, record)

@@ -122,6 +122,29 @@ final class QueueService: QueueBackend {
         _ body: @escaping (_ isNew: Bool) -> Void
     ) {
         guard !self.port.view.queueKeys.contains(queue) else { return body(false) }
+        self.port.ask(.read(queue)) { response in
+            let what = "cannot add a task to '\(queue)'"
+            guard case .chosen(let record) = response else {
+                return refuse(self.answers.failure(what, .noQuorum))
+            }
+            guard record?.job?.spec.queue == nil else { return body(false) }
+            self.answers.lookAtAll(what, refuse) { self.declareAnew(queue, refuse, body) }
+        }
+    }
+
+    private func declareAnew(
+        _ queue: Key, _ refuse: @escaping (APIFailure) -> Void,
+        _ body: @escaping (_ isNew: Bool) -> Void
+    ) {
+        // They would run as another user, perhaps, and more than once.
+        guard
+            self.port.view.queueKeys.contains(queue) || self.port.view.tasks[queue]?.isDone != false
+        else {
+            return refuse(
+                Self.mistake(
+                    queue, "it was deleted, and still has tasks",
+                    "apply its file again, or drop them"))
+        }
         var spec = JobSpec(command: QueuePolicy.noCommand)
         spec.queue = QueuePolicy()
         if let failure = self.answers.objection(to: [(queue, spec)]) { return refuse(failure) }
@@ -281,7 +304,7 @@ extension KeyDescriber {
         (document.failed, document.held) = (index.failedCount, index.heldCount)
         if let job = self.view.keys[key]?.record.job, job.spec.queue != nil {
             if !self.candidates.contains(where: { Ranking.fits($0, job.spec.placement) }) {
-                document.note = "no host that is up fits"
+                document.note = "no host fits that is up and not drained"
             }
             if !job.isWanted { document.note = "stopped; 'holdfast start' lets it go on" }
         } else {

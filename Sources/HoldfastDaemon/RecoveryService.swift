@@ -15,6 +15,7 @@ package final class RecoveryService: RecoveryBackend {
     private var view: HostView { self.port.view }
     /// The backup that is on its way into this host.
     private var reader: BackupReader?
+    private var hasQueues = false
 
     /// Jobs start so long after the last lease: a host has to find that it may claim them.
     private static let claiming = Duration.seconds(1)
@@ -114,6 +115,7 @@ package final class RecoveryService: RecoveryBackend {
             }
             guard offset == 0 else { return self.take(bytes, at: offset, answer) }
             self.reader = BackupReader()
+            self.hasQueues = false
             self.ask(.restore([], longest: nil), Self.restoring) { failure in
                 if let failure { return answer(.failure(failure)) }
                 self.take(bytes, at: 0, answer)
@@ -157,9 +159,20 @@ package final class RecoveryService: RecoveryBackend {
             let ballot = Ballot(counter: row.counter, incarnation: row.incarnation)
             result.append(
                 Row(
-                    register: row.register, accepted: Accepted(ballot: ballot, value: row.value)))
+                    register: row.register,
+                    accepted: Accepted(ballot: ballot, value: self.value(of: row))))
         }
         return result
+    }
+
+    /// A queue comes back stopped: its tasks may have run since the backup.
+    private func value(of row: BackupFile.Row) -> [UInt8] {
+        guard row.register.bucket == RegisterID.keyBucket,
+            var record = try? KeyRecord(bytes: row.value), record.job?.spec.queue != nil
+        else { return row.value }
+        record.job?.isWanted = false
+        self.hasQueues = true
+        return record.bytes
     }
 
     private static func isReadable(_ row: BackupFile.Row) -> Bool {
@@ -195,11 +208,15 @@ package final class RecoveryService: RecoveryBackend {
                 self.reader = nil
                 self.whenVoting(within: head.longest + .seconds(10)) {
                     let date = Timestamp.text(head.at).prefix(19)
+                    let queues =
+                        self.hasQueues
+                        ? ". Its queues are stopped, as their tasks may have run since: see 'holdfast queue ls'"
+                        : ""
                     answer(
                         .success(
                             self.answers.membership(
                                 "\(name) runs with what \(head.name) had at \(date)Z: "
-                                    + "1 host, 1 vote")))
+                                    + "1 host, 1 vote\(queues)")))
                 }
             }
         }

@@ -105,8 +105,10 @@ extension Node {
     /// Whether a next run is to follow at once; a loss is written down also where no host fits for that.
     private func isToBeClaimed(_ record: KeyRecord) -> Bool {
         guard record.isRunWanted, let placement = record.job?.spec.placement else { return false }
-        return record.holder == nil || placement.require.isEmpty
-            || self.presentHosts.contains { Ranking.fits($0, placement) }
+        guard record.holder != nil else { return true }
+        return record.task == nil
+            && (placement.require.isEmpty
+                || self.presentHosts.contains { Ranking.fits($0, placement) })
     }
 
     /// How many hosts are to try before this one; `nil`: this host doesn't.

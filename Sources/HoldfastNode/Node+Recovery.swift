@@ -18,7 +18,7 @@ struct Rescue: Sendable {
 /// every lease has ended that the lost voters may have given; then it grows as any cluster does.
 extension Node {
     /// Ballots, and so tokens, go on by so much higher: the lost voters may have counted on.
-    private static let leap: UInt64 = 1 << 40
+    private static let leap = Limits.recoveryLeap
 
     /// A recovery that waits for the rows of the other voters that are left.
     struct Recovery: Sendable {

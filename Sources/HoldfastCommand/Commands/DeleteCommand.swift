@@ -52,6 +52,11 @@ struct DeleteCommand: ParsableCommand {
     private func deleteOne(_ key: Key, _ client: APIClient) throws {
         let document = try client.delete(key)
         if self.json { try Output.json(document) }
+        if document.tasks != nil {
+            Output.error(
+                "holdfast: its tasks stay, and no more of them start; see 'holdfast queue ls \(Printable.shellWord(key.text))'"
+            )
+        }
         guard let host = document.host else { return }
         Output.error(
             "holdfast: \(Printable.shellWord(key.text)) is deleted; its run on "

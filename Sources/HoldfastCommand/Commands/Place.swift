@@ -77,6 +77,7 @@ enum Place {
         case .stopped, .finished: "start it with 'holdfast start \(key)'"
         case .failed where !hasRun: "mend that, then 'holdfast start \(key)'"
         case .failed: "see 'holdfast logs \(key)', then 'holdfast start \(key)'"
+        case .waiting where document.tasks != nil: "see 'holdfast queue ls \(key)'"
         case .waiting where !hasRun: "mend that: it is tried again by itself"
         case .waiting: "wait for it with --wait, or see 'holdfast logs \(key)'"
         case .starting, .running, .locked, .stopping: "try again, or wait for it with --wait"

@@ -17,6 +17,12 @@ package struct JobPort: Hashable, Sendable {
 
     package init(_ place: Place) { self.place = place }
 
+    /// Its name, and the port at which the job itself always listens.
+    package var names: [String] {
+        guard case .port(_, let target?) = self.place else { return [self.name] }
+        return [self.name, "\(target)"]
+    }
+
     /// The port, or the name of the socket: no two jobs can have the same.
     package var name: String {
         switch self.place {

@@ -299,6 +299,11 @@ package enum KeyChange: Hashable, Sendable {
         // P12: strictly greater than every token before it.
         // mutant p12TokenRises: true
         guard counter > next.token else { return .needsCounter(above: next.token) }
+        // C11: what was handed out before a recovery may have gone on to another slot.
+        if let task = next.task, counter >= task.assignment.ticket + Limits.recoveryLeap {
+            next.job?.isWanted = false
+            return .write(next)
+        }
         if let floor = next.task?.floor, counter <= floor { return .needsCounter(above: floor) }
         next.token = counter
         next.holder = Holder(

@@ -82,6 +82,8 @@ package struct QueuedTask: Hashable, Sendable {
         switch ending.outcome {
         case .succeeded: next.phase = .done
         case .interrupted: if queue.delivery == .atMostOnce { next.phase = .held }
+        // Somebody has stopped it.
+        case .none where queue.delivery == .atMostOnce: next.phase = .held
         case .failed, .none:
             let backOff = RestartPolicy(delay: queue.delay, maximumDelay: queue.maximumDelay)
             next.due = Self.time(KeyRecord.delay(after: self.failureCount, backOff), after: now)

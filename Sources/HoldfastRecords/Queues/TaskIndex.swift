@@ -25,7 +25,8 @@ package struct TaskIndex: Sendable {
     package var failedCount: Int { self.troubled.count - self.heldCount }
     package var newestTrouble: Key? { self.troubled.first?.id }
     package var isIdle: Bool { self.waiting.isEmpty && self.assigned.isEmpty }
-    package var isEmpty: Bool { self.isIdle && self.troubled.isEmpty && self.doneCount == 0 }
+    package var isDone: Bool { self.isIdle && self.troubled.isEmpty }
+    package var isEmpty: Bool { self.isDone && self.doneCount == 0 }
 
     package mutating func note(_ id: Key, before: QueuedTask?, _ now: QueuedTask?) {
         if let before { self.count(id, before, -1) }

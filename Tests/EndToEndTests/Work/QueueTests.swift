@@ -75,6 +75,10 @@ extension EndToEndTests {
                     says: "is a new queue")
                 try cluster.until("test -s pid")
                 try cluster.type("holdfast queue retry new a", status: 1, says: "it is running")
+                try cluster.type("holdfast lock .queue/new/2 -- true", status: 65)
+                try cluster.type("holdfast delete new", says: "its tasks stay")
+                try cluster.type(
+                    "holdfast queue add new -- id", status: 65, says: "still has tasks")
                 try cluster.type("holdfast queue drop new a")
                 try cluster.until("holdfast queue show new a; [ $? = 4 ]")
                 try cluster.type("kill -0 $(cat pid)", status: 1)
@@ -160,6 +164,24 @@ extension EndToEndTests {
                             })
                     }
                 }
+            }
+        }
+
+        @Test("The queues of a backup come back stopped, and then go on")
+        func restored() throws {
+            try Cluster.run(.init(size: 2)) { cluster in
+                let (old, new) = (try cluster.startApart(), cluster.hosts[1])
+                try cluster.waitUntilServing([old])
+                try cluster.type(
+                    "for key in a b; do holdfast queue add q --key $key -- sh -c 'touch begun; test -e b || sleep 1000'; done"
+                )
+                try cluster.until("test -e begun && holdfast backup b")
+                old.kill()
+                try cluster.type("holdfast init new --from b", at: new, says: "queues are stopped")
+                try cluster.until("holdfast queue ls | grep 'q  *2  *0 .*stopped'", at: new)
+                try cluster.until(
+                    "holdfast start q && holdfast queue show q a --json && holdfast queue show q b",
+                    at: new)
             }
         }
     }
