@@ -11,7 +11,7 @@ struct RunPorts {
     private let folder: String
     private var known: [Key: (token: Token, port: UInt16)] = [:]
 
-    init(folder: String) { self.folder = folder }
+    init(folder: String) { self.folder = folder + "/.runs" }
 
     /// A link that leads nowhere and says "TOKEN PORT": it is made in one step.
     private func path(_ key: Key) -> String {
@@ -24,6 +24,8 @@ struct RunPorts {
         guard let port = candidates.first(where: { !given.contains($0) && Self.isFree($0) }) else {
             throw LaunchImpossible(why: "no port in \(Self.range) is free for it")
         }
+        // Another user who knew the port could listen there first.
+        mkdir(self.folder, 0o700)
         unlink(self.path(key))
         guard symlink("\(token) \(port)", self.path(key)) == 0 else {
             throw LaunchImpossible(

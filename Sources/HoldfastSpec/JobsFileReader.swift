@@ -186,8 +186,9 @@ extension JobsFileReader {
     private mutating func checkPort(of key: Key, _ job: JobReader, _ diagnosis: inout Diagnosis) {
         guard let port = job.spec.port, let position = job.places[.port] ?? job.places[.socket]
         else { return }
-        if let other = self.ports.updateValue(key, forKey: ExactText(port.name)) {
-            diagnosis.report(position, "\(quoted(other.text)) is reached at \(port.name) already")
+        for name in port.names {
+            guard let other = self.ports.updateValue(key, forKey: ExactText(name)) else { continue }
+            diagnosis.report(position, "\(quoted(other.text)) is reached at \(name) already")
         }
         let words = job.spec.command + job.spec.environment.map(\.value)
         guard case .port(_, to: nil) = port.place,

@@ -112,9 +112,18 @@ struct ConnectCommand: ParsableCommand {
 
     private static func sendInput(to socket: CInt) {
         var buffer = [UInt8](repeating: 0, count: Self.bufferBytes)
-        while case let count = Glibc.read(STDIN_FILENO, &buffer, Self.bufferBytes), count > 0,
-            Self.send(buffer[..<count], to: socket)
-        {}
+        var input = pollfd(fd: STDIN_FILENO, events: Int16(POLLIN), revents: 0)
+        while poll(&input, 1, -1) != 0,
+            case let count = Glibc.read(STDIN_FILENO, &buffer, Self.bufferBytes), count != 0
+        {
+            guard count > 0 || errno == EINTR || errno == EAGAIN else {
+                Output.error(
+                    "holdfast: cannot read the input; \(Clause.of(String(cString: strerror(errno))))"
+                )
+                Glibc.exit(ExitStatusCode.inputOutput.rawValue)
+            }
+            guard Self.send(buffer[..<max(0, count)], to: socket) else { break }
+        }
         shutdown(socket, CInt(SHUT_WR))
     }
 }

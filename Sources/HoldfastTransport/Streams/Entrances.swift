@@ -105,8 +105,17 @@ private final class KeyLine: ChannelInboundHandler, RemovableChannelHandler {
 
     private let take: (Key) throws -> Void
     private var line: [UInt8] = []
+    private var timer: Scheduled<Void>?
 
     init(_ take: @escaping (Key) throws -> Void) { self.take = take }
+
+    func handlerAdded(context: ChannelHandlerContext) {
+        self.timer = context.eventLoop.scheduleTask(in: .seconds(10)) {
+            [channel = context.channel] in channel.close(promise: nil)
+        }
+    }
+
+    func handlerRemoved(context: ChannelHandlerContext) { self.timer?.cancel() }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         self.line += Self.unwrapInboundIn(data).readableBytesView

@@ -42,6 +42,8 @@ final class SocketEnd: ChannelDuplexHandler, StreamEnd {
         let this = NIOLoopBound(self, eventLoop: channel.eventLoop)
         try EndedByError.guarding(channel, readBytes: Flow.dataBytes) { this.value.isBroken = true }
         try channel.pipeline.syncOperations.addHandler(self)
+        // So it ends with a reset also if this process dies.
+        channel.endWithReset(true)
         try channel.syncOptions?.setOption(.allowRemoteHalfClosure, value: true)
     }
 
@@ -87,7 +89,10 @@ final class SocketEnd: ChannelDuplexHandler, StreamEnd {
             self.other = nil
             if let onAnswer = self.onAnswer.take() { return onAnswer(false) }
             // An answer that is whole is still written.
-            if self.hasHeardAll { self.finish() } else { self.cut() }
+            guard !self.hasHeardAll else { return self.finish() }
+            // A job that refuses a request may have said why.
+            self.context?.flush()
+            self.cut()
         }
     }
 
@@ -118,14 +123,14 @@ final class SocketEnd: ChannelDuplexHandler, StreamEnd {
     /// Passes the end of the other side on, once all before it is written.
     private func finish() {
         guard self.hasHeardAll, self.pendingWrites == 0 else { return }
+        self.context?.channel.endWithReset(false)
         self.context?.close(
             mode: self.hasSaidAll || self.other == nil ? .all : .output, promise: nil)
     }
 
     /// Ends the stream at once, at both ends.
     func cut() {
-        _ = (self.context?.channel as? any SocketOptionProvider)?.setSoLinger(
-            linger(l_onoff: 1, l_linger: 0))
+        self.context?.channel.endWithReset(true)
         self.end()
         self.context?.close(promise: nil)
     }
@@ -170,4 +175,11 @@ final class SocketEnd: ChannelDuplexHandler, StreamEnd {
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) { self.cut() }
+}
+
+extension Channel {
+    func endWithReset(_ isSo: Bool) {
+        _ = (self as? any SocketOptionProvider)?.setSoLinger(
+            linger(l_onoff: isSo ? 1 : 0, l_linger: 0))
+    }
 }

@@ -107,6 +107,7 @@ package final class Switchboard {
     /// - Throws: That there are too many.
     func count(_ channel: any Channel, quarters: Int = 2) throws {
         guard self.socketCount < quarters * self.quarter else {
+            channel.endWithReset(true)
             throw ChannelError.ioOnClosedChannel
         }
         self.socketCount += 1

@@ -117,6 +117,17 @@ extension EndToEndTests {
             }
         }
 
+        @Test("The death of an agent is not taken for the end of an answer")
+        func reset() throws {
+            try Cluster.runFormed(.init(size: 1, hasPorts: true)) { cluster in
+                try cluster.apply("  echo: {command: [\(Self.peer), serve], port: \(self.port)}")
+                try cluster.until("\(Self.peer) ask 1 \(self.port)")
+                try cluster.type(
+                    "exec 3</dev/tcp/127.0.0.1/\(self.port); read -u 3; kill -9 \(#require(cluster.hosts[0].agent).processID); cat <&3",
+                    status: 1, says: "reset")
+            }
+        }
+
         @Test("Two counters that nobody starts give no number twice while their hosts are killed")
         func counters() throws {
             try Cluster.runFormed(.init(hasPorts: true)) { cluster in
