@@ -66,7 +66,7 @@ final class LogReader {
         self.position = written
         self.phase = .searching(lines: lines, bytes: bytes)
         if self.open(0) { self.offset = LogFiles.Identity(self.descriptor)?.byteCount ?? 0 }
-        if self.offset == 0, !follows, lines > 0, files.identity(1) == nil {
+        if self.offset == 0, !follows, lines > 0, self.descriptor < 0 || files.identity(1) == nil {
             self.cutRun = files.lastMarks.filter(self.wants).map(\.run).max()
             self.lineCount = self.cutRun == nil ? 0 : 1
         }
@@ -168,8 +168,7 @@ final class LogReader {
     private func read(_ limit: Int, _ written: Int) -> Step {
         guard self.follows || self.rest > 0 || self.cutRun != nil else { return .over }
         if let run = self.cutRun.take() {
-            let note = "[holdfast: what came before was rotated away, moved or deleted]\n"
-            return .read(LogPart(Array(note.utf8), run: run, lineCount: self.lineCount))
+            return .read(LogPart(LogDocument.lostBeginning, run: run, lineCount: self.lineCount))
         }
         let file = LogFiles.Identity(self.descriptor)
         let left = min((file?.byteCount ?? 0) - self.offset, self.follows ? .max : self.rest)
@@ -180,7 +179,7 @@ final class LogReader {
             self.position = written - file.byteCount
             return .searched
         }
-        guard let next = self.successor(of: file), self.open(next) else {
+        guard let next = self.successor(of: file, written), self.open(next) else {
             return self.follows ? .caughtUp : .over
         }
         let start = written - self.files.byteCount(through: next)
@@ -236,8 +235,14 @@ final class LogReader {
     }
 
     /// The number of the file that goes on where this one ends; `nil` while it is the newest.
-    private func successor(of file: LogFiles.Identity?) -> Int? {
-        guard let file else { return 0 }
+    private func successor(of file: LogFiles.Identity?, _ written: Int) -> Int? {
+        // There was none at first: all that were written since are wanted.
+        guard let file else {
+            return (1..<LogFiles.limit).prefix {
+                self.files.identity($0) != nil
+                    && self.files.byteCount(through: $0) <= written - self.position
+            }.last ?? 0
+        }
         guard let newest = self.files.identity(0), !newest.isSame(as: file) else { return nil }
         if let number = self.files.number(of: file) { return number - 1 }
         // The file was moved away while it was the newest, or it was rotated away. Then all files

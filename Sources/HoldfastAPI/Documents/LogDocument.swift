@@ -38,6 +38,10 @@ package enum LogPiece: Hashable, Sendable {
 
 /// One line of the answer to `GET /v1/keys/KEY/logs?parts`.
 package struct LogDocument: Codable, Hashable, Sendable {
+    /// Stands in the place of the beginning of a run.
+    package static let lostBeginning = Array(
+        "[holdfast: what came before was rotated away, moved or deleted]\n".utf8)
+
     package var host: String
     /// The token of the run, if that is known.
     package var run: UInt64?

@@ -38,7 +38,7 @@ struct LogPrinter: Sendable {
         defer { printer.withLock { if !$0.begun.isEmpty { $0.endLine() } } }
         try self.client.logs(self.key, self.question) { part in printer.withLock { $0.take(part) } }
         let (run, isComplete) = printer.withLock { ($0.run, $0.isComplete) }
-        if run == nil, isComplete, self.question.filter.selects, self.label.isEmpty {
+        if run == nil, isComplete, self.question.filter.selects, self.label.isEmpty, !self.isQuiet {
             self.mention("wrote nothing then, or no host keeps it any more")
         }
         return isComplete

@@ -1,4 +1,5 @@
 internal import ArgumentParser
+internal import Glibc
 internal import HoldfastAPI
 internal import HoldfastCore
 internal import HoldfastRecords
@@ -21,7 +22,7 @@ struct RunCommand: ParsableCommand {
             With --attach the command has no input, and both its outputs come here as one. If the same \
             command runs under the key already, this waits for that one. Ctrl-C stops what this has \
             started. The exit status is that of the command, or 128 and its signal; 127 if it couldn't be \
-            started, and 74 if it was lost with its host.
+            started, and 74 if it was lost with its host, or went well and some of its output is missing.
 
             Exit status: 0 it runs, or has finished; 1 it has failed; 3 not when the wait was \
             over; 65 the options make no job, or a jobs file or a lock has the key; 69 no quorum; \
@@ -98,6 +99,14 @@ struct RunCommand: ParsableCommand {
     /// - Returns: The exit status.
     private func attend(_ job: JobDocument, _ client: APIClient) throws -> Int32 {
         Interruption.watch()
+        var waiting: CInt = 0
+        if isatty(STDIN_FILENO) == 0, ioctl(STDIN_FILENO, UInt(FIONREAD), &waiting) == 0,
+            waiting > 0
+        {
+            Output.error(
+                "holdfast: the command gets none of this input; give it a file that is on the hosts"
+            )
+        }
         var retries = self.retries ?? 0
         while true {
             let task = AttendedRun(self.key, client, startsWithin: self.change.span ?? .zero)
@@ -110,7 +119,11 @@ struct RunCommand: ParsableCommand {
                 Output.error(
                     Printable.text("holdfast: '\(self.key)' \(Words.ending(ending))\(next)"))
             }
-            guard isRepeated else { return Interruption.status ?? ending.status }
+            let isCut = ending.status == 0 && (task.hasGap || !task.isWhole)
+            guard isRepeated else {
+                return Interruption.status
+                    ?? (isCut ? ExitStatusCode.inputOutput.rawValue : ending.status)
+            }
             retries -= 1
         }
     }

@@ -59,7 +59,8 @@ enum Output {
         self.written.store(true, ordering: .relaxed)
         let isClosed = self.isClosed.load(ordering: .relaxed)
         let number = isClosed ? EBADF : Self.write(bytes, to: STDOUT_FILENO)
-        guard number != 0 else { return }
+        guard number != 0, Interruption.status == nil else { return }
+        if number == EPIPE, Interruption.cause(128 + SIGPIPE) { return }
         if number == EPIPE { Self.endByBrokenPipe() }
         Self.complain(
             CommandFailure(
@@ -67,6 +68,7 @@ enum Output {
                 why: isClosed
                     ? "standard output is closed" : Clause.of(String(cString: strerror(number))),
                 next: "give it another place and try again", exitStatus: .inputOutput))
+        if Interruption.cause(ExitStatusCode.inputOutput.rawValue) { return }
         exit(ExitStatusCode.inputOutput.rawValue)
     }
 

@@ -16,6 +16,8 @@ final class AttendedRun: Sendable {
         var isWhole = false
         var wasBegun = false
         var isGivenUp = false
+        /// Whether some output was rotated away before it was read.
+        var hasGap = false
     }
 
     /// For so long an agent or a quorum may be away.
@@ -34,6 +36,8 @@ final class AttendedRun: Sendable {
 
     /// Whether all that the run wrote was passed on.
     var isWhole: Bool { self.reading.withLock(\.isWhole) }
+
+    var hasGap: Bool { self.reading.withLock(\.hasGap) }
 
     /// - Parameters:
     ///   - job: One that is not restarted.
@@ -101,6 +105,11 @@ final class AttendedRun: Sendable {
         while true {
             do {
                 return try ask()
+            } catch let failure as APIFailure where failure.exitStatus == .unknownKey {
+                throw CommandFailure(
+                    what: "cannot say how '\(self.key)' ended",
+                    why: "somebody has deleted it meanwhile",
+                    next: "see 'holdfast events'; it may be half done", exitStatus: .inputOutput)
             } catch let failure as APIFailure
                 where [.unavailable, .temporary].contains(failure.exitStatus)
             {
@@ -132,6 +141,10 @@ final class AttendedRun: Sendable {
             let state = Mutex((known: before.count, isMissing: false))
             let end: Void? = try? self.client.logs(self.key, question) { part in
                 let bytes = part.bytes
+                // What is of no run is a note of the agent.
+                if part.run == nil && !bytes.isEmpty || bytes == LogDocument.lostBeginning {
+                    return self.reading.withLock { $0.hasGap = true }
+                }
                 let known = state.withLock { state in
                     defer {
                         state = (
@@ -162,6 +175,11 @@ final class AttendedRun: Sendable {
         for _ in 0..<4 where !self.isWhole {
             self.read(ending.token, on: ending.host, hasEnded: true, output)
             while self.reading.withLock(\.isAtWork) { usleep(500) }
+        }
+        if self.hasGap {
+            Output.error(
+                "holdfast: some of the output is missing: it came faster than it was read, and its log was full"
+            )
         }
         guard !self.isWhole else { return }
         Output.error(

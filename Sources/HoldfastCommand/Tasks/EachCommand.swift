@@ -135,7 +135,9 @@ struct EachCommand: ParsableCommand {
                 }
                 let isLost = ending.wasLost || ending.how != .failedToStart && !task.isWhole
                 guard !isLost else { return work.end(index, .lost("lost with \(host)")) }
-                work.end(index, ending.status == 0 ? .done : .failed(Words.ending(ending)))
+                let end: LineWork.End =
+                    task.hasGap ? .failed("some of its output is missing") : .done
+                work.end(index, ending.status == 0 ? end : .failed(Words.ending(ending)))
             } catch let failure as CommandFailure where failure.exitStatus == .notRunning {
                 return work.end(index, .notBegun)
             } catch {

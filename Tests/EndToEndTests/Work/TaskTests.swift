@@ -16,6 +16,14 @@ extension EndToEndTests {
                 try cluster.type(
                     "holdfast run a --attach -- /nope", status: 127, says: "No such file")
                 try cluster.type("holdfast run a --attach -- sh -c 'kill $$'", status: 143)
+                try cluster.type(
+                    "holdfast run a --attach -- sh -c 'while echo x; do sleep 0.1; done' | head -1; holdfast ps a",
+                    says: "stopped")
+                let flood =
+                    "echo first; until test -e heard; do sleep 0.1; done; head -c 70M /dev/zero; touch written"
+                try cluster.type(
+                    "set -o pipefail; holdfast run b --attach -- sh -c '\(flood)' | (read; touch heard; until test -e written -o $SECONDS -gt 100; do sleep 0.1; done; wc -c)",
+                    status: 74, says: "output is missing")
                 for retries in 0...1 {
                     try cluster.type(
                         "(holdfast run r\(retries) --attach --retries \(retries) --require host=h3 --wait 2m -- sh -c 'test -e go || { echo begun; sleep 1000; }'; echo status $?) &> r\(retries) &"
