@@ -46,6 +46,18 @@ final class Stranger {
         }
     }
 
+    /// Sends a request, and reads a short answer in JSON, with its head; `nil` if the connection ends first.
+    func ask(_ request: String) -> String? {
+        self.send(Array(request.utf8))
+        var (answer, part) = ([UInt8](), [UInt8](repeating: 0, count: 1024))
+        while answer.last(where: { $0 != 0x0A }) != UInt8(ascii: "}") {
+            let count = recv(self.descriptor, &part, part.count, 0)
+            guard count > 0 else { return nil }
+            answer += part[..<count]
+        }
+        return String(decoding: answer, as: UTF8.self)
+    }
+
     /// Whether the other end closes within the time that reads wait, whatever it says before.
     var isClosed: Bool {
         var part = [UInt8](repeating: 0, count: 4096)

@@ -9,13 +9,13 @@ import Testing
 extension EndToEndTests {
     /// Goal: whoever votes may change at any time, and nobody who only uses the cluster notices.
     ///
-    /// Method: twenty clients put values without a pause through five hosts while others come to vote,
+    /// Method: forty clients put values without a pause through five hosts while others come to vote,
     /// and at each change a host is killed; in the end every acknowledged value is read.
     @Suite("Votes under load")
     struct VoteLoadTests {
-        private static let writersPerHost = 4
+        private static let writersPerHost = 8
         /// How often a client puts a value, if it can: together they put more than a thousand a second.
-        private static let pace = 0.01
+        private static let pace = 0.025
 
         private struct Put: Sendable {
             var entry: EntryID
@@ -28,13 +28,19 @@ extension EndToEndTests {
         ) -> [Put] {
             var puts: [Put] = []
             var count = 0
+            // A connection for each put would take more processor time than the hosts do.
+            var connection: Stranger?
             while !isOver.withLock({ $0 }) {
                 count += 1
                 let began = Instant.now()
                 let text = "v\(number)-\(count)"
-                if let key = try? Key(text),
-                    (try? host.put(EntryID(key: key), EntryPutRequest(text: text)))?.won == true
-                {
+                let body = #"{"text":"\#(text)"}"#
+                connection = connection ?? (try? Stranger(path: host.socket))
+                let answer = connection?.ask(
+                    "PUT /v1/kv/default/\(text) HTTP/1.1\r\nHost: a\r\nContent-Length: \(body.count)\r\n\r\n\(body)"
+                )
+                if answer == nil { connection = nil }
+                if let key = try? Key(text), answer?.hasPrefix("HTTP/1.1 200") == true {
                     puts.append(
                         Put(entry: EntryID(key: key), began: began, took: Instant.now() - began))
                 }
