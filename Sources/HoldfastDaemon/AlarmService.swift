@@ -256,7 +256,9 @@ final class AlarmService {
             return text + "\nSee:\n    holdfast queue ls \(key) --failed\n"
         }
         text += "\nSee:\n    holdfast show \(key)\n"
-        if told.host != nil { text += "    holdfast logs \(key) --run \(told.token)\n" }
+        if told.host != nil, !told.reason.hasPrefix("it could not be started") {
+            text += "    holdfast logs \(key) --run \(told.token)\n"
+        }
         return text + (notes.count > 1 ? "    holdfast ps --failed\n" : "")
     }
 

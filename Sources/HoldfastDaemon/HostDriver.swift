@@ -231,7 +231,10 @@ package final class HostDriver {
             guard let index = vitals.status.peers.firstIndex(where: { $0.host == host }) else {
                 continue
             }
-            vitals.status.peers[index].objection = "\(host) refuses it, since \(why)"
+            vitals.status.peers[index].objection =
+                why == Verdict.impostor.description
+                ? "another key answers at the address of \(host); if it has a new disk, 'holdfast join --replace \(host)' there"
+                : "\(host) refuses it, since \(why)"
         }
         return vitals
     }

@@ -1,5 +1,7 @@
+import HoldfastAPI
 import HoldfastCalendar
 import HoldfastCore
+import HoldfastGuardCore
 import HoldfastNode
 import HoldfastPaxos
 import HoldfastRecords
@@ -100,6 +102,10 @@ struct HostView {
                 case .launchFailed(let step, let number) = last.how
             {
                 trouble?.text += ": " + KeyDescriber.reason(step, number)
+                if step == LaunchStep.execute.rawValue, let program = record.job?.spec.command[0] {
+                    trouble?.text +=
+                        " (\(Printable.shellWord(String(program.prefix(200)))), or the interpreter in its first line)"
+                }
             }
             return trouble
         }

@@ -17,6 +17,16 @@ package enum HostCheck {
                 diagnosis.report(
                     job.place(.directory), "directory \(quoted(directory, atMost: 300)) \(message)")
             }
+            for (field, command) in [
+                (JobField.onFailure, job.spec.watch.onFailure),
+                (.onRecovery, job.spec.watch.onRecovery),
+            ] {
+                guard let program = command.first,
+                    let message = CommandLookup(job.spec).complaint(about: program)
+                else { continue }
+                diagnosis.report(
+                    job.place(field), "command \(quoted(program, atMost: 300)) \(message)")
+            }
             let program = job.spec.command[0]
             if job.spec.queue == nil,
                 let message = CommandLookup(job.spec).complaint(about: program)

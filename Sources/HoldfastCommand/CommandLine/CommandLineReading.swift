@@ -17,6 +17,13 @@ struct CommandLineReading {
 
     /// The command that is written in `words`.
     static func command(_ words: [String]) throws -> any ParsableCommand {
+        // The parser takes long to find this out, and ever longer for each word of a command.
+        if words == ["--version"] { throw CleanExit.message(Version.text) }
+        if ["run", "each", "queue"].contains(words.first),
+            words.drop(while: { $0 != "--" }).count > 2 * Limits.argumentCount
+        {
+            throw ValidationError("the command has more than \(Limits.argumentCount) words")
+        }
         let reading = Self(words)
         if reading.isSuspicious, let mistake = reading.mistake() { throw mistake }
         do {
@@ -62,7 +69,7 @@ struct CommandLineReading {
 
     /// The mistake in the command line, if the parser would say nothing or something else about it.
     private func mistake() -> ValidationError? {
-        guard var command = try? CommandOutline.read() else { return nil }
+        guard var command = try? CommandOutline.read(only: self.words.first) else { return nil }
         var path: [String] = []
         var seen: Set<String> = []
         var first: String?
@@ -164,7 +171,8 @@ struct CommandLineReading {
     private func withKeyFirst() -> [String]? {
         guard let terminator = self.words.firstIndex(of: "--"),
             let name = self.words.first, terminator + 1 < self.words.endIndex,
-            (try? CommandOutline.read())?.subcommand(name)?.takesCommand == true
+            (try? CommandOutline.read(only: self.words.first))?.subcommand(name)?.takesCommand
+                == true
         else { return nil }
         let key = self.words[terminator + 1]
         let rest = self.words[(terminator + 2)...]

@@ -1,3 +1,4 @@
+internal import ArgumentParser
 internal import HoldfastAPI
 internal import HoldfastJSON
 
@@ -29,16 +30,24 @@ struct CommandOutline: Decodable {
     }
 
     var commandName: String
+    var aliases: [String]?
     var subcommands: [CommandOutline]?
     var arguments: [Argument]?
 
     /// - Throws: If the parser's description has another form than when this was written.
-    static func read() throws(UnreadableJSON) -> CommandOutline {
-        try JSON.decode(Root.self, from: HoldfastCommand._dumpHelp().utf8).command
+    static func read(only name: String? = nil) throws(UnreadableJSON) -> CommandOutline {
+        // All commands take fifty times as long as one.
+        let one = HoldfastCommand.configuration.subcommands.first { $0._commandName == name }
+        var outline = try JSON.decode(
+            Root.self, from: (one ?? HoldfastCommand.self)._dumpHelp().utf8
+        ).command
+        guard one != nil else { return outline }
+        outline.subcommands?.removeAll { $0.commandName == "help" }
+        return CommandOutline(commandName: "holdfast", subcommands: [outline])
     }
 
     func subcommand(_ name: String) -> CommandOutline? {
-        self.subcommands?.first { $0.commandName == name }
+        self.subcommands?.first { $0.commandName == name || $0.aliases?.contains(name) == true }
     }
 
     func option(_ name: String) -> Argument? {

@@ -2,7 +2,6 @@ internal import ArgumentParser
 internal import Glibc
 internal import HoldfastAPI
 internal import HoldfastCore
-internal import HoldfastRecords
 internal import HoldfastSpec
 
 /// How a command declares jobs, and waits until they run.
@@ -60,15 +59,6 @@ struct DeclaringOptions: ParsableArguments {
         return documents
     }
 
-    /// Says which program it is that could not be executed, and what is wrong with it on this machine.
-    private static func explain(_ text: String, _ job: ApplyRequest.Job?) -> String {
-        guard text.contains("cannot execute its command"), let spec = try? job?.job.spec() else {
-            return text
-        }
-        let fault = CommandLookup(spec).complaint(aboutScript: spec.command[0])
-        return "\(text) (\(Printable.shellWord(spec.command[0]))\(fault.map { " " + $0 } ?? ""))"
-    }
-
     /// Waits until what was declared anew runs or fails, and tells of each as soon as that is clear.
     private func follow(
         _ result: inout ApplyResult, of jobs: [ApplyRequest.Job],
@@ -91,7 +81,8 @@ struct DeclaringOptions: ParsableArguments {
             for outcome in outcomes {
                 guard let index = places[ExactText(outcome.key)] else { continue }
                 result.results[index].runs = outcome.isGood
-                result.results[index].note = Self.explain(outcome.text, jobs.dropFirst(index).first)
+                result.results[index].note = Words.explain(
+                    outcome.text, jobs.dropFirst(index).first?.job)
                 table.add(Self.cells(result.results[index]))
             }
             if !self.json { Output.lines(of: &table) }

@@ -96,7 +96,9 @@ struct WhyCommand: ParsableCommand {
         let named = try self.at.map { try client.why(self.key, at: $0) }
         let document = try client.whereis(self.key, WhereisQuestion())
         let clock = SpokenTime.of(zone: document.zone)
-        let found = try named ?? client.historyOfTicks(self.key)?.ticks.last
+        // Ticks of a job that has no schedule are those of an earlier one.
+        let found =
+            try named ?? (document.zone == nil ? nil : client.historyOfTicks(self.key)?.ticks.last)
         if !self.json { clock.mentionZone() }
         if self.at == nil, !self.json { ShowCommand.tell(document, clock, withLast: found == nil) }
         guard let tick = found else {

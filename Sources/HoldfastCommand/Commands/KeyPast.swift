@@ -33,7 +33,9 @@ struct KeyPast: Sendable {
         for run in [key?.last].compactMap(\.self) + (list?.runs ?? []) {
             runs[run.token] = Row(run)
         }
-        for row in (history?.ticks ?? []).compactMap({ Row($0, clock) }) {
+        // Ticks of a job that has no schedule are those of an earlier one.
+        let ticks = key?.job != nil && key?.zone == nil ? nil : history?.ticks
+        for row in (ticks ?? []).compactMap({ Row($0, clock) }) {
             if let token = row.token { runs[token] = row } else { others.append(row) }
         }
         // Runs go by their tokens, whatever the clocks of their hosts said.

@@ -73,7 +73,7 @@ struct ShowCommand: ParsableCommand {
     static func tell(_ document: KeyDocument, _ clock: SpokenTime, withLast: Bool = true) {
         Output.line(Self.state(document, clock, .ofOutput))
         guard withLast, let last = document.last else { return }
-        Output.line("last run: " + Self.ending(last, clock, .ofOutput))
+        Output.line("last run: " + Words.explain(Self.ending(last, clock, .ofOutput), document.job))
     }
 
     private static func state(_ document: KeyDocument, _ clock: SpokenTime, _ style: Style)

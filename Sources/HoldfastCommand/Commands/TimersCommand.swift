@@ -24,6 +24,13 @@ struct TimersCommand: ParsableCommand {
         guard !list.timers.isEmpty else {
             return Output.error("no key has a schedule; give a job a 'schedule:' and apply it")
         }
+        let here = SpokenTime.here
+        if Set(list.timers.map(\.zone)).contains(where: {
+            SpokenTime.of(zone: $0).write(here.now) != here.write(here.now)
+        }) {
+            Output.error(
+                "times are those of this machine; 'holdfast next KEY' has those of the job's zone")
+        }
         let spare = ["PASSED", "LEFT", "SCHEDULE", "HOST"]
         for line in Self.table(list).lines(.ofOutput, spare: spare) { Output.line(line) }
     }

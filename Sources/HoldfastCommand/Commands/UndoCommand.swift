@@ -42,7 +42,7 @@ extension APIClient {
             throw CommandFailure(
                 what: "cannot find an earlier declaration of '\(key)'",
                 why: all.isEmpty
-                    ? "it hasn't been changed in the last 30 days"
+                    ? "no 'apply' has changed it in the last 30 days"
                     : "only \(Words.count(all.count, "one")) is kept",
                 next: "see 'holdfast get \(Printable.shellWord(key.text))' for the present one",
                 exitStatus: .unknownKey)

@@ -3,6 +3,7 @@ package import HoldfastAPI
 internal import HoldfastCalendar
 package import HoldfastCore
 internal import HoldfastRecords
+internal import HoldfastSpec
 
 /// Documents in words.
 package enum Words {
@@ -104,4 +105,14 @@ package enum Words {
     private static func signal(_ number: Int32?) -> String {
         number.map { "signal \(SignalName.text($0))" } ?? "a signal"
     }
+
+    /// Says which program it is that could not be executed, and what is wrong with it on this machine.
+    static func explain(_ text: String, _ job: JobDocument?) -> String {
+        guard text.contains("cannot execute its command"), let spec = try? job?.spec() else {
+            return text
+        }
+        let fault = CommandLookup(spec).complaint(aboutScript: spec.command[0])
+        return "\(text) (\(Printable.shellWord(spec.command[0]))\(fault.map { " " + $0 } ?? ""))"
+    }
+
 }
