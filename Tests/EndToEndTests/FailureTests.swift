@@ -65,7 +65,8 @@ extension EndToEndTests {
                     try holdfast("history web").output.ranges(of: "failed: exited 3").count == 2)
                 let events = try holdfast("events web --since 8h").output
                 // Each once: what an agent reads at its start doesn't happen again.
-                #expect(events.matches(of: /(h\d) +web exited with 3/).map(\.1) == ["h1", "h2"], "\(events)")
+                let hosts = events.matches(of: /(h\d) +web exited with 3/).map(\.1)
+                #expect(hosts == ["h1", "h2"], "\(events)")
                 cluster.hosts[1].kill()
                 let rest = try holdfast("logs web -q")
                 #expect(rest.status == 69 && rest.output.contains("h2 does not answer"))

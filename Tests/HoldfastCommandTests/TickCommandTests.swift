@@ -14,7 +14,14 @@ struct TickCommandTests {
         defer { server.stop() }
         _ = try Command.holdfast(
             ["apply", "-", "--no-wait"], socket: server.socket, input: CommandTests.jobs)
-        try server.with { prepare($0.backend) }
+        try server.with {
+            // Only a job with a schedule has a zone, and ticks.
+            if var document = $0.backend.documents["billing-worker"] {
+                document.zone = "UTC"
+                $0.backend.set(document)
+            }
+            prepare($0.backend)
+        }
         return try Command.holdfast(
             arguments, socket: server.socket, environment: ["TZ": "UTC"])
     }

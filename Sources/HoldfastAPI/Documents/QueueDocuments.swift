@@ -6,7 +6,9 @@ package struct TaskRequest: Codable, Sendable {
     package var env: [String: String]?
     /// Where it runs, unless its queue names a directory.
     package var directory: String?
-    /// Its id; while a task of the queue has that, no other is added. Without it one is made up.
+    /// Its id; while a task of the queue has that, no other is added.
+    ///
+    /// Without it one is made up.
     package var key: String?
     /// Seconds before which it doesn't run.
     package var delay: Double?

@@ -5,8 +5,9 @@ import Synchronization
 import Testing
 
 extension EndToEndTests.NetworkTests {
-    /// What an administrator tries before trusting it, on hosts with networks of their own, by the commands
-    /// that are typed. A witness runs all the while.
+    /// What an administrator tries before trusting it.
+    ///
+    /// On hosts with networks of their own, by the commands that are typed. A witness runs all the while.
     @Suite("A sceptical administrator")
     struct ScepticTests {
         @Test(
