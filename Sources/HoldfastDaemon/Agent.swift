@@ -240,8 +240,7 @@ package final class Agent: Sendable {
             machine: machine, logs: logs, news: news, lease: configuration.lease,
             logger: self.logger, loop: loop)
         peers.onDown = { news.post(.disconnected($0, at: HostDriver.now())) }
-        driver.refusals = { peers.complaints }
-        driver.isRefusedAsRemoved = { peers.isRemoved }
+        driver.peerEvents = peers
         peers.onQuestion = { question, answer in
             box.value?.driver.take(question: question, answer)
         }

@@ -34,6 +34,7 @@ package final class HostDriver {
     /// Gets what the sequences of other hosts say; set before `start`.
     package var sequences: SequencePort?
     private var members: [Member] = []
+    private var directories: [HostName: AcceptorID] = [:]
     /// Hosts that were removed, as far as that is known to be chosen.
     private var removed: Set<HostName> = []
     /// Where the answers to strangers go.
@@ -41,10 +42,8 @@ package final class HostDriver {
     private var lastQuestion: UInt64 = 0
     /// Whether the API waits until the session is given back.
     private var isGivingBack = false
-    /// Why other hosts refuse connections of this one.
-    package var refusals: () -> [HostName: String] = { [:] }
-    /// Whether another host says that this one was removed.
-    package var isRefusedAsRemoved: () -> Bool = { false }
+    /// Knows which hosts refuse this one, and why.
+    var peerEvents: PeerEvents?
     /// Gets the failure after which the process must end.
     package var onHalt: ((any OperatorFacing) -> Void)?
 
@@ -119,6 +118,7 @@ package final class HostDriver {
     /// Has connections and sequences follow the members of the cluster.
     private func take(_ members: [Member]) {
         self.members = members
+        self.directories = Dictionary(members.map { ($0.host, $0.acceptor) }) { $1 }
         self.connect()
         self.sequences?.tell(
             members: members.filter { !$0.isLeaving }.map(\.host), hasJoined: self.node.hasJoined)
@@ -226,8 +226,12 @@ package final class HostDriver {
 
     private func vitals(_ detail: VitalsDetail, _ now: Now) -> HostVitals {
         var vitals = self.node.vitals(detail, at: now)
-        vitals.isShutOut = self.isRefusedAsRemoved()
-        for (host, why) in self.refusals() {
+        vitals.isShutOut = self.peerEvents?.isRemoved ?? false
+        // R1: a refusal is an answer, of which the node hears nothing.
+        if case .loss = detail, let alive = self.peerEvents?.refusing.first {
+            vitals.objection = .isAlive(alive)
+        }
+        for (host, why) in self.peerEvents?.complaints ?? [:] {
             guard let index = vitals.status.peers.firstIndex(where: { $0.host == host }) else {
                 continue
             }
@@ -350,7 +354,12 @@ package final class HostDriver {
     /// A frame of another host; called on the loop.
     package func receive(_ frame: [UInt8], from host: HostName) {
         do throws(MalformedBytes) {
-            self.step(.received(try Envelope(bytes: frame), from: host))
+            let envelope = try Envelope(bytes: frame)
+            // M4: the key proves the directory that is listed, not the one that a frame names.
+            guard self.directories[host].map({ $0 == envelope.acceptor }) ?? true else {
+                throw .unknown
+            }
+            self.step(.received(envelope, from: host))
         } catch {
             self.malformedFrames += 1
             self.logger.warning(

@@ -1,6 +1,7 @@
 package import HoldfastCore
 import HoldfastTransport
 import Logging
+import NIOCore
 
 /// What a host asks that is no peer yet.
 package struct StrangerQuestion: Sendable {
@@ -34,6 +35,13 @@ final class PeerEvents: PeerNetworkDelegate {
     /// Hosts that said once that they know no host of this name: one that has just joined hears that
     /// until the news has gone round.
     private var strangers: Set<HostName> = []
+    private var lastRefusals: [HostName: NIODeadline] = [:]
+
+    /// Hosts that are alive, though nothing of them is heard: they have just refused this one.
+    var refusing: [HostName] {
+        // A host is dialled twice a second.
+        self.lastRefusals.filter { $1 + .seconds(3) > .now() }.keys.sorted()
+    }
 
     init(logger: Logger, deliver: @escaping ([UInt8], HostName) -> Void) {
         self.logger = logger
@@ -44,6 +52,7 @@ final class PeerEvents: PeerNetworkDelegate {
 
     func peerUp(_ host: HostName) {
         self.complaints[host] = nil
+        self.lastRefusals[host] = nil
         self.strangers.remove(host)
         self.isRemoved = false
         self.logger.info("connected", metadata: ["host": "\(host)"])
@@ -75,6 +84,7 @@ final class PeerEvents: PeerNetworkDelegate {
     func isKnown(by key: Identifier128, to host: HostName) { self.onWrongKey?(key) }
 
     func refused(_ verdict: Verdict, by host: HostName) {
+        if verdict != .impostor, verdict != .wrongReceiver { self.lastRefusals[host] = .now() }
         if verdict == .unknownSender, self.strangers.insert(host).inserted { return }
         if verdict == .removed { self.isRemoved = true }
         let text = "\(verdict)"

@@ -60,7 +60,7 @@ package final class RecoveryService: RecoveryBackend {
         without hosts: [HostName], cluster: String,
         _ answer: @escaping Answer<MembershipDocument>
     ) {
-        self.port.look {
+        self.port.look(.loss(hosts)) {
             if let name = self.view.configuration?.name, name != cluster {
                 return answer(
                     .failure(
@@ -69,6 +69,9 @@ package final class RecoveryService: RecoveryBackend {
                             why: "the cluster of this host is \(name), not \(cluster)",
                             next: "see that this is the right host; nothing was changed",
                             exit: .configuration)))
+            }
+            if let refusal = self.view.vitals.objection {
+                return answer(.failure(self.failure(refusal, Self.recovering)))
             }
             let left = self.view.hosts.filter { !hosts.contains($0) && $0 != self.port.host }
             self.ask(.recover(lost: hosts), Self.recovering) { failure in

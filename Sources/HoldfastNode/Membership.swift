@@ -179,8 +179,8 @@ struct Membership: Sendable {
         guard let configuration = self.configuration, !configuration.voters.contains(seat) else {
             return false
         }
-        if let record = self.records[host], record.acceptor == acceptor { return !record.isMember }
-        return configuration.origin?.lost.contains(seat) == true
+        if configuration.origin?.lost.contains(seat) == true { return true }
+        return self.records[host].map { $0.acceptor == acceptor && !$0.isMember } ?? false
     }
 
     /// The record of a host, if it is known.

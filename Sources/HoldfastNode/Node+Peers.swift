@@ -17,7 +17,8 @@ extension Node {
         // mutant m1OneCluster: true
         guard envelope.cluster == configuration.cluster else {
             if case .configuration(let theirs) = envelope.message, let origin = theirs.origin,
-                origin.cluster == configuration.cluster
+                origin.cluster == configuration.cluster,
+                !self.membership.isGivenUp(host, envelope.acceptor)
             {
                 return self.follow(theirs, origin)
             }

@@ -93,6 +93,8 @@ extension EndToEndTests {
         func removing() throws {
             try Cluster.runFormed { cluster in
                 let (first, third) = (cluster.hosts[0], cluster.hosts[2])
+                try cluster.apply("  web: {shell: sleep 1000, hosts: {prefer: {host: h3}}}")
+                let old = try cluster.waitUntilRunning("web", preferring: "h3")
                 third.kill()
                 Instant.pause(cluster.term)
                 let refused = #expect(throws: APIFailure.self) { try first.api.remove("h2") }
@@ -101,11 +103,19 @@ extension EndToEndTests {
                 #expect(refused?.why == "h3 is away, without h2 only 1 of 3 votes answers")
                 #expect(try first.api.voters().hosts == ["h1", "h2", "h3"])
 
+                try cluster.type("holdfast drain h2", says: "Don't switch it off while h3")
+
                 #expect(try first.api.remove("h3").hosts == ["h1", "h2"])
+                #expect(try cluster.waitUntilRunning("web", above: old.token ?? 0).host == "h1")
                 try third.start()
                 try Instant.wait(20, until: "h3 to say that it was removed") {
                     (try? third.api.status())?.summary.contains("was removed from test") == true
                 }
+                // R1: that the others refuse it is an answer.
+                try cluster.until(
+                    "holdfast recover --lost h1,h2 --name test 2>&1 | grep \"it isn't lost\"",
+                    at: third,
+                    within: 20)
                 let left = try CommandRun.of(["leave"], socket: third.socket, cluster.scratch)
                 #expect(
                     left.status == 0 && left.output == "h3 has left test, and is in no cluster\n")

@@ -226,14 +226,17 @@ struct Cluster {
     ///   - host: Whose ear.
     ///   - seen: The greatest operation that the speaker knows of the listener's disk; `nil`: what
     ///     it does know now.
+    ///   - cluster: The one that the speaker says it is of; `nil`: that of the listener.
     mutating func say(
-        _ message: PeerMessage, from other: HostName, to host: HostName, seen: UInt64? = nil
+        _ message: PeerMessage, from other: HostName, to host: HostName, seen: UInt64? = nil,
+        cluster: ClusterID? = nil
     ) {
         guard let configuration = self.hosts[host]?.node?.configuration,
             let acceptor = self.hosts[other]?.disk.acceptor
         else { return }
         let envelope = Envelope(
-            cluster: configuration.cluster, version: configuration.version, acceptor: acceptor,
+            cluster: cluster ?? configuration.cluster, version: configuration.version,
+            acceptor: acceptor,
             seen: seen ?? self.seen(of: host, by: other), message: message)
         self.deliver(.received(envelope, from: other), to: host, after: .milliseconds(1))
     }

@@ -382,6 +382,15 @@ struct MembershipTests {
         #expect(runs)
         #expect(self.get("x", &cluster, at: self.d) == "x")
         self.put("y", &cluster, at: self.d)
+
+        // R3: who was given up says that it has gone on without all others.
+        let own = try #require(cluster.hosts[self.a]?.node?.configuration)
+        let forged = own.recovered(
+            by: try #require(own.origin?.lost.first), without: own.voters,
+            nonce: Nonce(high: 1, low: 1))
+        cluster.say(.configuration(forged), from: self.b, to: self.a, cluster: forged.cluster)
+        cluster.run(for: .seconds(1))
+        #expect(cluster.hosts[self.a]?.node?.configuration?.cluster == own.cluster)
     }
 
     @Test("R4: a backup has every value, and a new cluster begins with them")
