@@ -2,6 +2,7 @@ import HoldfastAPI
 import HoldfastCore
 import HoldfastNode
 import HoldfastPaxos
+import HoldfastRecords
 import NIOCore
 
 /// Reads what a majority holds, a page after another, as its reader takes it.
@@ -110,5 +111,7 @@ extension BackupFile.Row {
     static func belongs(_ register: RegisterID) -> Bool {
         register.bucket != RegisterID.hostBucket
             && register.bucket != RegisterID.configurationBucket
+            // Who has read one can join by it.
+            && EntryID(register)?.bucket != .invitations
     }
 }

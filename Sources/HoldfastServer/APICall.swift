@@ -63,7 +63,7 @@ enum APICall: Equatable {
     var makesCluster: Bool {
         switch self {
         case .membership(let call): call.makesCluster
-        case .recovery(let call): call.changesThings
+        case .recovery(let call): call.changesThings || call == .backup
         default: false
         }
     }

@@ -42,6 +42,7 @@ extension EndToEndTests {
                 try cluster.apply("  job: {command: \(command)}\n")
                 let old = try cluster.waitUntilRunning("job")
                 try self.put(100, at: first)
+                _ = try first.api.invite()
                 let file = cluster.scratch.path + "/test.backup"
                 let made = try self.run(["backup", file], at: first, cluster)
                 try #require(made.status == 0, "\(made.output)")
@@ -53,6 +54,8 @@ extension EndToEndTests {
                 try first.start()
                 try first.waitUntilAnswering()
                 let bytes = try Data(contentsOf: URL(filePath: file))
+                // Who reads an invitation could join by it.
+                #expect(bytes.range(of: Data(".invitations".utf8)) == nil)
                 let cut = cluster.scratch.path + "/cut.backup"
                 try bytes.dropLast(1).write(to: URL(filePath: cut))
                 let refused = try self.run(["init", "again", "--from", cut], at: first, cluster)
@@ -88,6 +91,10 @@ extension EndToEndTests {
                 try cluster.apply("  job: {command: \(command)}\n")
                 let old = try cluster.waitUntilRunning("job")
                 try self.put(20, at: first)
+                let ticks = cluster.scratch.path + "/ticks"
+                try cluster.apply(
+                    "  tick: {shell: echo $HOLDFAST_TICK >> \(ticks), schedule: {every: 1s}}")
+                try cluster.until("[ $(wc -l < ticks) -ge 3 ]")
                 let words = ["recover", "--name", "test", "--lost"]
 
                 third.kill()
@@ -115,6 +122,10 @@ extension EndToEndTests {
                 #expect(run.host == "h1")
                 try self.expectValues(20, at: first)
                 try log.wait(for: run.token)
+
+                try cluster.type("cp ticks before")
+                try cluster.until("! cmp ticks before")
+                #expect(try cluster.type("sort ticks | uniq -d") == "")
 
                 // The old disk is connected again all the same.
                 try second.start()

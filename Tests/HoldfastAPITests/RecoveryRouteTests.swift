@@ -2,6 +2,7 @@ import Glibc
 import HoldfastAPI
 import HoldfastAPISupport
 import HoldfastCore
+import HoldfastSpec
 import Testing
 
 @testable import HoldfastServer
@@ -47,10 +48,12 @@ struct RecoveryRouteTests {
         #expect(failure?.status == status)
     }
 
-    @Test("who may look but not see values gets no backup")
-    func secret() throws {
+    @Test(
+        "who does not administer the cluster gets no backup, whatever he may see",
+        arguments: [HostConfiguration.Access.Others.state, .everything])
+    func secret(others: HostConfiguration.Access.Others) throws {
         try #require(geteuid() == 0, "This test starts processes of another user")
-        let server = try TestServer(access: APIAccess(ownUserID: 0, others: .state))
+        let server = try TestServer(access: APIAccess(ownUserID: 0, others: others))
         defer { server.stop() }
         chmod(server.directory, 0o755)
         let bytes = try SampleBackup(count: 1).bytes

@@ -9,10 +9,12 @@ struct BackupCommand: ParsableCommand {
         abstract: "Write everything that the cluster knows into a file.",
         discussion: """
             Every value, lock, job and schedule as a majority has them, while everything runs. \
-            'holdfast init NAME --from FILE' makes a new cluster of it.
+            'holdfast init NAME --from FILE' makes a new cluster of it. All that was acknowledged \
+            before the backup began is in it; a key that changes meanwhile is in it as it was before \
+            or after, whatever the other keys are.
 
             The file has the secrets of all jobs, and only its owner may read it. Not in it: who \
-            belongs to the cluster, what jobs have written, and numbers of sequences that were \
+            belongs to the cluster, invitations, what jobs have written, and numbers of sequences that were \
             taken without --agreed.
 
             Exit status: 0 all is written; 69 no quorum, or no agent; 73 the file cannot be made; \
