@@ -197,6 +197,14 @@ package final class ClusterService: ClusterBackend {
                     + "what they have seen of its data directory have answered")
         case .amnesic(let amnesia): warnings.append(amnesia.text)
         }
+        if !status.quorum.isThere, !status.peers.isEmpty,
+            status.peers.allSatisfy({ $0.heard == nil })
+        {
+            warnings.append(
+                "no other host was heard since this one started; if they have moved: 'holdfast reach "
+                    + "ADDRESS'; if all were replaced: 'holdfast invite' there, 'holdfast join' here"
+            )
+        }
         if let containment = status.containment, containment != .cgroup {
             warnings.append(
                 "containment is '\(containment)': without a writable cgroup, a process that "

@@ -120,8 +120,10 @@ final class Invitations {
     ) {
         guard let entry = Self.entry(number) else { return }
         let left = Duration.milliseconds(record.until.milliseconds - guest.at.milliseconds)
+        // The clock of a host that is alone may be off by decades.
+        let span = min(max(left, .zero) + Self.memory, DurationText.longest)
         let put = EntryPut(
-            value: record.bytes, bindings: Bindings(until: max(left, .zero) + Self.memory),
+            value: record.bytes, bindings: Bindings(until: span),
             condition: .token(token), at: WallClock.read())
         self.port.ask(.changeEntry(entry, .put(put), within: nil)) { response in
             switch response {

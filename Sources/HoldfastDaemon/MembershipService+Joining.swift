@@ -12,7 +12,7 @@ extension MembershipService {
         _ request: InvitationRequest, _ answer: @escaping Answer<InvitationDocument>
     ) {
         let what = "cannot invite"
-        self.port.look {
+        self.port.ask(.time) { _ in
             guard let configuration = self.view.configuration else {
                 return answer(.failure(self.failure(.inNoCluster, what)))
             }
@@ -102,7 +102,8 @@ extension MembershipService {
             self.ask(question, at: addresses[...], by: request.invitation) { result in
                 switch result {
                 case .success(.welcome(let welcome)):
-                    self.enter(welcome, replacing: request.replaces, answer)
+                    self.enter(
+                        welcome, replacing: request.replaces ?? self.replaced(in: welcome), answer)
                 case .success(.refused(let refusal)):
                     self.isToldRemoved =
                         refusal.why
@@ -172,6 +173,14 @@ extension MembershipService {
     ) -> Result<JoinAnswer, APIFailure> {
         var content = said.bytes
         if let invitation {
+            // Anybody could say so, and gains nothing by it.
+            guard said.bytes != Self.helplessness.bytes else {
+                return .failure(
+                    Self.refusal(
+                        "who answers at \(address) has no quorum, and can't look the invitation up",
+                        next: "see 'holdfast status' there; the invitation stays good", .unavailable
+                    ))
+            }
             guard let key = said.key, let sealed = try? SealedMessage(bytes: said.bytes),
                 sealed.isProven(
                     by: InvitationVerifier(of: invitation), .member, joiner: self.facts.acceptor,
@@ -188,7 +197,8 @@ extension MembershipService {
                 return .failure(
                     Self.refusal(
                         "who answers at \(address) is no host of \(self.clusterName)",
-                        next: "compare addresses", .notPermitted))
+                        next: "compare addresses; if it has joined while this one was off, type "
+                            + "'holdfast invite' there and 'holdfast join' here", .notPermitted))
             }
         }
         guard let answer = try? JoinAnswer(bytes: content) else {
@@ -198,6 +208,15 @@ extension MembershipService {
                     next: "install the same release on both", .unavailable))
         }
         return .success(answer)
+    }
+
+    /// The voter whose place an invitation has given to this host.
+    private func replaced(in welcome: Welcome) -> HostName? {
+        welcome.configuration.voters.first { voter in
+            !welcome.members.contains {
+                $0.host == voter.host && $0.acceptor == voter.acceptor && !$0.isLeaving
+            }
+        }?.host
     }
 
     private func enter(
@@ -246,13 +265,14 @@ extension MembershipService {
             let sealed = try? SealedMessage(bytes: question.bytes)
         else { return answer(Self.ignorance.bytes) }
         self.invitations.find(sealed.invitation) { finding in
+            if case .failed = finding { return answer(Self.helplessness.bytes) }
             guard case .known(let record, _) = finding,
                 sealed.isProven(by: record.verifier, .joiner, joiner: key, member: own)
             else {
                 note(Self.ignorance)
                 return answer(Self.ignorance.bytes)
             }
-            self.take(sealed.content, key, guestOf: sealed.invitation) { reply in
+            self.take(sealed.content, key, guestOf: (sealed.invitation, record)) { reply in
                 note(reply)
                 answer(
                     SealedMessage(
@@ -270,21 +290,22 @@ extension MembershipService {
             next: "any host gives another: holdfast invite",
             exit: ExitStatusCode.notPermitted.rawValue))
 
+    /// What somebody hears while no invitation can be looked up.
+    private static let helplessness = JoinAnswer.refused(
+        JoinRefusal(
+            why: "there is no quorum", next: "try again", exit: ExitStatusCode.unavailable.rawValue)
+    )
+
     /// - Parameters:
     ///   - question: What a host asks.
     ///   - key: The key that it has shown; `nil` without TLS.
     ///   - invitation: The one that it has proved to know.
     ///   - answer: Gets what it is told.
     private func take(
-        _ question: [UInt8], _ key: Identifier128?, guestOf invitation: UInt64?,
+        _ question: [UInt8], _ key: Identifier128?,
+        guestOf invitation: (number: UInt64, record: InvitationRecord)?,
         _ answer: @escaping (JoinAnswer) -> Void
     ) {
-        func refuse(_ failure: APIFailure) {
-            answer(
-                .refused(
-                    JoinRefusal(
-                        why: failure.why, next: failure.next, exit: failure.exitStatus.rawValue)))
-        }
         func refuse(_ why: String, next: String, _ exit: ExitStatusCode) {
             answer(.refused(JoinRefusal(why: why, next: next, exit: exit.rawValue)))
         }
@@ -337,38 +358,59 @@ extension MembershipService {
                     "the key of this host is not the one of its data directory",
                     next: "holdfast leave, then join", .notPermitted)
             }
-            guard let invitation, let key else { return self.admit(admission, answer) }
-            let wasRemoved = self.view.hostRecords.values.contains {
-                !$0.isMember && ($0.acceptor == key || $0.key == key)
+            guard let (number, record) = invitation, key != nil else {
+                return self.admit(admission, answer)
             }
-            guard !wasRemoved else {
-                return refuse(self.failure(.wasRemoved(admission.host), "cannot join"))
-            }
-            let guest = InvitationRecord.Guest(
-                key: key, host: admission.host, at: self.view.clusterTime(at: HostDriver.now()))
-            self.invitations.admit(guest, by: invitation) { result in
-                switch result {
-                case .success(let record):
-                    var admission = admission
-                    admission.replaces = record.replaces ?? admission.replaces
-                    self.admit(admission, answer)
-                case .failure(let failure): refuse(failure)
+            var invited = admission
+            invited.replaces = record.replaces ?? admission.replaces
+            self.port.ask(.time) { _ in
+                self.port.look(.admission(invited)) {
+                    self.admit(invited, by: number, record, answer)
                 }
             }
         }
     }
 
-    private func admit(_ admission: Admission, _ answer: @escaping (JoinAnswer) -> Void) {
-        func refuse(_ why: String, next: String, _ exit: ExitStatusCode) {
-            answer(.refused(JoinRefusal(why: why, next: next, exit: exit.rawValue)))
+    /// Uses an invitation up, unless it is clear beforehand that this would be in vain.
+    private func admit(
+        _ admission: Admission, by number: UInt64, _ record: InvitationRecord,
+        _ answer: @escaping (JoinAnswer) -> Void
+    ) {
+        func refuse(_ refusal: MembershipRefusal) {
+            answer(JoinAnswer(self.failure(refusal, "cannot join")))
         }
+        let key = admission.acceptor
+        let wasRemoved = self.view.hostRecords.values.contains {
+            !$0.isMember && ($0.acceptor == key || $0.key == key)
+        }
+        // Of a directory whose name another one has taken since, no record is left.
+        let wasReplaced = self.view.hostRecords[admission.host].map { present in
+            present.acceptor != key
+                && record.guests.contains { $0.key == key && $0.at < present.since }
+        }
+        guard !wasRemoved, wasReplaced != true else { return refuse(.wasRemoved(admission.host)) }
+        let guest = InvitationRecord.Guest(
+            key: key, host: admission.host, at: self.view.clusterTime(at: HostDriver.now()))
+        var trial = record
+        if let refusal = self.view.vitals.objection, (try? trial.admit(guest)) != nil {
+            return refuse(refusal)
+        }
+        self.invitations.admit(guest, by: number) { result in
+            switch result {
+            case .success: self.admit(admission, answer)
+            case .failure(let failure): answer(JoinAnswer(failure))
+            }
+        }
+    }
+
+    private func admit(_ admission: Admission, _ answer: @escaping (JoinAnswer) -> Void) {
         self.ask(.admit(admission), "cannot join") { result in
             switch result {
             case .success(.welcome(let welcome)): answer(.welcome(welcome))
-            case .failure(let failure):
-                refuse(failure.why, next: failure.next, failure.exitStatus)
+            case .failure(let failure): answer(JoinAnswer(failure))
             case .success:
-                refuse("it is not known whether it was let in", next: "try again", .temporary)
+                let why = "it is not known whether it was let in"
+                answer(JoinAnswer(Self.refusal(why, next: "try again", .temporary)))
             }
         }
     }
@@ -391,5 +433,12 @@ extension MembershipService {
                 }
             }
         }
+    }
+}
+
+extension JoinAnswer {
+    fileprivate init(_ failure: APIFailure) {
+        self = .refused(
+            JoinRefusal(why: failure.why, next: failure.next, exit: failure.exitStatus.rawValue))
     }
 }

@@ -36,7 +36,11 @@ package enum StatusText {
         if jobs.failed > 0 { parts.append("\(jobs.failed) failed") }
         if let count = jobs.lastFailed { parts.append("the last run of \(count) failed") }
         if jobs.locked > 0 { parts.append("\(Self.count(jobs.locked, "lock")) held") }
-        if case .amnesic = status.vote { parts.append("this host no longer votes") }
+        if case .amnesic = status.vote {
+            parts.append(
+                "this host no longer votes, as its disk has gone back: 'holdfast leave', then "
+                    + "'holdfast join --replace'")
+        }
         return parts.joined(separator: "; ")
     }
 

@@ -13,6 +13,7 @@ struct ClusterClock: Sendable {
         enum Subject: Equatable, Sendable {
             case schedule(Key, JobSpec)
             case drain(HostName, for: Duration)
+            case time
         }
 
         var id: RequestID

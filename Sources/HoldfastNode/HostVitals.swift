@@ -18,7 +18,7 @@ package struct HostVitals: Sendable {
     package var forgetful: Set<HostName> = []
     /// Whether this host has learned what is chosen since it started, or came to vote.
     package var knowsMost = true
-    /// Why the cluster is not to go on without certain hosts; only where it was asked for.
+    /// Why the cluster is not to go on without certain hosts, or to let one in; only where it was asked for.
     package var objection: MembershipRefusal?
     /// How clocks and time zones differ; only where it was asked for.
     package var warnings: [String] = []
@@ -36,6 +36,8 @@ package enum VitalsDetail: Hashable, Sendable {
     case lock(Nonce)
     /// Whether the cluster may go on without these hosts (R1).
     case loss([HostName])
+    /// Whether this host would be let in.
+    case admission(Admission)
 }
 
 extension Node {
@@ -54,6 +56,7 @@ extension Node {
             vitals.objection =
                 self.configuration.map { self.objection(toRecoveryWithout: hosts, $0) }
                 ?? .inNoCluster
+        case .admission(let admission): vitals.objection = self.objection(to: admission)
         case .lock(let nonce): if self.holdsLock(nonce) { vitals.heldLocks = [nonce] }
         }
         guard vitals.status.isFenced else { return vitals }

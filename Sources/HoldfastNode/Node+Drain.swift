@@ -29,7 +29,9 @@ extension Node {
     }
 
     mutating func submit(_ drain: HostRecord.Drain?, of host: HostName, for id: RequestID) {
-        guard let acceptor = self.membership.acceptor(of: host) else {
+        guard let acceptor = self.membership.acceptor(of: host),
+            self.membership.record(of: host)?.isMember != false
+        else {
             return self.refuse(id, .unknownHost(host))
         }
         self.submit(

@@ -156,26 +156,26 @@ extension Node {
 
     // MARK: Changes
 
-    /// Lets a host in.
-    mutating func admit(_ admission: Admission, _ id: RequestID) {
+    /// Why a host can't be let in, as far as this one knows.
+    func objection(to admission: Admission) -> MembershipRefusal? {
         // The first host of a cluster has no record that would say so.
         let present = self.membership.acceptor(of: admission.host) ?? admission.acceptor
         guard
             admission.replaces == admission.host || present == admission.acceptor
                 || self.membership.record(of: admission.host)?.isMember == false
-        else { return self.refuse(id, .nameTaken(admission.host)) }
-        if let replaced = admission.replaces {
-            guard self.hosts.contains(replaced) else {
-                return self.refuse(id, .unknownHost(replaced))
-            }
-            guard self.hasListened else { return self.refuse(id, .hasJustStarted) }
-            // Also one without a session may have a vote that nobody else has.
-            guard !self.isUp(replaced), !self.isHeard(replaced), replaced != self.settings.host
-            else { return self.refuse(id, .isAlive(replaced)) }
-            if let refusal = self.objection(toReplacementOf: replaced) {
-                return self.refuse(id, refusal)
-            }
-        }
+        else { return .nameTaken(admission.host) }
+        guard let replaced = admission.replaces else { return nil }
+        guard self.hosts.contains(replaced) else { return .unknownHost(replaced) }
+        guard self.hasListened else { return .hasJustStarted }
+        // Also one without a session may have a vote that nobody else has.
+        guard !self.isUp(replaced), !self.isHeard(replaced), replaced != self.settings.host
+        else { return .isAlive(replaced) }
+        return self.objection(toReplacementOf: replaced)
+    }
+
+    /// Lets a host in.
+    mutating func admit(_ admission: Admission, _ id: RequestID) {
+        if let refusal = self.objection(to: admission) { return self.refuse(id, refusal) }
         self.entrance.admissions[id] = admission
         self.submit(
             .host(

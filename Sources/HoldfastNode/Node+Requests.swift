@@ -41,6 +41,7 @@ extension Node {
         case .backup(let last):
             self.backups.begin(
                 for: id, after: last, within: self.timeout, configuration, &self.outbox)
+        case .time: self.takeUp(ClusterClock.TimedRequest(id: id, subject: .time))
         case .admit(let admission): self.admit(admission, id)
         case .remove(let host): self.remove(host, id)
         case .drain(let host, let drain): self.drain(host, drain, id)

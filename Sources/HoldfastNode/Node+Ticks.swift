@@ -91,6 +91,7 @@ extension Node {
         for request in known {
             switch request.subject {
             case .schedule(let key, let spec): self.submit(.declare(spec), of: key, for: request.id)
+            case .time: self.outbox.add(.respond(request.id, .known))
             case .drain(let host, let span):
                 let until = self.wall.milliseconds + span.wholeNanoseconds / 1_000_000
                 self.submit(
@@ -107,7 +108,7 @@ extension Node {
         guard !self.knowsTime else { return self.takeTimedRequests() }
         for request in self.clock.giveUpRequests() {
             switch request.subject {
-            case .schedule: self.outbox.add(.respond(request.id, .noQuorum))
+            case .schedule, .time: self.outbox.add(.respond(request.id, .noQuorum))
             case .drain: self.outbox.add(.respond(request.id, .membership(.noQuorum)))
             }
         }

@@ -54,7 +54,7 @@ package enum NodeResponse: Equatable, Sendable {
     ///
     /// They are in no order: the lease would have to wait while they are sorted.
     case keys(Set<Key>)
-    /// This host knows what a voter knows (`NodeRequest.learnAll`).
+    /// This host knows what a voter knows (`NodeRequest.learnAll`), or the time (`NodeRequest.time`).
     case known
     case membership(MembershipOutcome)
     /// A part of a backup; `last` is `nil` at the end.

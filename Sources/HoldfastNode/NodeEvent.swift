@@ -79,6 +79,8 @@ package enum NodeRequest: Equatable, Sendable {
     ///
     /// A trial only tells what would move.
     case balance(isTrial: Bool)
+    /// Is answered once the clocks of the others are known, and so the cluster's time.
+    case time
 }
 
 extension NodeRequest {
@@ -87,7 +89,7 @@ extension NodeRequest {
         switch self {
         case .found, .enter, .admit, .remove, .drain, .rekey, .seats, .recover, .restore, .balance:
             true
-        case .backup: false
+        case .backup, .time: false
         case .read, .change, .readEntry, .changeEntry, .listKeys, .learnAll: false
         }
     }

@@ -23,7 +23,7 @@ package struct EntryHistory: Sendable {
         switch request {
         case .read, .change, .listKeys, .learnAll, .found, .enter, .admit, .remove, .drain, .rekey,
             .seats,
-            .balance, .recover, .restore, .backup:
+            .balance, .recover, .restore, .backup, .time:
             return
         case .readEntry(let asked, _): (entry, operation) = (asked, .get)
         case .changeEntry(let asked, .put(let put), _):

@@ -38,7 +38,8 @@ struct History: Sendable {
         switch request {
         case .read(let asked): register = .key(asked)
         case .seats: waitsForCopies = true
-        case .found, .enter, .admit, .remove, .drain, .rekey, .balance, .recover, .restore, .backup:
+        case .found, .enter, .admit, .remove, .drain, .rekey, .balance, .recover, .restore, .backup,
+            .time:
             break
         case .listKeys: chosen = checker.chosenKeys
         case .learnAll: break

@@ -37,7 +37,7 @@ package struct UserHistory: Sendable {
             self.open[id] = Question(key: key, client: client, asked: time, change: ticket)
         case .readEntry, .changeEntry, .listKeys, .learnAll, .found, .enter, .admit, .remove,
             .drain, .rekey, .seats,
-            .balance, .recover, .restore, .backup:
+            .balance, .recover, .restore, .backup, .time:
             break
         }
     }

@@ -103,6 +103,7 @@ extension World {
         case .recover(let lost): "go on without \(lost.map(\.text).joined(separator: ", "))"
         case .restore(let rows, _): "restore \(rows.count) rows"
         case .backup: "back up"
+        case .time: "tell the time"
         case .readEntry(let entry, _): "get \(entry)"
         case .changeEntry(let entry, .delete, _): "delete \(entry)"
         case .changeEntry(let entry, .put(let put), _):

@@ -1,4 +1,4 @@
-import Glibc
+import Foundation
 import HoldfastAPI
 import HoldfastCore
 import Testing
@@ -46,6 +46,62 @@ extension EndToEndTests {
                 #expect(try first.api.voters().hosts == ["h1", "h2"])
                 // Nothing of all that has used it up.
                 #expect(try third.api.join(good).voters == ["h1", "h2", "h3"])
+            }
+        }
+
+        @Test("A wrong clock neither revives an invitation nor ends it", .timeLimit(.minutes(3)))
+        func clocks() throws {
+            try Cluster.run(Cluster.Options(size: 4)) { cluster in
+                let (first, second, last) = (
+                    try cluster.startApart(), cluster.hosts[1], cluster.hosts[3]
+                )
+                for host in cluster.hosts[1...2] { try host.join(first) }
+                second.clock = try SteppedClock(second.name, in: cluster.scratch)
+                try second.clock?.step(toSeconds: -50 * 365 * 86_400)
+                second.killAgent()
+                try second.startAgent()
+                try cluster.waitUntilServing(Array(cluster.hosts.prefix(3)))
+                try Instant.wait(30, until: "all votes") {
+                    try second.api.status().quorum.have == 3
+                }
+                let short = try first.api.invite(for: .milliseconds(1)).invitation
+                try cluster.type(
+                    "sleep 1; holdfast join --at \(second.address) <<< \(short)", at: last,
+                    status: 77,
+                    says: "the invitation ended")
+                _ = try last.api.join(second.api.invite().invitation, at: first.address)
+            }
+        }
+
+        @Test(
+            "A join that fails leaves the invitation good, and who was replaced doesn't come back by its own",
+            .timeLimit(.minutes(3)))
+        func again() throws {
+            try Cluster.run(Cluster.Options(size: 5)) { cluster in
+                let (first, old, new) = (
+                    try cluster.startApart(), cluster.hosts[3], cluster.hosts[4]
+                )
+                for host in cluster.hosts[1...2] { try host.join(first) }
+                try cluster.type("holdfast invite > first; holdfast invite > second")
+                try cluster.type("holdfast join < first", at: old)
+                new.kill()
+                try TestFile.write(cluster.configuration(of: new, name: old.name), to: new.file)
+                try FileManager.default.removeItem(atPath: new.dataPath)
+                try new.start()
+                try new.waitUntilAnswering()
+                try cluster.type("holdfast join < second", at: new, status: 78)
+                old.kill()
+                try cluster.until("holdfast join --replace h4 < second", at: new)
+                try cluster.type("holdfast remove h4")
+                try old.start()
+                try old.waitUntilAnswering()
+                try cluster.type("holdfast join < first", at: old, status: 77, says: "removed")
+
+                try cluster.type("holdfast invite > third")
+                for host in cluster.hosts[1...2] { host.kill() }
+                try cluster.type(
+                    "holdfast join --at \(first.address) < third", at: old, status: 69,
+                    says: "has no quorum")
             }
         }
 
