@@ -15,7 +15,6 @@ final class AttendedRun: Sendable {
         /// Whether the last reading came to the end, and was the first or began after the end of the run.
         var isWhole = false
         var wasBegun = false
-        var isGivenUp = false
         /// Whether some output was rotated away before it was read.
         var hasGap = false
     }
@@ -27,6 +26,8 @@ final class AttendedRun: Sendable {
     private let client: APIClient
     private let startTime: Duration
     private let reading = Mutex(Reading())
+    /// Held while output is passed on, which takes as long as its reader likes.
+    private let isGivenUp = Mutex(false)
 
     init(_ key: Key, _ client: APIClient, startsWithin startTime: Duration) {
         self.key = key
@@ -47,7 +48,7 @@ final class AttendedRun: Sendable {
     func run(_ job: JobDocument, output: @escaping @Sendable ([UInt8]) -> Void) throws
         -> EndingDocument
     {
-        defer { self.reading.withLock { $0.isGivenUp = true } }
+        defer { self.isGivenUp.withLock { $0 = true } }
         var isOwn = (try? self.client.whereis(self.key, WhereisQuestion()))?.token == nil
         var document = try self.client.run(self.key, job, wait: nil)
         guard try document.job?.spec() == job.spec() else {
@@ -62,11 +63,17 @@ final class AttendedRun: Sendable {
             isUnderWay ? (document.token ?? 1) - 1 : document.token ?? document.last?.token ?? 0
         isOwn = isOwn || !isUnderWay
         let start = ContinuousClock.now
+        var seen: Token?
         while true {
             if let last = document.last, last.token > before, last.how != .neverStarted {
-                self.finish(last, output)
-                return last
+                // Somebody may have run something else under the key since.
+                let isSame =
+                    try seen.map { $0 == last.token } ?? (document.job?.spec() == job.spec())
+                let ending = isSame ? last : try self.ending(of: seen, after: before)
+                self.finish(ending, output)
+                return ending
             }
+            if let token = document.token, token > before { seen = token }
             if document.state == .running, let token = document.token, token > before,
                 let host = document.host
             {
@@ -85,6 +92,23 @@ final class AttendedRun: Sendable {
             usleep(UInt32(min(200_000, 2000 + spent.wholeNanoseconds / 10_000)))
             document = try self.patiently { try self.client.whereis(self.key, WhereisQuestion()) }
         }
+    }
+
+    /// How a run ended that is no longer the last one: that of this token, or else the first after another.
+    private func ending(of token: Token?, after before: Token) throws -> EndingDocument {
+        // A run is written down a moment after its end.
+        for _ in 0..<50 {
+            let runs = ((try? self.client.runs(of: self.key))?.runs ?? []).sorted {
+                $0.token < $1.token
+            }
+            let first = runs.first { $0.token >= token ?? before + 1 && $0.how != .neverStarted }
+            if let first { return first }
+            usleep(100_000)
+        }
+        throw CommandFailure(
+            what: "cannot say how '\(self.key)' ended", why: "somebody has run it again meanwhile",
+            next: "see 'holdfast history \(Printable.shellWord(self.key.text))'",
+            exitStatus: .inputOutput)
     }
 
     private func absent(_ document: KeyDocument) -> CommandFailure {
@@ -154,11 +178,9 @@ final class AttendedRun: Sendable {
                     }
                     return state.known
                 }
-                self.reading.withLock {
-                    guard !$0.isGivenUp, bytes.count > known else { return }
-                    $0.count += bytes.count - known
-                    output(Array(bytes[known...]))
-                }
+                guard bytes.count > known else { return }
+                self.reading.withLock { $0.count += bytes.count - known }
+                self.isGivenUp.withLock { if !$0 { output(Array(bytes[known...])) } }
             }
             // An agent that has just started may not have the pipe of a run yet, and take it for ended.
             let isWhole =

@@ -38,6 +38,28 @@ extension EndToEndTests {
             }
         }
 
+        @Test("A reader that stands still neither gets another run's status, nor keeps a stop away")
+        func slowReader() throws {
+            try Cluster.runFormed(.init(size: 1)) { cluster in
+                try cluster.type(
+                    """
+                    holdfast run a --attach -- sh -c 'seq 50000; until test -e go; do sleep 0.1; done; exit 7' >/dev/null &
+                    until holdfast whereis a || [ $SECONDS -gt 60 ]; do sleep 0.1; done; sleep 1
+                    kill -STOP $!; touch go
+                    until holdfast run a --attach -- true || [ $SECONDS -gt 90 ]; do sleep 0.1; done
+                    kill -CONT $!; wait $!
+                    """, status: 7)
+                try cluster.type(
+                    """
+                    mkfifo pipe; exec 3<>pipe
+                    holdfast run b --attach -- sh -c 'seq 100000; touch written; sleep 1000' >pipe 3<&- &
+                    until test -e written || [ $SECONDS -gt 60 ]; do sleep 0.1; done; sleep 1; kill $!
+                    until holdfast ps b | grep stopped || [ $SECONDS -gt 90 ]; do sleep 0.1; done
+                    exec 3<&-; wait $!
+                    """, status: 143, says: "stopped")
+            }
+        }
+
         @Test("Lines are spread over the hosts, so many at once, and their results come in order")
         func each() throws {
             try Cluster.runFormed { cluster in
