@@ -128,6 +128,13 @@ final class SocketEnd: ChannelDuplexHandler, StreamEnd {
             mode: self.hasSaidAll || self.other == nil ? .all : .output, promise: nil)
     }
 
+    /// Ends the stream of a run that is over; an answer that is whole is still written.
+    func outlive() {
+        guard self.hasHeardAll else { return self.cut() }
+        self.other?.take(.cut)
+        self.take(.cut)
+    }
+
     /// Ends the stream at once, at both ends.
     func cut() {
         self.context?.channel.endWithReset(true)

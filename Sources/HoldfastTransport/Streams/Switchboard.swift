@@ -92,7 +92,7 @@ package final class Switchboard {
                 end.other?.take(.cut)
                 end.take(.cut)
             } else if token < line.route.token {
-                end.cut()
+                end.outlive()
             }
         }
         guard route == nil else { return self.serve(key, line) }

@@ -84,8 +84,9 @@ extension EndToEndTests {
                 // Its job and its sockets live on, as behind a cable that was pulled.
                 cluster.hosts[2].agent?.signal(SIGSTOP)
                 let start = Instant.now()
-                let tokens = try cluster.type("\(Self.peer) crowd 10000 \(self.port) 1 2")
-                Figure.tell("10,000 connections through a failover", Instant.now() - start)
+                let tokens = try cluster.type("\(Self.peer) crowd 10000 \(self.port) 1 2 2>fewer")
+                let fewer = TestFile.read(cluster.scratch.path + "/fewer")
+                Figure.tell("10,000 connections through a failover \(fewer)", Instant.now() - start)
                 #expect(
                     try tokens
                         == "\(cluster.waitUntilRunning("echo", above: old.token ?? 0).token ?? 0)\n"
@@ -114,6 +115,20 @@ extension EndToEndTests {
                 host.agent?.signal(SIGCONT)
                 try cluster.until("test -s status")
                 #expect(try cluster.type("cat heard status") == "early74\n")
+            }
+        }
+
+        @Test("An answer that is whole reaches a slow reader, though the next run has begun")
+        func wholeAnswer() throws {
+            try Cluster.runFormed(.init(hasPorts: true)) { cluster in
+                try cluster.apply(
+                    "  once: {command: [\(Self.peer), once], port: \(self.port), restart: {policy: always, delay: 1ms}, hosts: {require: {host: h2}}}"
+                )
+                let run = try cluster.waitUntilRunning("once")
+                try cluster.type(
+                    "exec 3</dev/tcp/127.0.0.1/\(self.port); until [ \"$(holdfast history once | grep -c 'exited 0')\" != 0 -o $SECONDS -gt 60 ]; do sleep 0.1; done; sleep 2; wc -c <&3",
+                    says: "200000\n")
+                _ = try cluster.waitUntilRunning("once", above: run.token ?? 0)
             }
         }
 
