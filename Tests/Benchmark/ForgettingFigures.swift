@@ -6,12 +6,13 @@ enum ForgettingFigures {
     static func measure(_ cluster: Cluster, _ report: inout Report) throws {
         let host = cluster.hosts[0]
         let sockets = cluster.hosts.map { $0.folder + "/holdfast.sock" }
-        func tell(_ when: String) throws {
+        func tell(_ when: String, store: Double? = nil) throws {
             report.add("\(when): agent, RSS", try host.agentSize(), "MB")
             let own = try ProcessFacts.memory(host.agent?.processID ?? 0, "Anonymous")
             report.add("\(when): without its program", own / 1000, "MB")
             report.add(
-                "\(when): store", try Programs.megabytes(host.folder + "/data/store.db"), "MB")
+                "\(when): store", try Programs.megabytes(host.folder + "/data/store.db"), "MB",
+                target: store)
         }
         func restart(_ when: String) throws {
             let other = cluster.hosts[2]
@@ -34,7 +35,7 @@ enum ForgettingFigures {
             try tell("after \(method)")
         }
         Clock.pause(240)
-        try tell("four minutes later")
+        try tell("four minutes later", store: 2)
         try restart("four minutes later")
     }
 }

@@ -59,6 +59,7 @@ struct Reader: Sendable {
         Reader(name: "answer to a stranger") { try JoinAnswer(bytes: $0).bytes },
         .oneWay("invitation") { try Invitation(Self.text($0)) },
         .oneWay("address") { try PeerAddress(Self.text($0)) },
+        .oneWay("name in a certificate") { CommonName.of($0) },
     ]
 
     private static let hosts: [Reader] = [
@@ -88,6 +89,14 @@ struct Reader: Sendable {
         Reader(name: "members") { Member.bytes(of: try Member.list(bytes: $0)) },
         Reader(name: "configuration") { try ClusterConfiguration(bytes: $0).bytes },
         .oneWay("backup", Self.backup),
+        .oneWay("rows of numbers") { bytes in
+            try SequenceMemory(
+                rows: bytes.split(separator: 0xFE).map { row in
+                    let key = row.prefix { $0 != 0xFD }
+                    return SequenceWrite(
+                        key: Array(key), value: Array(row.dropFirst(key.count + 1)))
+                })
+        },
     ]
 
     /// Reads parts of a kind, a length of one byte and a content, as a backup would have them.

@@ -82,6 +82,7 @@ extension EndToEndTests {
                     try cluster.waitUntilServing()
                     Instant.pause(1)
                 }
+                try Self.replaceDisk(of: cluster.hosts[4], cluster)
                 isOver.withLock { $0 = true }
                 let written = writers.join()
                 for change in changes {
@@ -109,7 +110,6 @@ extension EndToEndTests {
                 #expect(readers.join().reduce(0, +) == 0)
                 log.look()
                 #expect(log.violations == [] && log.runs.count == 1)
-                try Self.replaceDisk(of: cluster.hosts[4], cluster)
             }
         }
 
