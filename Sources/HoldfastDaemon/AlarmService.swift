@@ -70,6 +70,7 @@ final class AlarmService {
         let now = HostDriver.now()
         let view = self.port.view
         let time = view.clusterTime(at: now)
+        let candidates = view.candidates(at: now)
         let earlier = self.known
         self.known = [:]
         let subjects = view.watchedKeys.compactMap { key -> AlarmPlan.Subject? in
@@ -78,10 +79,13 @@ final class AlarmService {
                 let isSame = earlier[key]?.entry.token == entry.token
                 self.known[key] = isSame ? earlier[key] : (entry, entry.note(ToldTrouble.self))
             }
+            let trouble =
+                view.trouble(of: key, record, at: time)
+                ?? view.hiddenTrouble(of: key, record, candidates, at: now)
             return AlarmPlan.Subject(
-                key: key, spec: job.spec, trouble: view.trouble(of: key, record, at: time),
-                isWell: record.isWell(at: time), isWanted: job.isWanted, told: self.known[key]?.told
-            )
+                key: key, spec: job.spec, trouble: trouble,
+                isWell: record.isWell(at: time) && !view.isUnready(key, record),
+                isWanted: job.isWanted || trouble?.kind == .isOverdue, told: self.known[key]?.told)
         }
         let isFirst = self.busyCount == 0 && self.port.isFirstVoter(at: now)
         let notes = self.plan.notes(subjects, at: time, isFirst: isFirst)
@@ -218,12 +222,15 @@ final class AlarmService {
             environment = []
         }
         environment += own
+        // Its user or its directory may be the very reason.
+        let hasAccount = !["there is no user", "there is no group"].contains(
+            where: first.told.reason.contains)
         return JobSpec(
             command: ["/bin/sh", "-c", Self.script, "holdfast-alarm"] + first.command,
             environment: environment.sorted { ExactText($0.name) < ExactText($1.name) },
-            // Its directory may be the very reason.
             directory: first.told.reason.contains(LaunchStep.directory.description)
-                ? nil : spec.directory, user: spec.user, group: spec.group,
+                ? nil : spec.directory,
+            user: hasAccount ? spec.user : nil, group: hasAccount ? spec.group : nil,
             // Where the job may run, its user and its programs most likely are.
             placement: Placement(prefer: spec.placement.require),
             restart: RestartPolicy(

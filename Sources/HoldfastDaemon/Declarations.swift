@@ -4,15 +4,20 @@ import HoldfastJSON
 import HoldfastNode
 import HoldfastRecords
 import HoldfastSpec
+import NIOCore
 
 /// What was declared of each key before its last changes, agreed on as values are.
 ///
 /// Confined to the loop of the API.
 final class Declarations {
     private static let count = 5
+    private static let deletedCount = 500
     private static let memory = Duration.seconds(30 * 86_400)
 
     private let port: HostPort
+
+    /// How many more deleted ones are kept in this minute.
+    private var room = (count: 0, until: NIODeadline.distantPast)
 
     init(_ port: HostPort) { self.port = port }
 
@@ -25,21 +30,33 @@ final class Declarations {
             guard case .entry(let found, _) = response else { return done() }
             let now = PreviousDocument(
                 until: Timestamp.text(WallClock.read()), job: JobDocument(spec))
-            let all = [now] + Self.read(found)
+            let all = [now] + Self.read(found, without: spec)
             guard let value = Self.value(all) else { return done() }
             self.port.note(value, in: entry, for: Self.memory, done)
         }
     }
 
+    /// Keeps what was deleted, too; of very many at once only those that would else come back as older ones.
+    func keepDeleted(_ spec: JobSpec, of key: Key, _ done: @escaping () -> Void) {
+        if self.room.until < .now() { self.room = (Self.deletedCount, .now() + .minutes(1)) }
+        self.room.count -= 1
+        let entry = self.port.view.entries[EntryID(bucket: .declarations, key: key)]
+        guard self.room.count >= 0 || entry?.record.value != nil else { return done() }
+        self.keep(spec, of: key, done)
+    }
+
     func find(_ key: Key, _ answer: @escaping (NodeResponse, [PreviousDocument]) -> Void) {
         self.port.ask(.readEntry(EntryID(bucket: .declarations, key: key), within: nil)) {
             guard case .entry(let found, _) = $0 else { return answer($0, []) }
-            answer($0, Self.read(found))
+            answer($0, Self.read(found, without: self.port.view.keys[key]?.record.job?.spec))
         }
     }
 
-    private static func read(_ entry: EntryRecord?) -> [PreviousDocument] {
-        entry?.note(PreviousList.self)?.previous ?? []
+    /// What was deleted and brought back is the present one, and not the one before.
+    private static func read(_ entry: EntryRecord?, without present: JobSpec?) -> [PreviousDocument]
+    {
+        let all = entry?.note(PreviousList.self)?.previous ?? []
+        return Array(all.drop { present != nil && (try? $0.job.spec()) == present })
     }
 
     /// As many of them as a value may have bytes for, the newest first.

@@ -114,6 +114,11 @@ package final class HostPort {
         self.orders.post(.look(self.lastNumber, detail))
     }
 
+    /// Notes in `view` which runs of a host don't listen at their ports yet.
+    func note(unready runs: [Key: Token], of host: HostName) {
+        self.view.unreadyRuns[host] = runs.isEmpty ? nil : runs
+    }
+
     /// Whether this host knows every key and entry; one without a vote hears of its own only.
     var hearsAll: Bool {
         self.view.configuration.map { $0.voter(self.host) != nil } ?? true

@@ -36,6 +36,8 @@ struct HostView {
     var vitals: HostVitals
     /// When the connection to each host last ended.
     var disconnections: [HostName: Now] = [:]
+    /// The runs that don't listen at their ports yet, as their hosts tell the voters.
+    var unreadyRuns: [HostName: [Key: Token]] = [:]
     private var keyOrder = GrowingOrder<Key>()
     private var entryOrder = GrowingOrder<EntryID>()
     /// How many names in the orders may be those of forgotten records.
@@ -114,6 +116,59 @@ struct HostView {
         else { return nil }
         return self.entries[name.entry]?.record.task?.trouble(
             id, others: index.failedCount + index.heldCount - 1)
+    }
+
+    func isUnready(_ key: Key, _ record: KeyRecord) -> Bool {
+        record.holder.flatMap { self.unreadyRuns[$0.session.host]?[key] } == record.token
+    }
+
+    /// What is wrong with a job that its record doesn't show.
+    ///
+    /// - Parameters:
+    ///   - key: Its key.
+    ///   - record: What is chosen of it.
+    ///   - candidates: The hosts that take jobs; `nil` where not all of them are known.
+    ///   - now: The time of the question.
+    /// - Returns: `nil` if nothing is.
+    func hiddenTrouble(
+        of key: Key, _ record: KeyRecord, _ candidates: [Ranking.Candidate]?, at now: Now
+    ) -> KeyTrouble? {
+        guard let job = record.job, job.spec.queue == nil, record.task == nil else { return nil }
+        if let holder = record.holder {
+            guard let within = job.spec.port?.within, self.isUnready(key, record),
+                .milliseconds(self.clusterTime(at: now).milliseconds - holder.since.milliseconds)
+                    > within
+            else { return nil }
+            return KeyTrouble(
+                .isNotReady, token: record.token, host: holder.session.host,
+                "it runs, and has not begun to listen within \(DurationText.format(within))")
+        }
+        guard job.isWanted else {
+            // No record says since when a job is declared that nobody has ever started.
+            guard let span = job.spec.watch.expectedEvery, job.spec.start == .onDemand,
+                record.last == nil, let known = self.keys[key],
+                now.moment.voterElapsed(since: known.learned) > span
+            else { return nil }
+            return KeyTrouble(
+                .isOverdue, token: 0, host: nil,
+                "nobody has started it for more than \(DurationText.format(span))")
+        }
+        guard record.rest == .none, self.fitsNowhere(job.spec, candidates) else { return nil }
+        let text: String
+        if record.isScheduled, !record.isRunWanted {
+            guard TickDescriber(key, record, self, at: now)?.isTickLate == true else { return nil }
+            text = "its tick is due, and \(KeyDocument.noHostFits)"
+        } else {
+            guard !job.spec.placement.require.isEmpty else { return nil }
+            text = KeyDocument.noHostFits
+        }
+        return KeyTrouble(.waits, token: record.token, host: nil, text)
+    }
+
+    /// Whether it is certain that no host could take a job.
+    func fitsNowhere(_ spec: JobSpec, _ candidates: [Ranking.Candidate]?) -> Bool {
+        candidates?.contains { Ranking.fits($0, spec.placement) } == false
+            && self.vitals.status.quorum.isThere
     }
 
     /// Drops records that nobody keeps any more, since they were empty.

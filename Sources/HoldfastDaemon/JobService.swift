@@ -274,13 +274,20 @@ package final class JobService: JobBackend {
         _ key: Key, waits: Bool, _ answer: @escaping Answer<KeyDocument>
     ) -> Cancellation {
         let answer = AwaitedAnswer(answer)
-        let grace =
-            self.port.view.keys[key]?.record.job?.spec.stop.grace ?? .seconds(10)
+        let job = self.port.view.keys[key]?.record.job
+        let grace = job?.spec.stop.grace ?? .seconds(10)
         self.port.ask(.change(key, .remove)) { response in
-            self.settled(
-                key, response, "delete",
-                wait: waits ? min(grace + .seconds(5), Self.deleteTimeout) : nil,
-                until: { $0.host == nil }, answer)
+            func settle(_ response: NodeResponse) {
+                self.settled(
+                    key, response, "delete",
+                    wait: waits ? min(grace + .seconds(5), Self.deleteTimeout) : nil,
+                    until: { $0.host == nil }, answer)
+            }
+            guard response.isChosen, let job, !job.isTransient else { return settle(response) }
+            self.declarations.keepDeleted(job.spec, of: key) {
+                // Its run may have ended meanwhile.
+                settle(self.port.view.keys[key].map { .chosen($0.record) } ?? response)
+            }
         }
         return answer.abandon
     }

@@ -51,7 +51,14 @@ struct KeyDescriber {
         }
         document.trouble = self.trouble(key, record)
         if let trouble = document.trouble {
-            document.reason = trouble + (reason.map { "; " + $0 } ?? "")
+            let isSaid =
+                reason?.hasSuffix(KeyDocument.noHostFits) == true
+                && trouble.hasSuffix(KeyDocument.noHostFits)
+            document.reason = trouble + (isSaid ? "" : reason.map { "; " + $0 } ?? "")
+        }
+        if state == .running, self.view.isUnready(key, record) {
+            document.ready = false
+            document.reason = document.reason ?? "it doesn't listen yet"
         }
         document.zone = record.job?.spec.schedule?.zone
         if let task = record.task {
@@ -81,12 +88,19 @@ struct KeyDescriber {
         return document
     }
 
+    /// A host without a vote doesn't hear of all others.
+    private var allCandidates: [Ranking.Candidate]? {
+        self.view.configuration?.voter(self.host) == nil ? nil : self.candidates
+    }
+
     /// What is wrong that no run of the key shows.
     func trouble(_ key: Key, _ record: KeyRecord) -> String? {
         let time = self.view.clusterTime(at: self.now)
-        return
-            (record.job?.spec.queue == nil
-            ? record.overdue(at: time) : self.view.trouble(of: key, record, at: time))?.text
+        guard record.job?.spec.queue == nil else {
+            return self.view.trouble(of: key, record, at: time)?.text
+        }
+        let hidden = self.view.hiddenTrouble(of: key, record, self.allCandidates, at: self.now)
+        return (record.overdue(at: time) ?? hidden)?.text
     }
 
     /// The first holder also fills the fields that a job has for its process.
@@ -196,11 +210,13 @@ struct KeyDescriber {
             let next = timer?.left.map {
                 "its next tick comes in \(DurationText.format(.seconds(Int64(max(0, $0).rounded(.up)))))"
             }
-            return (.waiting, timer?.remark ?? next ?? "no tick comes any more")
+            let isHomeless = self.view.fitsNowhere(job.spec, self.allCandidates)
+            let reason = next.map { $0 + (isHomeless ? "; \(KeyDocument.noHostFits)" : "") }
+            return (.waiting, timer?.remark ?? reason ?? "no tick comes any more")
         }
         let fitting = Ranking.order(
             self.candidates, for: key, placement: job.spec.placement, last: nil)
-        return (.waiting, fitting.isEmpty ? "no host that is up fits" : "about to be claimed")
+        return (.waiting, fitting.isEmpty ? KeyDocument.noHostFits : "about to be claimed")
     }
 
     /// The state of a holder whose host has no quorum, or may have none.

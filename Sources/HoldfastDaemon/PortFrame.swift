@@ -9,6 +9,8 @@ enum PortFrame: Equatable {
     case list([Key: JobPort])
     /// What the sender can't listen at, in sentences.
     case troubles([String])
+    /// The runs of the sender that don't listen yet.
+    case unready([Key: Token])
 
     /// How many jobs of a cluster can have a port.
     static let portLimit = 2000
@@ -34,6 +36,12 @@ enum PortFrame: Equatable {
         case .troubles(let texts):
             out.write(UInt8(3))
             out.write(list: texts) { $0.write($1) }
+        case .unready(let runs):
+            out.write(UInt8(4))
+            out.write(list: Array(runs.sorted { $0.key < $1.key }.prefix(Self.portLimit))) {
+                $0.write($1.key.text)
+                $0.write($1.value)
+            }
         }
         return out.bytes
     }
@@ -52,6 +60,11 @@ enum PortFrame: Equatable {
                 try input.list(limit: Self.troubleLimit) { (r) throws(MalformedBytes) in
                     try r.text(limit: Limits.textBytes)
                 })
+        case (Self.format, 4):
+            let pairs = try input.list(limit: Self.portLimit) { (r) throws(MalformedBytes) in
+                (try r.key(), try r.ordinal())
+            }
+            self = .unready(Dictionary(pairs) { $1 })
         default: throw .unknown
         }
         try input.finish()

@@ -29,6 +29,10 @@ final class PortService {
     private var busy: Set<Key> = []
     private var routes: [Key: Switchboard.Route] = [:]
     private var complaints: [HostName: Int] = [:]
+    /// In which round each host last said that runs of it don't listen yet.
+    private var unreadySince: [HostName: Int] = [:]
+    /// The runs of this host that were seen to listen.
+    private var ready: [Key: Token] = [:]
     private var round = 0
     private var isUpdateDue = false
     private var port: HostPort { self.answers.port }
@@ -87,7 +91,11 @@ final class PortService {
         for (host, round) in self.complaints where self.round - round > 3 * Self.roundsPerWord {
             self.take([], of: host)
         }
+        for (host, round) in self.unreadySince where self.round - round > 3 * Self.roundsPerWord {
+            self.take(unready: [:], of: host)
+        }
         guard !self.ports.isEmpty || !self.routes.isEmpty else { return }
+        self.findUnready(repeats: isTime)
         self.entrances.eventLoop.submit { [box = self.entrances] in
             (box.value?.switchboard.busyKeys ?? [:], box.value?.troubles ?? [:])
         }.hop(to: self.port.loop).assumeIsolated().whenSuccess { busy, troubles in
@@ -132,7 +140,10 @@ final class PortService {
         for key in Set(ports.keys).union(self.routes.keys) {
             let route = ports[key] == nil ? nil : self.route(of: key, describer)
             guard route != self.routes[key] else { continue }
-            if route == nil { self.runPorts.forget(key) }
+            if route == nil {
+                self.runPorts.forget(key)
+                self.ready[key] = nil
+            }
             self.routes[key] = route
             changes.append((key, route))
         }
@@ -141,7 +152,7 @@ final class PortService {
                 address: try? self.entrance(of: $0), within: $0.within,
                 hasProxyHeader: $0.hasProxyHeader)
         }
-        let peers = view.members.map(ListedPeer.init)
+        let peers = view.members.filter { !$0.isLeaving }.map(ListedPeer.init)
         var leaseEnd = NIODeadline.distantPast
         if case .serving(_, let left?) = view.vitals.status.session, !view.vitals.status.isFenced {
             leaseEnd =
@@ -209,6 +220,32 @@ final class PortService {
         }
     }
 
+    // MARK: Runs that don't listen
+
+    /// Looks which runs of this host have begun to listen, and tells the voters of the others.
+    private func findUnready(repeats: Bool) {
+        var unready: [Key: Token] = [:]
+        lazy var listening = ListeningPorts.read()
+        for (key, route) in self.routes
+        where route.host == self.port.host && self.ready[key] != route.token {
+            let listens =
+                route.target?.pathname.map { access($0, F_OK) == 0 }
+                ?? route.target?.port.map { listening?.contains($0) ?? true }
+            if listens == true { self.ready[key] = route.token } else { unready[key] = route.token }
+        }
+        let isNews = unready != self.port.view.unreadyRuns[self.port.host] ?? [:]
+        guard isNews || repeats && !unready.isEmpty else { return }
+        self.take(unready: unready, of: self.port.host)
+        for voter in self.voters where voter != self.port.host {
+            self.port.tell(.relay(PortFrame.unready(unready).bytes, to: voter))
+        }
+    }
+
+    private func take(unready: [Key: Token], of host: HostName) {
+        self.unreadySince[host] = unready.isEmpty ? nil : self.round
+        self.port.note(unready: unready, of: host)
+    }
+
     // MARK: Other hosts
 
     private var voters: [HostName] { self.port.view.configuration?.voters.map(\.host) ?? [] }
@@ -232,6 +269,7 @@ final class PortService {
             self.listed = ports
             self.updateSoon()
         case .troubles(let texts): self.take(texts, of: host)
+        case .unready(let runs): self.take(unready: runs, of: host)
         case nil: break
         }
     }

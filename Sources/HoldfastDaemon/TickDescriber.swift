@@ -79,6 +79,15 @@ struct TickDescriber {
     /// Seconds until the next run is due; `nil` if none is.
     var left: Double? { self.nextRun.map { self.seconds(from: self.now, to: $0) } }
 
+    /// Whether a tick has come seconds ago, however many, that no host has taken.
+    var isTickLate: Bool {
+        guard self.timerState != .paused, self.state.held == nil, let calendar = self.calendar,
+            let tick = calendar.next(
+                after: max(self.state.decided, calendar.tick(dueAt: self.state.since)))
+        else { return false }
+        return self.seconds(from: calendar.due(tick), to: self.now) > 2
+    }
+
     private var nextRun: WallTime? {
         guard self.record.job?.isWanted != false, self.state.held == nil,
             let calendar = self.calendar

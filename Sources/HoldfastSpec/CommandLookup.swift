@@ -44,7 +44,7 @@ package struct CommandLookup {
     }
 
     /// Why a program cannot be run here; completes a sentence that begins with its name.
-    func complaint(about program: String) -> String? {
+    package func complaint(about program: String) -> String? {
         guard let found = self.find(program) else { return "is not found in \(self.path)" }
         switch self.state(of: found) {
         case .executable: return self.complaint(aboutScript: found)

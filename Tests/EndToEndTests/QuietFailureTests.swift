@@ -50,6 +50,69 @@ extension EndToEndTests {
             }
         }
 
+        @Test("A job that doesn't listen, has no host or no user, or that nobody starts")
+        func hidden() throws {
+            try Cluster.runFormed(.init(hasPorts: true)) { cluster in
+                let (port, tell) = (Int.random(in: 10_000..<11_990), "on_failure: cat >> $PWD/mail")
+                try cluster.type(
+                    Self.apply(
+                        "deaf: {shell: 'sleep 1000 # \\$PORT', port: {at: \(port), within: 2s}, \(tell)}"
+                    ),
+                    status: 1, says: "has not begun to listen within 2s")
+                try cluster.type(
+                    Self.apply(
+                        "nowhere: {shell: id, schedule: {every: 1s}, hosts: {require: {host: h9}}}")
+                        + " --timeout 2s", status: 1, says: "no host that is up fits")
+                try cluster.type(
+                    Self.apply("typo: {command: [/opt/nope], schedule: {cron: 0 3 1 1 *}}"),
+                    says: "/opt/nope does not exist")
+                try cluster.type(
+                    Self.apply(
+                        "idle: {shell: id, start: on-demand, expect: 1s, \(tell)}, stranger: {shell: id, user: no-such-user, on_failure: cat > $PWD/other}"
+                    ) + " --no-wait")
+                try cluster.until("holdfast ps --failed | grep '^nowhere'", at: cluster.hosts[1])
+                try cluster.type("holdfast why nowhere; :", says: "its tick is due")
+                try cluster.until(
+                    "grep '^deaf: it runs' mail && grep '^idle: nobody has started' mail && grep 'no user' other",
+                    within: 120)
+            }
+        }
+
+        @Test(
+            "What was changed, pruned or deleted comes back, and 'diff' says beforehand what restarts"
+        )
+        func undo() throws {
+            try Cluster.runFormed(.init(size: 1)) { cluster in
+                func file(_ number: Int, _ more: String = "") -> String {
+                    "echo '{version: 1, jobs: {web: {shell: sleep 100\(number)\(more)}}}' | holdfast"
+                }
+                for number in 1...7 { try cluster.type(file(number) + " apply --no-wait -") }
+                try cluster.type("holdfast get web --previous 5", says: "sleep 1002")
+                try cluster.type(
+                    "holdfast get web --previous 6", status: 4, says: "only 5 are kept")
+                try cluster.type("holdfast undo web && holdfast get web", says: "sleep 1006")
+                try cluster.type(
+                    file(8) + " diff -", status: 2, says: "(restarts)", "+ shell: sleep 1008")
+
+                let (place, watched) = (
+                    try cluster.type("holdfast whereis web"), file(6, ", on_failure: id")
+                )
+                #expect(try !cluster.type(watched + " diff -", status: 2).contains("restart"))
+                try cluster.type(
+                    watched + " apply - && holdfast whereis web", says: "changed", place)
+                try cluster.type("holdfast show web", says: "running", "on_failure")
+
+                let prune = Self.apply("other: {shell: sleep 1000}") + " --prune"
+                try cluster.type(prune, status: 64, says: "  web\n", "nothing was changed")
+                try cluster.type(prune + " --yes", says: "1 key deleted")
+                try cluster.type(
+                    "holdfast undo web && holdfast get web", says: "sleep 1006", "on_failure")
+                #expect(
+                    try !cluster.type("holdfast undo web && holdfast get web").contains(
+                        "on_failure"))
+            }
+        }
+
         @Test(
             "Right after the death of a host its process is not named, and its log is followed to the next"
         )

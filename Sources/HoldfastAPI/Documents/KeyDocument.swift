@@ -36,6 +36,9 @@ package struct KeyDocument: Codable, Sendable {
         case cache
     }
 
+    /// Ends the reason of a key that waits for a host.
+    package static let noHostFits = "no host that is up fits"
+
     package var key: String
     package var state: State
     /// Why the key is in this state, for people.
@@ -60,9 +63,12 @@ package struct KeyDocument: Codable, Sendable {
     package var zone: String?
     /// The port, or the name of the socket, at which every host answers for the job.
     package var port: String?
+    /// `false` while a run is known not to listen at its port yet; hosts with a vote hear of that.
+    package var ready: Bool?
     /// There if the key is a queue.
     package var tasks: QueueDocument?
-    /// What is wrong that no run of the key shows: it is overdue, or a task of it has failed.
+    /// What is wrong that no run of the key shows: it is overdue, has no host or isn't ready, or a task
+    /// of it has failed.
     package var trouble: String?
     package var lock: LockStateDocument?
     /// Fields that have a value which the client may not see, such as `job.env`.

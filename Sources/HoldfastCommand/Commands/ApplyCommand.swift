@@ -13,7 +13,8 @@ struct ApplyCommand: ParsableCommand {
             Keys that the file doesn't name stay, unless --prune deletes them. More than 10,000 jobs \
             are declared in parts. 'holdfast diff' says beforehand what changes.
 
-            Then it waits until what it changed runs, or was seen to fail.
+            Then it waits until what it changed runs, or was seen to fail. A job runs once it has \
+            lived for a second, and listens if it has a port.
 
             Exit status: 0 declared, and it runs; 1 some could not be, or don't run; 65 the file is \
             wrong; 69 no quorum; 75 of some it isn't known.

@@ -2,6 +2,7 @@ internal import ArgumentParser
 internal import Glibc
 internal import HoldfastAPI
 internal import HoldfastCore
+internal import HoldfastRecords
 internal import HoldfastSpec
 
 /// How a command declares jobs, and waits until they run.
@@ -48,7 +49,11 @@ struct DeclaringOptions: ParsableArguments {
         }
         var table = Self.table(result, isFollowed: before != nil)
         if !self.json { Output.lines(of: &table) }
-        if let before { self.follow(&result, of: jobs, since: before, &table, client) }
+        if let before {
+            WaitNotice.during("what has changed to run", after: 2) {
+                self.follow(&result, of: jobs, since: before, &table, client)
+            }
+        }
         if self.json { try Output.json(result) }
         try Self.conclude(result)
     }
@@ -81,14 +86,23 @@ struct DeclaringOptions: ParsableArguments {
             for outcome in outcomes {
                 guard let index = places[ExactText(outcome.key)] else { continue }
                 result.results[index].runs = outcome.isGood
-                result.results[index].note = Words.explain(
-                    outcome.text, jobs.dropFirst(index).first?.job)
+                let job = jobs.dropFirst(index).first?.job
+                result.results[index].note =
+                    Words.explain(outcome.text, job) + (outcome.isGood ? Self.doubt(job) : "")
                 table.add(Self.cells(result.results[index]))
             }
             if !self.json { Output.lines(of: &table) }
             guard !isOver, !rollout.keys.isEmpty else { return }
             usleep(Self.interval)
         }
+    }
+
+    /// What will keep a job with a schedule from starting at its tick, if its host is like this machine.
+    private static func doubt(_ job: JobDocument?) -> String {
+        guard let spec = try? job?.spec(), spec.schedule != nil, let program = spec.command.first,
+            let complaint = CommandLookup(spec).complaint(about: program)
+        else { return "" }
+        return "; but \(Printable.shellWord(program)) \(complaint)"
     }
 
     /// What this host has heard of the keys; many are asked for together.

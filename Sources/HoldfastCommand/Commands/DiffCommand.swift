@@ -33,10 +33,11 @@ struct DiffCommand: ParsableCommand {
         for job in file.jobs {
             let document = declared[ExactText(job.key.text)]
             if let document { try Withheld.check(document) }
-            let difference = JobDifference(from: try document?.job?.spec(), to: job.spec)
+            let old = try document?.job?.spec()
+            let difference = JobDifference(from: old, to: job.spec)
             guard document?.job == nil || !difference.fields.isEmpty else { continue }
             changed += 1
-            let isRestarted = document?.job != nil && document?.pid != nil
+            let isRestarted = old?.runsAlike(job.spec) == false && document?.pid != nil
             restarts += isRestarted ? 1 : 0
             Self.show(job.key, difference, isNew: document?.job == nil, isRestarted)
         }

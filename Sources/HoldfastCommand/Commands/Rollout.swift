@@ -88,12 +88,16 @@ package struct Rollout {
                 return nil
             }
             guard now - running.since >= Self.settling else { return nil }
+            guard document.ready != false else {
+                return document.trouble.map { (false, "isn't ready: \($0)") }
+            }
             return (true, "runs on \(document.host ?? "?") (pid \(document.pid ?? 0))")
         case .stopped:
             return (true, document.reason.map { "is not started: \($0)" } ?? "stays stopped")
         case .waiting where document.tasks != nil:
             return (document.tasks?.note == nil, document.tasks?.note ?? "takes tasks")
         case .waiting where document.nextTickIn != nil && failure == nil:
+            guard document.reason?.hasSuffix(KeyDocument.noHostFits) != true else { return nil }
             return (true, "runs at its next tick, in \(Words.span(document.nextTickIn ?? 0))")
         case .waiting where document.reason?.hasPrefix("paused") == true && failure == nil:
             return (true, "is \(Words.spoken(document.reason ?? "paused"))")

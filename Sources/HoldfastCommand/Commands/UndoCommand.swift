@@ -6,7 +6,7 @@ internal import HoldfastCore
 struct UndoCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "undo",
-        abstract: "Declare a key as it was before its last change.",
+        abstract: "Declare a key as it was before its last change, or its deletion.",
         discussion: """
             The last five declarations of a key are kept for 30 days; 'holdfast get KEY --previous 2' \
             prints one. Typed twice, it is as it was.
@@ -43,7 +43,7 @@ extension APIClient {
                 what: "cannot find an earlier declaration of '\(key)'",
                 why: all.isEmpty
                     ? "no 'apply' has changed it in the last 30 days"
-                    : "only \(Words.count(all.count, "one")) is kept",
+                    : "only \(all.count) \(all.count == 1 ? "is" : "are") kept",
                 next: "see 'holdfast get \(Printable.shellWord(key.text))' for the present one",
                 exitStatus: .unknownKey)
         }

@@ -31,7 +31,8 @@ final class WaitNotice: Sendable {
     /// `news` is asked each second what stands in the way; each answer is printed once, for
     /// scripts, too.
     static func during<Value>(
-        _ text: String, news: (@Sendable () -> String?)? = nil, _ body: () throws -> Value
+        _ text: String, after seconds: Double = 0.7, news: (@Sendable () -> String?)? = nil,
+        _ body: () throws -> Value
     ) rethrows -> Value {
         guard Output.errorIsTerminal || news != nil else { return try body() }
         Self.isTold.store(true, ordering: .relaxed)
@@ -39,7 +40,7 @@ final class WaitNotice: Sendable {
         let thread = NIOThreadPool(numberOfThreads: 1)
         thread.start()
         thread.submit { _ in
-            usleep(700_000)
+            usleep(useconds_t(seconds * 1e6))
             guard !notice.isOver.load(ordering: .acquiring) else { return }
             if Output.errorIsTerminal {
                 Output.error("waiting for \(Printable.text(text)) (Ctrl-C gives up waiting)")

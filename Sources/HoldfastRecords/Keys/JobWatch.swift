@@ -37,6 +37,8 @@ package struct KeyTrouble: Hashable, Sendable {
         case isOverdue = 6
         /// It is to run, and doesn't; that is a trouble only if it lasts.
         case waits = 7
+        /// It runs, and doesn't listen at its port.
+        case isNotReady = 8
     }
 
     package var kind: Kind
@@ -180,5 +182,14 @@ extension Ending.How {
         case .refused(let why): "it could not be started: \(why)"
         case .lost: "it was lost with its host"
         }
+    }
+}
+
+extension JobSpec {
+    /// Whether a run of the one is a run of the other: who is told of it restarts nothing.
+    package func runsAlike(_ other: JobSpec) -> Bool {
+        var other = other
+        other.watch = self.watch
+        return self == other
     }
 }

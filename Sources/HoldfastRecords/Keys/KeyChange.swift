@@ -246,7 +246,7 @@ package enum KeyChange: Hashable, Sendable {
         }
         next.endSchedule()
         next.forgetDeleted()
-        let isSame = next.job?.spec == spec
+        let isSame = next.job?.spec.runsAlike(spec) == true
         let isWanted =
             isTransient
             || (next.job?.isTransient == false ? next.job?.isWanted : nil)

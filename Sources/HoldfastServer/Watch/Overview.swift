@@ -155,7 +155,7 @@ extension Overview {
     /// A page that needs nothing else, no script included.
     package var page: String {
         let failed = self.keys.filter(\.hasFailed)
-        let quorum = self.status.quorum.ok ? "good" : "bad"
+        let mood = self.status.quorum.ok && failed.isEmpty ? "good" : "bad"
         var out = """
             <!doctype html>
             <html lang="en">
@@ -168,7 +168,7 @@ extension Overview {
             </head>
             <body>
             <h1>\(Self.escape(self.status.cluster.isEmpty ? "No cluster" : self.status.cluster))</h1>
-            <p class="\(quorum)">\(Self.escape(self.status.summary))</p>
+            <p class="\(mood)">\(Self.escape(self.status.summary))</p>
 
             """
         for warning in self.status.warnings + self.status.missing.map(\.text) {
@@ -195,7 +195,9 @@ extension Overview {
             })
         out += Self.table(
             "Jobs (\(self.keys.count))", ["Key", "State", "Host"],
-            self.keys.prefix(Self.keyCount).map { [$0.key, $0.state.rawValue, $0.host ?? ""] })
+            self.keys.prefix(Self.keyCount).map {
+                [$0.key, $0.hasFailed ? "failed" : $0.state.rawValue, $0.host ?? ""]
+            })
         if self.keys.count > Self.keyCount {
             out += "<p>… and \(self.keys.count - Self.keyCount) more: holdfast ps</p>\n"
         }
@@ -222,7 +224,7 @@ extension Overview {
                 "\(last.how.rawValue) on \(last.host)"
             }
         }
-        return [key.state.rawValue, how].compactMap(\.self).joined(separator: ": ")
+        return [key.state.rawValue, key.trouble ?? how].compactMap(\.self).joined(separator: ": ")
     }
 
     private static func table(
@@ -286,7 +288,8 @@ extension Overview {
         :root{color-scheme:light dark}body{font:16px/1.4 system-ui,sans-serif;margin:1rem auto;max-width:60rem;\
         padding:0 1rem}h1{margin:0}h2{font-size:1.1rem;margin:1.5rem 0 .3rem}table{border-collapse:collapse;\
         width:100%}th,td{text-align:left;padding:.25rem .5rem .25rem 0;border-bottom:1px solid #8884;\
-        vertical-align:top;overflow-wrap:anywhere}th{font-weight:normal;opacity:.7}.good{color:#1a7f37}\
+        vertical-align:top}td:first-child,td:last-child{overflow-wrap:anywhere;min-width:4em}\
+        th{font-weight:normal;opacity:.7}.good{color:#1a7f37}\
         .bad{color:#d1242f;font-weight:bold}.doubtful{color:#9a6700}footer{margin:2rem 0;opacity:.7}\
         @media(prefers-color-scheme:dark){.good{color:#3fb950}.bad{color:#ff7b72}.doubtful{color:#d29922}}
         """

@@ -215,6 +215,7 @@ private final class WatchConnection: ChannelInboundHandler {
         var headers = HTTPHeaders()
         headers.add(name: "content-type", value: type)
         headers.add(name: "content-length", value: "\(text.utf8.count)")
+        if status == .methodNotAllowed { headers.add(name: "allow", value: "GET, HEAD") }
         headers.add(name: "cache-control", value: "no-store")
         headers.add(
             name: "content-security-policy",
