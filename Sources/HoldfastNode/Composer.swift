@@ -139,6 +139,7 @@ package struct Composer {
             return .later
         }
         if self.ballot.counter <= pending.above { return .later }
+        // mutant m7SweptIsUnknown: false
         if self.isLostInHistory(pending) {
             self.unknown.append(pending.id)
             return .later

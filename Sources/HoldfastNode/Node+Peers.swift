@@ -233,6 +233,10 @@ extension Node {
                     register, due: self.outbox.deadline(after: Self.rescanDelay))
             }
         }
+        // M1 °: a successor that is accepted here counts only once it is chosen.
+        // mutant m1ToldOnceChosen:
+        //   if let next = try? ClusterConfiguration(bytes: proposal.value) {
+        //       self.seal(for: next) }
         self.answer(answer, attempt, register, to: host, at: proposal.ballot)
     }
 
@@ -241,6 +245,7 @@ extension Node {
     /// What the only voter holds is all that there is. But a closing that it copied may be that of a
     /// session whose lease still lasts.
     func isCopy(_ register: RegisterID, _ accepted: Accepted?) -> Bool {
+        // mutant m6CopiedClosing: self.configuration?.voters.count == 1
         let isAlone =
             self.configuration?.voters.count == 1 && register.bucket != RegisterID.sessionBucket
         return self.acceptor.isCopy(accepted) && !isAlone

@@ -62,6 +62,7 @@ extension Node {
             !lost.contains(self.settings.host)
         else { return .hasNoVote(self.settings.host) }
         guard self.hasListened else { return .hasJustStarted }
+        // mutant r1LostAreSilent: false
         if let alive = lost.first(where: self.isHeard) { return .isAlive(alive) }
         let others = configuration.voters.map(\.host).filter {
             $0 != self.settings.host && !lost.contains($0)
@@ -133,9 +134,11 @@ extension Node {
         let began = self.rescue.began ?? self.now.moment
         self.rescue.began = began
         let left = configuration.longest - self.now.moment.voterElapsed(since: began)
+        // mutant r2Waits: true
         guard left <= .zero else {
             return self.outbox.setTimer(.recovery, after: left + .milliseconds(1))
         }
+        // mutant r1Leap: 0
         let leap = Self.leap
         let (writes, number) = self.acceptor.goOn(
             to: configuration.version, taking: [], dropping: [],
@@ -179,12 +182,14 @@ extension Node {
         guard !self.membership.isSealing, let configuration = self.configuration else { return }
         // Who was given up ends at once: its keys are given to others by now.
         let isLost = origin.lost.contains(self.ownSeat)
+        // mutant r3LeaseIsOver: true
         guard isLost || self.session.isOver(for: configuration.longest, at: self.now.moment) else {
             return
         }
         // S10: nothing of the last session may be left.
         let facts = self.session.leave(&self.outbox)
         self.route(facts)
+        // mutant r3NothingIsLeft: true
         guard isLost || self.session.isAtRest else { return }
         if isLost { self.wasRemoved(self.wall) }
         let number = self.acceptor.nextWrite()

@@ -128,6 +128,7 @@ extension Node {
         let answer = self.voter.receive(heartbeat, of: host, at: self.now.moment)
         self.noteAgent(heartbeat.agentNumber, of: host)
         // D4: a host that does not vote yet arms the timer all the same, and says nothing.
+        // mutant m4SealedRenewsNothing: self.diskMemory.mayVote
         guard self.mayVote else { return }
         switch answer {
         case .acknowledged:

@@ -75,6 +75,7 @@ extension Node {
     /// What it says of a ballot that this voter holds it.
     private func proof(of register: RegisterID, _ ballot: Ballot) -> HeldBallot.Proof {
         if self.learner.ballot(of: register) == ballot { return .chosen }
+        // mutant m6CopyInStock: .accepted
         return self.isCopy(register, Accepted(ballot: ballot, value: [])) ? .copied : .accepted
     }
 

@@ -42,6 +42,8 @@ extension Node {
         let newer = Set(rows.map(\.register))
         return self.learner.empty.keys(after: nil, limit: Self.sweepLimit).filter { register in
             // X1 °: only a record that is known to be chosen at that very ballot.
+            // mutant x1ChosenAtThatBallot:
+            //   !newer.contains(register) && !self.isReferredTo(register)
             self.learner.ballot(of: register) == self.acceptor.acceptedBallot(of: register)
                 && !newer.contains(register) && !self.isReferredTo(register)
         }
@@ -114,6 +116,7 @@ extension Node {
     ///
     /// Whoever slept through the sweep would hand it on to everybody else, for ever.
     func isForgotten(_ register: RegisterID, _ ballot: Ballot) -> Bool {
+        // mutant x3ForgottenStaysSo: false
         self.mayVote && ballot.counter <= self.acceptor.serving.base
             && self.acceptor.acceptedBallot(of: register) == nil
     }

@@ -63,6 +63,7 @@ extension Node {
     var hasSuccessors: Bool {
         guard let configuration = self.configuration else { return false }
         if configuration.before.isEmpty { return !self.isRecovering }
+        // mutant m11KeptForMajority: !self.handover.successors.isEmpty
         if self.handover.successors.count >= configuration.majority { return true }
         guard case .serving(let lease) = self.session.phase else { return false }
         return lease.renewed != nil
@@ -103,6 +104,7 @@ extension Node {
         // Replies that wait for the disk must not leave any more.
         self.outbox.forgetReplies()
         self.membership.adopt(next, onceWritten: number)
+        // mutant m4SealIsKept: self.write([], number: number)
         self.write([.configuration(next.bytes)], number: number)
     }
 
@@ -115,6 +117,7 @@ extension Node {
             .votersChanged, host: self.settings.host,
             "version \(configuration.version): "
                 + configuration.voters.map(\.host.text).joined(separator: ", "))
+        // mutant m8CountsFromGoingOn: do { self.rescue.began = self.now.moment }
         self.handover.successors = []
         self.closingPolls = Polls()
         self.expiryPolls = Polls()
@@ -139,6 +142,7 @@ extension Node {
     private mutating func askNewVoters() {
         guard let configuration = self.configuration else { return }
         self.keyListings.beginAnew(&self.outbox)
+        // mutant m7ReadsBeginAnew: ()
         self.reads.beginAnew(configuration, &self.outbox)
     }
 
@@ -173,11 +177,13 @@ extension Node {
         else {
             return
         }
+        // mutant m5SleeperIsNoSource: configuration.isSource(self.ownSeat, serving: version)
         let isSource =
             self.acceptor.serving.version == version
             && configuration.isSource(self.ownSeat, serving: version)
         self.handover.succession = Succession(version: version, isSource: isSource)
         guard !isSource else { return }
+        // mutant m5OldRowsGo: ()
         self.copy(.beginsAnew([]))
     }
 
@@ -237,6 +243,7 @@ extension Node {
         // M10: who may have forgotten something hands out nothing; nor does who never voted under
         // the version before.
         // R1: without a majority nobody can ask what the others have seen.
+        // mutant m10ForgetfulIsNoSource: true
         guard self.diskMemory.mayVote || isRecovery && !self.diskMemory.hasForgotten,
             self.handover.goingOn == nil, !self.membership.isSealing,
             configuration.isSource(self.ownSeat, serving: serving)
@@ -303,11 +310,14 @@ extension Node {
     mutating func considerGoingOn() {
         // M10: who may have forgotten its votes doesn't go on.
         guard let configuration = self.configuration, self.handover.goingOn == nil,
+            // mutant m10ForgetfulStays: true
             self.diskMemory.mayVote, !self.membership.isSealing,
             let estate = self.handover.succession?.estate(of: configuration.before)
         else { return }
         let rows = estate.rows(missingIn: self.acceptor)
+        // mutant m5ExactlyItsRows: []
         let dropped = estate.dropped(from: self.acceptor)
+        // mutant m8StayersWait: self.handover.succession?.isSource == true
         let isSame =
             self.handover.succession?.isSource == true && !estate.isExact
             && configuration.before == configuration.voters
@@ -328,11 +338,16 @@ extension Node {
         guard let configuration = self.configuration else { return }
         self.handover.goingOn = nil
         if let sessions = goingOn.sessions {
+            // mutant m6ClosingAmongTheSame: ()
             self.voter.goOn(with: sessions)
         } else {
             self.voter = SessionVoter(
+                // mutant m6ClosingRefusesBeats: [:]
                 records: Self.sessions(of: self.acceptor),
+                // mutant m8Quarantine: self.now.moment.advanced(by: .zero - configuration.longest)
+                // mutant m8CountsFromGoingOn: self.rescue.began ?? self.now.moment
                 started: goingOn.began ?? self.now.moment,
+                // mutant m8LongestTerm: self.settings.lease.term
                 term: max(self.settings.lease.term, configuration.longest))
             self.entryVoter = EntryVoter(started: self.now.moment)
         }

@@ -157,6 +157,7 @@ package struct Node: Sendable {
         self.backups = Backups()
         self.voter = SessionVoter(
             records: Self.sessions(of: self.acceptor), started: now.moment,
+            // mutant m8LongestAtStart: settings.lease.term
             term: max(settings.lease.term, self.membership.configuration?.longest ?? .zero))
         self.entryVoter = EntryVoter(started: now.moment)
     }

@@ -228,6 +228,7 @@ struct Proposals: Sendable {
                 work.queue[index].mayBeSwept = true
             }
             let isUnderWay = work.attempt != nil
+            // mutant m7BallotsAreDropped: ()
             self.endAttempt(register, work, &outbox)
             if isUnderWay { self.retryLater(register, view, &outbox) }
         }

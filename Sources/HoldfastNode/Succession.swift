@@ -192,6 +192,7 @@ package struct Succession: Hashable, Sendable {
         var source = self.sources[host] ?? Source()
         // One that has restarted has numbered its writes anew, and answers from the first register.
         if source.life != life { source = Source(life: life) }
+        // mutant m5GoneOnIsNotSealed: false
         if hasGoneOn, self.forerunner == nil {
             // Who went on alone has dropped nothing: a host without a vote that has copied from this
             // one alone holds just what it holds.
@@ -225,6 +226,7 @@ package struct Succession: Hashable, Sendable {
     private mutating func endPass(of source: inout Source, _ page: RowsPage, _ hasGoneOn: Bool) {
         // One that lives on has sent all that it holds only if it wrote nothing between two pages.
         let isWhole = !hasGoneOn || source.through == page.through
+        // mutant m4RowsOfTheSealed: isWhole
         source.isDone = self.isFinal && isWhole
         source.since = source.through ?? 0
         source.through = nil
@@ -247,6 +249,7 @@ package struct Succession: Hashable, Sendable {
 
     /// What all of these hold beside this host, once each has sent everything (R1).
     func rows(ofAll hosts: [HostName]) -> [Row]? {
+        // mutant r1RowsOfAll: true
         guard hosts.allSatisfy({ self.sources[$0]?.lastCount != nil }) else { return nil }
         return self.rows.map { Row(register: $0.key, accepted: $0.value) }
     }
@@ -268,8 +271,10 @@ package struct Succession: Hashable, Sendable {
                 rows: rows, registers: self.isSource ? forerunner.registers : nil,
                 ceiling: self.ceiling)
         }
+        // mutant m5JoinerIsNoSource: self.sources.values.count(where: \.isDone) + 1
         let done = self.sources.values.count(where: \.isDone) + (self.isSource ? 1 : 0)
         // mutant m5MajorityOfSources: true
+        // mutant m5StayersFetch: self.isSource || done > voters.count / 2
         guard done > voters.count / 2 else { return nil }
         return Estate(rows: rows, registers: nil, ceiling: self.ceiling)
     }

@@ -78,6 +78,7 @@ extension Acceptor {
         writes += self.take(rows)
         // mutant m5CeilingTravels: self.highestCounter
         // mutant m5OwnCeilingCounts: ceiling
+        // mutant m6BaseAboveRows: max(self.ceiling, ceiling)
         let base = min(max(self.highestCounter, ceiling), Limits.counter)
         self.raise(to: base)
         self.serving = Serving(version: version, base: base)

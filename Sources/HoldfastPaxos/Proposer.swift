@@ -68,6 +68,7 @@ package struct Proposer: Hashable, Sendable {
         guard self.phase == .preparing, self.answered[voter] == nil, !self.refused.contains(voter)
         else { return nil }
         self.answered[voter] = .some(accepted?.ballot)
+        // mutant m6CopyInPromise: false
         if isCopy { self.copiers.insert(voter) }
         if let accepted, self.isHighest(accepted.ballot) { self.highestAccepted = accepted }
         // mutant p1PromisesOfMajority: self.answered.count == max(1, self.majority - 1)

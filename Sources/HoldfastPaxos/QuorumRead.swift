@@ -37,6 +37,7 @@ package struct QuorumRead: Hashable, Sendable {
         by voter: HostName, _ accepted: Accepted?, isCopy: Bool = false
     ) -> Step? {
         guard !self.isDone, self.reports[voter] == nil else { return nil }
+        // mutant m6CopyInRead: Vote.accepted(accepted?.ballot)
         let vote = isCopy ? Vote.copied : .accepted(accepted?.ballot)
         self.reports[voter] = vote
         let majority = self.voterCount / 2 + 1

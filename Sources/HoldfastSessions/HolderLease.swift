@@ -58,6 +58,7 @@ package struct HolderLease: Hashable, Sendable {
     package mutating func goOn(voterCount: Int) {
         self.inherited = self.start
         self.voterCount = voterCount
+        // mutant m7BeatsCountAfresh: self.newestAcknowledged
         self.newestAcknowledged = [:]
         self.sent = [:]
         self.probes = [:]

@@ -101,6 +101,8 @@ package enum Mutant: UInt8, Hashable, Sendable, CaseIterable {
     case m2AllAgree
     /// A later proposal replaces the successor of a configuration.
     case m1FirstSuccessorStays
+    /// A successor is told to others as soon as one voter has accepted it.
+    case m1ToldOnceChosen
     /// A voter may speak with another data directory.
     case m4KnownDirectory
     /// A host votes with a data directory that did not form the cluster.
@@ -111,6 +113,12 @@ package enum Mutant: UInt8, Hashable, Sendable, CaseIterable {
     case m4CopyIsRemembered
     /// A voter that knows a newer version goes on to answer under its own.
     case m4SealedIsSilent
+    /// A voter that knows a newer version still acknowledges heartbeats.
+    case m4SealedRenewsNothing
+    /// A voter that restarts has forgotten that it was sealed.
+    case m4SealIsKept
+    /// Rows that a voter handed out before it was sealed count as all that it has.
+    case m4RowsOfTheSealed
 
     /// Fewer than a majority of the voters before are asked for their rows.
     case m5MajorityOfSources
@@ -122,12 +130,89 @@ package enum Mutant: UInt8, Hashable, Sendable, CaseIterable {
     case m5SourceHasVoted
     /// Two pages that answer one question count as two.
     case m5OnePageAQuestion
+    /// Only new voters fetch rows; one that stays goes on with its own.
+    case m5StayersFetch
+    /// A new voter counts itself among those whose rows it has.
+    case m5JoinerIsNoSource
+    /// A voter that slept through the version before counts itself among its sources.
+    case m5SleeperIsNoSource
+    /// A voter that slept through the version before keeps what it held.
+    case m5OldRowsGo
+    /// The rows of a voter that has gone on are merged with others, as if it were sealed.
+    case m5GoneOnIsNotSealed
+    /// Who takes the rows of a voter that has gone on keeps those that it lacks.
+    case m5ExactlyItsRows
+
     /// What a voter has copied counts as accepted by it.
     case m6CopyIsNoVote
+    /// A read counts the report of a copy.
+    case m6CopyInRead
+    /// What a majority of promises reports is taken for chosen, though it was copied.
+    case m6CopyInPromise
+    /// A voter that is asked for its ballots names a copy as accepted.
+    case m6CopyInStock
+    /// The only voter takes a closing that it has copied for chosen.
+    case m6CopiedClosing
+    /// A copied closing refuses no heartbeat.
+    case m6ClosingRefusesBeats
+    /// A copied closing refuses no heartbeat where the voters stay the same.
+    case m6ClosingAmongTheSame
+    /// The base is below a row that was copied.
+    case m6BaseAboveRows
+
     /// Answers of other versions are taken.
     case m7OneVersion
+    /// A ballot goes on under the next version, with the promises and acceptances that it has.
+    case m7BallotsAreDropped
+    /// A read goes on under the next version, with the reports that it has.
+    case m7ReadsBeginAnew
+    /// Acknowledgements of heartbeats of two versions make a lease together.
+    case m7BeatsCountAfresh
+    /// A request that may have been applied, deleted and swept is applied again.
+    case m7SweptIsUnknown
+
+    /// A voter that has just gone on accepts expiries.
+    case m8Quarantine
+    /// Only new voters wait; one that stays goes by its timers, whoever else votes.
+    case m8StayersWait
+    /// A voter that has gone on waits for the present T, not for the longest.
+    case m8LongestTerm
+    /// A voter that restarts waits for the present T, not for the longest.
+    case m8LongestAtStart
+    /// The wait counts from when the voter was sealed.
+    case m8CountsFromGoingOn
+
+    /// A voter that has forgotten its votes goes on.
+    case m10ForgetfulStays
+    /// A voter that has forgotten its votes hands out its rows.
+    case m10ForgetfulIsNoSource
+
     /// Who is to vote has not copied the rows before.
     case m11CopiedAhead
+    /// The rows of the version before may be forgotten as soon as one voter has gone on.
+    case m11KeptForMajority
+
+    /// An empty record is swept at a ballot at which it is not known to be chosen.
+    case x1ChosenAtThatBallot
+    /// A record that a fencing token was shown to counts as empty.
+    case x2FenceIsKept
+    /// A record that remembers the last tick of a schedule counts as empty.
+    case x2LastTickIsKept
+    /// A voter believes an old record that it has no row for.
+    case x3ForgottenStaysSo
+
+    /// A voter goes on alone while one that was named lost answers.
+    case r1LostAreSilent
+    /// A voter goes on alone without the rows of the others that are left.
+    case r1RowsOfAll
+    /// Ballots go on where the voter that is left has counted to.
+    case r1Leap
+    /// The voter that is left answers at once.
+    case r2Waits
+    /// A host sets out for the recovered cluster while its lease lasts.
+    case r3LeaseIsOver
+    /// A host goes over to the recovered cluster before its epoch is retired.
+    case r3NothingIsLeft
 
     /// Messages name the operation that was asked for last, durable or not.
     case d4DurableOperation
@@ -331,6 +416,9 @@ package enum Mutant: UInt8, Hashable, Sendable, CaseIterable {
     case c8RevocationKills
     /// A lock is given back while what it was given to may still execute.
     case c8LockGoneBeforeLeave
+
+    /// A task that was handed to a slot before a recovery runs there after it.
+    case c11NotOverRecovery
 
     /// A view is joined together without what a host knows that has not promised yet.
     case n1AllHavePromised

@@ -106,7 +106,7 @@ extension PlantedBug {
         }
     }
 
-    private static func hello(_ session: GuardSession?) -> GuardHello {
+    static func hello(_ session: GuardSession?) -> GuardHello {
         GuardHello(
             agentNumber: 1, incarnation: 2, containment: .cgroup, session: session,
             isFenced: false, isEnding: false, retiredThrough: 0, runs: [])

@@ -28,7 +28,10 @@ package struct EntryRecord: Hashable, Sendable {
     package init() {}
 
     /// Whether nothing is lost if the record is forgotten (X2).
-    package var isEmpty: Bool { self.value == nil && self.fence == 0 && self.bindings.isEmpty }
+    package var isEmpty: Bool {
+        // mutant x2FenceIsKept: self.value == nil && self.bindings.isEmpty
+        self.value == nil && self.fence == 0 && self.bindings.isEmpty
+    }
 
     /// The nonce of the newest change: a retry recognises it (P9).
     package var lastRequest: Nonce? { self.recent.first }

@@ -301,6 +301,7 @@ package enum KeyChange: Hashable, Sendable {
         guard counter > next.token else { return .needsCounter(above: next.token) }
         // C11: what was handed out before a recovery may have gone on to another slot.
         // Half the leap: a survivor may have missed the newest writes of the task's entry.
+        // mutant c11NotOverRecovery: false
         if let task = next.task, counter >= task.assignment.ticket + Limits.recoveryLeap / 2 {
             next.job?.isWanted = false
             return .write(next)

@@ -36,7 +36,10 @@ package struct KeyRecord: Hashable, Sendable {
     package var isKnown: Bool { self.job != nil || self.holder != nil || self.lock != nil }
 
     /// Whether nothing is lost if the record is forgotten (X2).
-    package var isEmpty: Bool { !self.isKnown && self.schedule == nil }
+    package var isEmpty: Bool {
+        // mutant x2LastTickIsKept: !self.isKnown
+        !self.isKnown && self.schedule == nil
+    }
 
     /// The tokens of those who hold the key at present, as a job or as a lock.
     package var holdings: [Token] {

@@ -1,0 +1,126 @@
+import HoldfastCore
+import HoldfastGuardCore
+import HoldfastNode
+import HoldfastPaxos
+import HoldfastRecords
+import HoldfastSimulation
+
+/// Mistakes on the way on after a majority was lost (R1 to R3, C11).
+extension PlantedBug {
+    static var aboutRecoveries: [PlantedBug] { Self.inRecovering + Self.afterRecovery }
+
+    // MARK: The voter that is left
+
+    private static var inRecovering: [PlantedBug] {
+        [
+            Self.core(.r1LostAreSilent, "who answers is not given up", .oneConfiguration) {
+                let host = Self.recovering(hearing: 2)
+                return host.response == .membership(.refused(.isAlive(Self.names[2])))
+            },
+            Self.core(.r1RowsOfAll, "what another survivor has is not lost", .linearizable) {
+                var host = Self.recovering(of: [0, 1, 2, 3, 4], without: [2, 3, 4], hearing: 1)
+                host.fetch([LoneNode.value], from: 1, serving: host.configuration.version)
+                return host.holdsValue
+            },
+            Self.core(.r1Leap, "tokens go on above those of the lost voters", .tokensRise) {
+                var host = Self.recovering()
+                host.wait(milliseconds: 7000)
+                host.put()
+                guard case .entry(let record?, nil) = host.response else { return false }
+                return record.token > 1_000_000_000
+            },
+            Self.core(.r2Waits, "nothing is chosen while a lease of the lost lasts", .onePerKey) {
+                var host = Self.recovering()
+                host.put()
+                let isChosen = [5999, 2000].map { (span: Int64) in
+                    host.wait(milliseconds: span)
+                    return if case .entry = host.response { true } else { false }
+                }
+                return isChosen == [false, true]
+            },
+        ]
+    }
+
+    /// A voter that has long heard of nobody, or of one, and is told to go on without some.
+    private static func recovering(
+        of voters: [Int] = [0, 1, 2], without lost: [Int] = [1, 2], hearing other: Int? = nil
+    ) -> LoneNode {
+        var host = LoneNode(voters: voters)
+        host.wait(milliseconds: 7000)
+        if let other { host.hear(.probe(sequence: 1), from: other) }
+        host.take(.requested(2, .recover(lost: lost.map { LoneNode.seat($0).host })))
+        return host
+    }
+
+    // MARK: The others
+
+    private static var afterRecovery: [PlantedBug] {
+        [
+            Self.core(.r3LeaseIsOver, "a host doesn't follow while it has a lease", .onePerKey) {
+                !Self.following(after: 1000).effects.contains(.askGuard(.retire(epoch: 1)))
+                    && Self.following(after: 7000).effects.contains(.askGuard(.retire(epoch: 1)))
+            },
+            Self.core(
+                .r3NothingIsLeft, "a host doesn't follow before its epoch is retired", .onePerKey
+            ) {
+                let host = Self.following(after: 7000)
+                return host.effects.contains(.askGuard(.retire(epoch: 1)))
+                    && host.disk.configuration != host.configuration.bytes
+            },
+            Self.core(
+                .c11NotOverRecovery, "a task that was handed out before a recovery doesn't run",
+                .onePerKey
+            ) {
+                // The voter that is left had counted to 1000 only.
+                Self.runsTask(ticket: 5000, counter: 6000)
+                    && !Self.runsTask(ticket: 5000, counter: 1001 + Limits.recoveryLeap)
+            },
+        ]
+    }
+
+    /// A host without a vote that hears, so long after its lease began, that `h1` goes on alone.
+    private static func following(after milliseconds: Int64) -> LoneNode {
+        var host = LoneNode(voters: [1, 2, 3])
+        let session = GuardSession(
+            epoch: 1, nonce: Self.nonce(1), owner: Self.acceptor(0),
+            fencingBudget: .milliseconds(4200), wakeUpDelay: .milliseconds(300))
+        host.take(.guardReported(.hello(Self.hello(session))))
+        let sequence = host.last(to: 2) {
+            if case .heartbeat(let heartbeat) = $0 { heartbeat.sequence } else { nil }
+        }
+        for voter in 2...3 {
+            host.hear(.heartbeatAcknowledged(agentNumber: 1, sequence: sequence ?? 0), from: voter)
+        }
+        host.wait(milliseconds: milliseconds)
+        host.configuration = host.configuration.recovered(
+            by: LoneNode.seat(1), without: [2, 3].map(LoneNode.seat(_:)), nonce: Self.nonce(2))
+        host.hear(.configuration(host.configuration), from: 1)
+        return host
+    }
+
+    /// Whether a claim under this counter gets a slot whose task had that token while it waited.
+    private static func runsTask(ticket: Token, counter: UInt64) -> Bool {
+        let now = WallTime(milliseconds: 0)
+        var spec = JobSpec(command: QueuePolicy.noCommand)
+        spec.queue = QueuePolicy()
+        let queue = Declaration(spec: spec, generation: 1, isWanted: true, isTransient: false)
+        func step(for task: QueuedTask) -> Dispatcher.Step.Action? {
+            var (dispatcher, index, entry) = (Dispatcher(Self.key), TaskIndex(), EntryRecord())
+            index.note(Self.key, before: nil, task)
+            (entry.token, entry.value) = (ticket, task.bytes)
+            let known = Dispatcher.Knowledge(
+                queue: queue, index: index, hosts: [Ranking.Candidate(host: Self.host, labels: [])],
+                entry: { [entry] _ in entry }, slot: { _ in nil })
+            return dispatcher.steps(known, at: now).first?.action
+        }
+        let claim = KeyChange.claim(session: Self.session, nonce: Self.nonce(2), at: now)
+        guard case .write(let task?, _, _) = step(for: QueuedTask(command: ["task"], added: now)),
+            case .hand(_, let job) = step(for: task),
+            case .write(let slot) = KeyChange.run(job, request: Self.nonce(1))
+                .apply(to: nil, counter: 1, isClosed: { _ in false }),
+            case .write(let next) = claim.apply(
+                to: slot, counter: counter, isClosed: { _ in false })
+        else { return false }
+        return next.holder != nil
+    }
+}
