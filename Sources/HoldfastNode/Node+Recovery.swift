@@ -138,6 +138,8 @@ extension Node {
         guard left <= .zero else {
             return self.outbox.setTimer(.recovery, after: left + .milliseconds(1))
         }
+        // mutant r2WaitsEachTime: began
+        self.rescue.began = nil
         // mutant r1Leap: 0
         let leap = Self.leap
         let (writes, number) = self.acceptor.goOn(

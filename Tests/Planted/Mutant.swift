@@ -209,6 +209,8 @@ package enum Mutant: UInt8, Hashable, Sendable, CaseIterable {
     case r1Leap
     /// The voter that is left answers at once.
     case r2Waits
+    /// The wait of a first recovery counts for a second one.
+    case r2WaitsEachTime
     /// A host sets out for the recovered cluster while its lease lasts.
     case r3LeaseIsOver
     /// A host goes over to the recovered cluster before its epoch is retired.

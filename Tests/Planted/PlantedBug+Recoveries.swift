@@ -38,6 +38,20 @@ extension PlantedBug {
                 }
                 return isChosen == [false, true]
             },
+            Self.core(.r2WaitsEachTime, "the same agent recovers a second time", .onePerKey) {
+                var host = LoneNode()
+                return [[1, 2], [3, 4]].allSatisfy { lost in
+                    host.wait(milliseconds: 7000)
+                    host.take(.requested(2, .recover(lost: lost.map { LoneNode.seat($0).host })))
+                    guard case .membership(.done(let next)) = host.response else { return false }
+                    host.configuration = next
+                    let waits = !host.hasGoneOn
+                    host.wait(milliseconds: 7000)
+                    host.configuration = host.next([0, 3, 4])
+                    host.hear(.configuration(host.configuration), from: 3)
+                    return waits
+                }
+            },
         ]
     }
 
