@@ -39,7 +39,8 @@ package final class EventArchive: Sendable {
     /// The events that are wanted of those below an index, oldest first.
     package func find(_ query: EventQuery, below index: UInt64) -> EventLoopFuture<[EventDocument]>
     {
-        self.find(query, below: index, in: 0, newer: [])
+        // Behind what was added before, which a timer could overtake.
+        self.loop.flatSubmit { self.find(query, below: index, in: 0, newer: []) }
     }
 
     private func find(
