@@ -147,6 +147,9 @@ final class PortService {
             self.routes[key] = route
             changes.append((key, route))
         }
+        if changes.contains(where: { $1?.host == self.port.host }) {
+            self.findUnready(repeats: false)
+        }
         let offers = ports.mapValues {
             Entrances.Offer(
                 address: try? self.entrance(of: $0), within: $0.within,

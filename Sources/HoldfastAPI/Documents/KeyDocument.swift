@@ -115,7 +115,7 @@ package struct KeyDocument: Codable, Sendable {
         case basis, job, wanted, restarts, last
         case nextAttemptIn = "next_attempt_in"
         case nextTickIn = "next_tick_in"
-        case zone, port, tasks, trouble, lock, withheld
+        case zone, port, ready, tasks, trouble, lock, withheld
     }
 }
 
