@@ -9,12 +9,14 @@ final class Cluster {
     let term: Double
     let hosts: [Host]
     let signposts: Signposts
+    /// Whether hosts talk without TLS, to see what that costs.
+    private let isPlain: Bool
 
     /// Gives a cluster that serves to `body`, then stops it.
     static func run(
-        _ directory: String, term: Double, _ body: (Cluster) throws -> Void
+        _ directory: String, term: Double, isPlain: Bool = false, _ body: (Cluster) throws -> Void
     ) throws {
-        let cluster = try Cluster(directory, term: term)
+        let cluster = try Cluster(directory, term: term, isPlain: isPlain)
         defer { for host in cluster.hosts { host.stop() } }
         for host in cluster.hosts { try host.start() }
         try cluster.form()
@@ -22,10 +24,11 @@ final class Cluster {
         try body(cluster)
     }
 
-    private init(_ directory: String, term: Double) throws(Trouble) {
+    private init(_ directory: String, term: Double, isPlain: Bool) throws(Trouble) {
         guard mkdir(directory, 0o755) == 0 else { throw .system("make \(directory)") }
         self.directory = directory
         self.term = term
+        self.isPlain = isPlain
         self.signposts = try Signposts(directory + "/signposts")
         var hosts: [Host] = []
         let ports = try FreePorts.take(6)
@@ -38,9 +41,6 @@ final class Cluster {
         for host in hosts { try self.configure(host) }
     }
 
-    /// Whether hosts talk without TLS, to see what that costs.
-    private static let isPlain = getenv("HOLDFAST_PLAIN") != nil
-
     private func configure(_ host: Host) throws(Trouble) {
         let text = """
             name: \(host.name)
@@ -48,7 +48,7 @@ final class Cluster {
             \(getuid() == 0 ? "users: any" : "")
             http: 127.0.0.1:\(host.pagePort)
             lease: {term: \(Int(self.term))s}
-            \(Self.isPlain ? "insecure: true" : "")
+            \(self.isPlain ? "insecure: true" : "")
 
             """
         let file = open(host.file, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o644)
@@ -68,7 +68,7 @@ final class Cluster {
         _ = try first.api.found("benchmark")
         for host in self.hosts.dropFirst() {
             _ =
-                try Self.isPlain
+                try self.isPlain
                 ? host.api.join(at: "127.0.0.1:\(first.port)")
                 : host.api.join(first.api.invite().invitation)
         }

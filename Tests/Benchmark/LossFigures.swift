@@ -32,6 +32,14 @@ enum LossFigures {
     static func measureHost(
         _ cluster: Cluster, rounds: Int, _ report: inout Report
     ) throws {
+        report.add(
+            "host killed → runs elsewhere, T = \(Int(cluster.term)) s",
+            try Self.failovers(cluster, rounds: rounds), floor: cluster.term,
+            target: cluster.term + 0.5)
+    }
+
+    /// The times from the death of a host until its job runs on another.
+    static func failovers(_ cluster: Cluster, rounds: Int) throws -> Sample {
         cluster.signposts.clear()
         try cluster.declare(["mover"], try cluster.job())
         var child = try cluster.signposts.next(within: 10)
@@ -48,9 +56,7 @@ enum LossFigures {
             try host.start()
             try cluster.waitUntilServing(host)
         }
-        report.add(
-            "host killed → runs elsewhere, T = \(Int(cluster.term)) s", sample,
-            floor: cluster.term, target: cluster.term + 0.5)
         _ = try cluster.hosts[0].api.delete(Key("mover"))
+        return sample
     }
 }
