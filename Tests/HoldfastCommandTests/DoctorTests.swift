@@ -66,5 +66,7 @@ struct DoctorTests {
         #expect(probe.promise.hasSuffix("at the same moment here."))
         probe.containment = "group"
         #expect(probe.promise.contains("but for processes that hide"))
+        (probe.isVirtual, probe.hasMachineClock) = (true, false)
+        #expect(probe.promise.contains(", and after a pause of this machine"))
     }
 }

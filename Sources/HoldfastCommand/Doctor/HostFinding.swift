@@ -43,8 +43,12 @@ extension HostProbe {
             return "No promise holds here until what is bad is mended."
         }
         let isWhole = self.containment.map { $0 == "cgroup" } ?? (self.groups?.isWritable == true)
+        let exceptions =
+            (isWhole ? [] : ["for processes that hide from their parent"])
+            + (self.machineClock?.state == .weaker
+                ? ["after a pause of this machine that outlasts the lease"] : [])
         return "Two runs of one key never execute at the same moment here"
-            + (isWhole ? "." : ", but for processes that hide from their parent.")
+            + (exceptions.isEmpty ? "." : ", but \(exceptions.joined(separator: ", and ")).")
     }
 
     private var processTrees: HostFinding {
@@ -55,9 +59,12 @@ extension HostProbe {
                 "held by '\(containment)': what hides from its parent may outlive its job",
                 next: "start holdfast-guard as a service of systemd, or as root")
         }
-        if self.containment == "cgroup" {
-            return HostFinding(subject, .good, "held by control groups")
-        }
+        let controllers = (self.groups?.controllers ?? []).joined(separator: " ")
+        let held = HostFinding(
+            subject, .good,
+            "held, frozen and killed by control groups"
+                + (controllers.isEmpty ? "" : " (\(controllers))"))
+        if self.containment == "cgroup" { return held }
         guard let groups else {
             return HostFinding(
                 subject, .weaker, "no cgroup v2 is mounted: what hides may outlive its job",
@@ -78,12 +85,9 @@ extension HostProbe {
         if !groups.isWritable {
             return HostFinding(
                 subject, .weaker, "this user may make no control groups here",
-                next: "a service of systemd with Delegate=yes may, and so may root")
+                next: "the service may, by Delegate=yes: ask again once it runs")
         }
-        let controllers = groups.controllers.joined(separator: " ")
-        return HostFinding(
-            subject, .good,
-            "held by control groups" + (controllers.isEmpty ? "" : " (\(controllers))"))
+        return held
     }
 
     private var processDescriptors: HostFinding {
