@@ -67,7 +67,7 @@ package final class GuardConnection: Sendable {
         let user = peer.user == 0 ? "root" : "user \(peer.user)"
         if privileges.areAll { return "\(user), with every privilege" }
         guard !privileges.names.isEmpty else { return "\(user), without privileges" }
-        return "\(user), only to \(privileges.names.joined(separator: ", "))"
+        return "\(user), acts with \(privileges.names.joined(separator: ", "))"
     }
 
     /// Whether the guard process itself is gone.

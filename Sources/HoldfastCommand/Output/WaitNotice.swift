@@ -69,6 +69,8 @@ extension APIClient {
                 document.state == .waiting, let last = document.last, last.how == .failedToStart
             else { return nil }
             return "\(Printable.shellWord(document.key)) \(Words.ending(last)); it is tried again"
+                + (last.reason?.contains("directory:") == true
+                    ? "; 'run' starts it where it was typed, unless --directory says where" : "")
         }
     }
 }
