@@ -17,7 +17,7 @@ enum FailureFigures {
         for minute in 1...Self.minutes {
             let start = Clock.now()
             for path in Array(repeating: ["/", "/metrics"], count: 6).joined() {
-                // So long that no answer is one that was kept.
+                // As Prometheus would, or a page that loads itself again.
                 Clock.pause(5)
                 times[path]?.add(try Sample.of(1) { try page.ask("GET", path) }.median)
             }

@@ -14,6 +14,11 @@ package final class WatchServer {
     /// a twentieth of the loop's time.
     private static let age = TimeAmount.seconds(1)
     private static let share: Int64 = 20
+    /// One that takes longer to make is made ahead, for as long as somebody has asked lately.
+    private static let slow = TimeAmount.milliseconds(30)
+    private static let interest = TimeAmount.seconds(70)
+    /// For so long the one before stands in while it is being made.
+    private static let making = TimeAmount.seconds(2)
     private static let keyCount = 10_000
 
     private let address: PeerAddress
@@ -24,6 +29,9 @@ package final class WatchServer {
     private var connectionCount = 0
     private var kept: (overview: KeptOverview, until: NIODeadline)?
     private var waiting: [(KeptOverview?) -> Void] = []
+    private var isGathering = false
+    private var lastQuestion = NIODeadline.distantPast
+    private var ahead: Scheduled<Void>?
 
     /// - Parameters:
     ///   - address: Where to listen.
@@ -80,18 +88,27 @@ package final class WatchServer {
 
     /// Calls back with how things are, or were some seconds ago; `nil`: that can't be said.
     func look(_ answer: @escaping (KeptOverview?) -> Void) {
-        let start = NIODeadline.now()
-        if let kept, start < kept.until { return answer(kept.overview) }
+        self.lastQuestion = .now()
+        if let kept, self.lastQuestion < kept.until { return answer(kept.overview) }
         self.waiting.append(answer)
-        guard self.waiting.count == 1 else { return }
+        self.renew()
+    }
+
+    private func renew() {
+        guard !exchange(&self.isGathering, with: true) else { return }
+        self.ahead.take()?.cancel()
+        let start = NIODeadline.now()
         self.gather { overview in
+            self.isGathering = false
             self.kept = overview.map { ($0, .now() + Self.age) }
-            let waiting = self.waiting
-            self.waiting = []
-            for answer in waiting { answer(overview) }
+            for answer in exchange(&self.waiting, with: []) { answer(overview) }
             // The texts are made with the first answers.
             let now = NIODeadline.now()
-            self.kept?.until = now + max(Self.age, (now - start) * Self.share)
+            let end = now + max(Self.age, (now - start) * Self.share)
+            let isMadeAhead = now - start > Self.slow && now < self.lastQuestion + Self.interest
+            self.kept?.until = isMadeAhead ? end + Self.making : end
+            guard isMadeAhead else { return }
+            self.ahead = self.loop.assumeIsolated().scheduleTask(deadline: end) { self.renew() }
         }
     }
 
