@@ -88,9 +88,10 @@ package struct InvitationRecord: Hashable, Sendable {
     package init(bytes: [UInt8]) throws(MalformedBytes) {
         var input = ByteReader(bytes)
         guard try input.byte() == Self.format else { throw .unknown }
+        let verifier = InvitationVerifier(bytes: try input.blob(limit: 32))
+        guard let uses = Int(exactly: try input.variable()) else { throw .tooLarge }
         self.init(
-            verifier: InvitationVerifier(bytes: try input.blob(limit: 32)),
-            uses: Int(truncatingIfNeeded: try input.variable()), until: try input.wallTime(),
+            verifier: verifier, uses: uses, until: try input.wallTime(),
             host: try input.optional { (r) throws(MalformedBytes) in try r.hostName() },
             replaces: try input.optional { (r) throws(MalformedBytes) in try r.hostName() })
         self.guests = try input.list(limit: Invitation.useLimit) { (r) throws(MalformedBytes) in
