@@ -133,6 +133,9 @@ extension EndToEndTests {
                     try first.api.status().quorum.have == 2
                 }
 
+                try cluster.until(
+                    "holdfast status | grep -F \"'holdfast join --replace h3' there\"")
+
                 let taken = #expect(throws: APIFailure.self) { try third.join(first) }
                 #expect(taken?.exitStatus == .configuration)
                 #expect(taken?.next.contains("--replace h3") == true)

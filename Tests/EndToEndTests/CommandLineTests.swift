@@ -65,6 +65,7 @@ extension EndToEndTests {
                     return now.status == 0 && !now.output.hasPrefix(host + " ")
                 }
                 let log = TestFile.read(scratch.path + "/dev.log")
+                #expect(log.contains("To kill h3"))
                 #expect(log.contains("starts again") || log.contains("started again"))
             } catch {
                 print(TestFile.read(scratch.path + "/dev.log"))
