@@ -79,7 +79,7 @@ final class ControlGroupTree: ChildTree {
                 try Self.makeUnlessThere(home, "runs")
                 return home
             } catch {
-                let isPassing = error.errorNumber == Self.isTaken || error.errorNumber == 2
+                let isPassing = error.errorNumber == Self.isTaken || error.isOfRemovedGroup
                 guard isPassing, round < Self.takingRounds else { throw error }
                 round += 1
                 ThisProcess.pause(milliseconds: 20)
@@ -158,6 +158,7 @@ final class ControlGroupTree: ChildTree {
             // The place stays if something else is in it.
             try? ControlGroup.open(path.dropLast(name.count) + "").remove(name)
         } catch {
+            if error.isOfRemovedGroup { return }
             throw .system("cannot empty the control group \(place) of an earlier guard", error)
         }
     }
@@ -198,8 +199,8 @@ final class ControlGroupTree: ChildTree {
             try parent.remove(name)
             return true
         } catch {
-            // ENOENT: somebody else removed it. EBUSY: a process moved in just now.
-            if error.errorNumber == 2 { return true }
+            if error.isOfRemovedGroup { return true }
+            // EBUSY: a process moved in just now.
             guard error.errorNumber == 16 else { throw error }
             return false
         }
@@ -344,7 +345,7 @@ final class ControlGroupTree: ChildTree {
             try self.runs.remove(name)
             return true
         } catch {
-            return error.errorNumber == 2
+            return error.isOfRemovedGroup
         }
     }
 

@@ -171,3 +171,8 @@ package final class ControlGroup {
         if self.events >= 0 { close(self.events) }
     }
 }
+
+extension SystemCallFailure {
+    /// Whether the control group was removed: before the call (`ENOENT`), or during it (`ENODEV`).
+    package var isOfRemovedGroup: Bool { self.errorNumber == ENOENT || self.errorNumber == ENODEV }
+}

@@ -90,28 +90,7 @@ package final class GuardConnection: Sendable {
             (reader.runsPath, reader.incarnation)
         }
         guard self.guardHasEnded(), let path = place else { return false }
-        let runs: ControlGroup
-        do {
-            runs = try ControlGroup.open(path)
-        } catch {
-            // A group that was removed was empty.
-            return error.errorNumber == ENOENT
-        }
-        let names = runs.children()
-        do throws(SystemCallFailure) {
-            for name in names { try Self.open(runs, name)?.kill() }
-            let start = Clocks.read()
-            for name in names {
-                // Groups are opened one at a time: there may be more of them than descriptors.
-                guard let group = try Self.open(runs, name) else { continue }
-                while group.state?.contains(.populated) != false {
-                    guard Clocks.read().holderElapsed(since: start) < limit else { return false }
-                    usleep(1000)
-                }
-            }
-        } catch {
-            return false
-        }
+        guard Self.emptyGroups(below: path, within: limit) else { return false }
         // The runs of a guard are in a place of its name.
         let name = path.split(separator: "/").dropLast().last ?? ""
         return Self.endMarked(
@@ -135,15 +114,29 @@ package final class GuardConnection: Sendable {
         }
     }
 
-    /// Opens a group; `nil` when it was removed, and so was empty; other failures prove nothing.
-    private static func open(
-        _ parent: ControlGroup, _ name: String
-    ) throws(SystemCallFailure) -> ControlGroup? {
-        do {
-            return try parent.open(name)
-        } catch {
-            guard error.errorNumber == ENOENT else { throw error }
-            return nil
+    /// Kills the groups of the runs, and reads them back as empty.
+    ///
+    /// systemd, or a guard that starts beside the dead one, may remove them at any moment. A group
+    /// that was removed was empty; other failures prove nothing.
+    private static func emptyGroups(below path: String, within limit: Duration) -> Bool {
+        let start = Clocks.read()
+        while true {
+            let runs: ControlGroup
+            do { runs = try ControlGroup.open(path) } catch { return error.isOfRemovedGroup }
+            var isEmpty = true
+            // Groups are opened one at a time: there may be more of them than descriptors.
+            for name in runs.children() {
+                do {
+                    let group = try runs.open(name)
+                    if group.state?.contains(.populated) != false { isEmpty = false }
+                    try group.kill()
+                } catch {
+                    guard error.isOfRemovedGroup else { return false }
+                }
+            }
+            if isEmpty { return true }
+            guard Clocks.read().holderElapsed(since: start) < limit else { return false }
+            usleep(1000)
         }
     }
 

@@ -106,6 +106,25 @@ struct RunawayTests {
         }
     }
 
+    @Test("G8: the agent ends what left its group also if the dead guard's groups are gone")
+    func isEndedWithoutItsGroups() throws {
+        try GuardProcessTests().withGuard(.cgroup) { harness, agent in
+            try agent.begin()
+            let mark = Processes.newMark()
+            let order = Orders.shell("a", "\(Self.escape(mark)); exec sleep 100")
+            try agent.send(.launch(order))
+            _ = try agent.output(of: order.name, until: "out")
+            #expect(comesTrue { Processes.matching("sleep\0\(mark)").count == 1 })
+            harness.signal(SIGKILL)
+            #expect(agent.connection.guardHasEnded(within: 20_000))
+            // As systemd does, or any guard that starts beside it.
+            GuardHarness.removeGroup(harness.name)
+            #expect(Processes.matching("sleep\0\(mark)").count == 1)
+            #expect(agent.connection.emptyLeftOvers(within: .seconds(20)))
+            #expect(Processes.matching("sleep\0\(mark)").isEmpty)
+        }
+    }
+
     /// Goal: a stranger is never killed for a moment in which nobody can tell whose it is.
     ///
     /// Method: some are executed all the time, and are looked at often.
