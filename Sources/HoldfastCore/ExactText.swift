@@ -10,24 +10,23 @@ package struct ExactText: Hashable, Comparable, Sendable {
     }
 
     package static func == (left: Self, right: Self) -> Bool {
-        // The bytes are compared in one piece, for speed.
-        left.text.utf8.withContiguousStorageIfAvailable { left in
-            right.text.utf8.withContiguousStorageIfAvailable { right in
-                left.count == right.count && left.elementsEqual(right)
-            }
-        }.flatMap(\.self) ?? left.text.utf8.elementsEqual(right.text.utf8)
+        left.text.utf8.count == right.text.utf8.count && left.order(to: right) == 0
     }
 
-    package static func < (left: Self, right: Self) -> Bool {
-        // The same here: ordered collections are searched with every message.
-        left.text.utf8.withContiguousStorageIfAvailable { left in
-            right.text.utf8.withContiguousStorageIfAvailable { right in
-                for index in 0..<min(left.count, right.count) where left[index] != right[index] {
-                    return left[index] < right[index]
+    package static func < (left: Self, right: Self) -> Bool { left.order(to: right) < 0 }
+
+    /// Below 0 if this text comes first, above 0 if the other does; as memcmp(3).
+    func order(to other: Self) -> Int {
+        // The bytes are compared in one piece: ordered collections are searched with every message.
+        var (own, other) = (self.text, other.text)
+        return own.withUTF8 { own in
+            other.withUTF8 { other in
+                for index in 0..<min(own.count, other.count) where own[index] != other[index] {
+                    return Int(own[index]) - Int(other[index])
                 }
-                return left.count < right.count
+                return own.count - other.count
             }
-        }.flatMap(\.self) ?? left.text.utf8.lexicographicallyPrecedes(right.text.utf8)
+        }
     }
 
     package func hash(into hasher: inout Hasher) {

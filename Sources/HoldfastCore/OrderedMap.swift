@@ -5,6 +5,10 @@
 /// as long. So the map is kept in chunks, each in order and after the one before it. A change
 /// searches twice and moves a part of one chunk; a copy shares every chunk that neither side
 /// changes.
+///
+/// Without `@usableFromInline` on the types, other modules would ignore `@inlinable` and search
+/// by way of witness tables, which takes several times as long.
+@usableFromInline
 package struct OrderedMap<Key: Hashable & Comparable & Sendable, Value: Sendable>: Sendable {
     /// A part of the map in order, never empty.
     @usableFromInline
@@ -175,6 +179,7 @@ package struct OrderedMap<Key: Hashable & Comparable & Sendable, Value: Sendable
 }
 
 extension OrderedMap: Sequence {
+    @usableFromInline
     package struct Iterator: IteratorProtocol {
         @usableFromInline let chunks: [Chunk]
         @usableFromInline var chunk = 0
@@ -201,6 +206,7 @@ extension OrderedMap: Sequence {
 
 // Maps are equal if their contents are, however these are cut into chunks.
 extension OrderedMap: Equatable where Value: Equatable {
+    @inlinable
     package static func == (left: Self, right: Self) -> Bool {
         left.count == right.count
             && zip(left, right).allSatisfy { $0.key == $1.key && $0.value == $1.value }
@@ -208,6 +214,7 @@ extension OrderedMap: Equatable where Value: Equatable {
 }
 
 extension OrderedMap: Hashable where Value: Hashable {
+    @inlinable
     package func hash(into hasher: inout Hasher) {
         hasher.combine(self.count)
         for (key, value) in self {
@@ -218,6 +225,7 @@ extension OrderedMap: Hashable where Value: Hashable {
 }
 
 /// Keys without values, in their order.
+@usableFromInline
 package struct OrderedKeys<Key: Hashable & Comparable & Sendable>: Sendable, Hashable {
     @usableFromInline
     struct Nothing: Hashable, Sendable {

@@ -34,8 +34,8 @@ package struct RegisterID: Hashable, Comparable, Sendable, CustomStringConvertib
     package static let sessionBucket = ".sessions"
 
     package static func < (left: Self, right: Self) -> Bool {
-        let (own, other) = (ExactText(left.bucket), ExactText(right.bucket))
-        return own == other ? ExactText(left.key) < ExactText(right.key) : own < other
+        let order = ExactText(left.bucket).order(to: ExactText(right.bucket))
+        return order == 0 ? ExactText(left.key) < ExactText(right.key) : order < 0
     }
 
     package static func == (left: Self, right: Self) -> Bool {
