@@ -70,6 +70,8 @@ struct FrameSplitter {
         let start = self.buffer.readerIndex + headerBytes
         guard let frame = self.buffer.getBytes(at: start, length: Int(length)) else { return nil }
         self.buffer.moveReaderIndex(forwardBy: headerBytes + Int(length))
+        // TLS reads into the same buffer again, and would copy all of it if it were kept here.
+        if !self.isAmidFrame { self.buffer = ByteBuffer() }
         return frame
     }
 }

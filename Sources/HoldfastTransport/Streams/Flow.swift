@@ -62,6 +62,8 @@ struct FlowReader {
 
     /// - Returns: `nil` until more bytes are there.
     mutating func next() throws(MalformedBytes) -> (stream: UInt64, flow: Flow)? {
+        // TLS reads into the same buffer again, and would copy all of it if it were kept here.
+        if self.buffer.readableBytes == 0 { self.buffer = ByteBuffer() }
         if self.data.count > 0 {
             let count = min(self.data.count, self.buffer.readableBytes)
             guard count > 0, let bytes = self.buffer.readSlice(length: count) else { return nil }
