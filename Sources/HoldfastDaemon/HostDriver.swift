@@ -49,6 +49,8 @@ package final class HostDriver {
 
     private lazy var wakeUp = WakeUpTimer(loop: self.loop) { [weak self] in self?.step(.woke) }
     private var loopWatch: LoopWatch
+    /// What this thread has had, and when that was read; in nanoseconds.
+    private var processorTime: (used: Int64, read: Int64) = (0, 0)
     /// When the oldest write was submitted that is not durable yet, as far as is known.
     private var writingSince: Moment?
     private var newestTicket: UInt64 = 0
@@ -156,9 +158,14 @@ package final class HostDriver {
 
     /// Logs when this loop was late, because a late loop renews the lease late.
     private func watch(_ event: NodeEvent, _ now: Now) {
+        let ended = Clocks.read().monotonic
+        // That clock takes a system call, and a millisecond is exact enough.
+        if ended - self.processorTime.read > 1_000_000 {
+            self.processorTime = (Clocks.threadTime(), ended)
+        }
         let step = LoopWatch.Step(
-            due: self.wakeUp.due, began: now.moment.monotonic, ended: Clocks.read().monotonic,
-            processorTime: Clocks.threadTime(), wall: now.wall)
+            due: self.wakeUp.due, began: now.moment.monotonic, ended: ended,
+            processorTime: self.processorTime.used, wall: now.wall)
         guard let delay = self.loopWatch.note(step, { LoopWatch.name(of: event) }) else { return }
         self.logger.warning(
             "the loop that renews the lease was late",
