@@ -24,6 +24,7 @@ package final class HostPort {
     private(set) var warnings: [String: [String]] = [:]
     private var tally = HostFigures()
     private let orders: Mailbox<HostOrder>
+    private var isWakeUpDue = false
     private let logger: Logger
 
     /// Gets what another host's API has sent.
@@ -80,7 +81,18 @@ package final class HostPort {
         self.tell(.requested(self.lastNumber, request))
     }
 
-    package func tell(_ event: NodeEvent) { self.orders.post(.event(event)) }
+    /// Passes an event on at the end of this turn of the loop, or with an earlier order.
+    ///
+    /// The node's thread takes the processor as soon as it is woken. Woken for each request, it
+    /// would send a frame and ask for a commit for each, however many more are waiting here.
+    package func tell(_ event: NodeEvent) {
+        self.orders.add(.event(event))
+        guard !exchange(&self.isWakeUpDue, with: true) else { return }
+        self.loop.assumeIsolated().execute {
+            self.isWakeUpDue = false
+            self.orders.wake()
+        }
+    }
 
     /// Has a launch go on that waited for a number.
     func launch(_ launch: NumberedLaunch, _ number: Result<UInt64, LaunchImpossible>) {
