@@ -5,13 +5,14 @@ import HoldfastPaxos
 import HoldfastRecords
 import NIOCore
 
-/// Reads what a majority holds, a page after another, as its reader takes it.
+/// Reads what a majority held at one instant, a page after another, as its reader takes it (R5).
 ///
 /// One page is in memory at a time, and the node serves others between two pages.
 final class BackupRun {
     private let answers: HostAnswers
     private let subscriber: Subscriber<[UInt8]>
     private var port: HostPort { self.answers.port }
+    private let id = UInt64.random(in: 0...UInt64.max)
     private var writer = BackupWriter()
     /// Whether something was sent.
     private var isOpen = false
@@ -21,6 +22,11 @@ final class BackupRun {
     private var lastPage = NIODeadline.now()
 
     private static let what = "cannot make a backup"
+    private static let tooFew = APIFailure(
+        status: 503, what: BackupRun.what,
+        why: "too few voters still have what they held when it began: they are away, or were "
+            + "restarted, or nothing was read for ten minutes",
+        next: "see 'holdfast status', and begin it again", exit: .unavailable)
     /// How long a majority may be away in the middle.
     private static let patience = TimeAmount.seconds(60)
     private static let retryDelay = TimeAmount.milliseconds(500)
@@ -52,14 +58,16 @@ final class BackupRun {
 
     private func fetch() {
         guard !self.isOver else { return }
-        self.port.ask(.backup(after: self.last)) { response in
+        self.port.ask(.backup(self.id, after: self.last)) { response in
             guard !self.isOver else { return }
             switch response {
             case .backup(let page, let longest): self.take(page, longest)
-            case .chosen, .refused, .entry, .keys, .known, .membership, .unknown, .noQuorum:
+            case .unknown: self.end(Self.tooFew)
+            case .chosen, .refused, .entry, .keys, .known, .membership, .noQuorum:
                 // What was sent is still right when a majority is back.
                 guard self.isOpen, NIODeadline.now() - self.lastPage < Self.patience else {
-                    return self.end(self.answers.failure(Self.what, response))
+                    return self.end(
+                        self.isOpen ? Self.tooFew : self.answers.failure(Self.what, response))
                 }
                 self.port.loop.assumeIsolated().scheduleTask(in: Self.retryDelay) { self.fetch() }
             }

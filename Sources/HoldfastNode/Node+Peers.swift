@@ -193,6 +193,7 @@ extension Node {
                 attempt, life: life, since: write, after: last, isRecovery: isRecovery, to: host)
         case .rows(let attempt, let life, let serving, let page):
             self.take(page, for: attempt, of: host, life: life, serving: serving)
+        case .snapshot(let message): self.receive(message, from: host)
         case .wentOn(let version, let base): self.wentOn(to: version, base, host)
         case .removed(let since): self.wasRemoved(since)
         case .forget(let registers):

@@ -38,9 +38,9 @@ extension Node {
             self.keyListings.begin(for: id, within: self.timeout, configuration, &self.outbox)
         case .found, .enter, .restore: break
         case .recover(let lost): self.recover(without: lost, id)
-        case .backup(let last):
+        case .backup(let backup, let last):
             self.backups.begin(
-                for: id, after: last, within: self.timeout, configuration, &self.outbox)
+                backup, for: id, after: last, within: self.timeout, configuration, &self.outbox)
         case .time: self.takeUp(ClusterClock.TimedRequest(id: id, subject: .time))
         case .admit(let admission): self.admit(admission, id)
         case .remove(let host): self.remove(host, id)

@@ -103,6 +103,8 @@ extension Node {
         let number = self.acceptor.nextWrite()
         // Replies that wait for the disk must not leave any more.
         self.outbox.forgetReplies()
+        // R5: their readers may speak under the next version already, and would not be heard.
+        self.snapshots.endAll(onlyFresh: true, &self.outbox)
         self.membership.adopt(next, onceWritten: number)
         // mutant m4SealIsKept: self.write([], number: number)
         self.write([.configuration(next.bytes)], number: number)
@@ -122,7 +124,6 @@ extension Node {
         self.closingPolls = Polls()
         self.expiryPolls = Polls()
         self.stock.taking = nil
-        self.backups.beginAnew(&self.outbox)
         self.endRecovery(.overtaken(configuration))
         self.session.goOn(with: configuration)
         self.diskMemory.beginAnew(&self.outbox)
@@ -249,7 +250,7 @@ extension Node {
             configuration.isSource(self.ownSeat, serving: serving)
         else { return }
         let isSame = life == self.settings.incarnation
-        // A backup asks for all rows, whatever process hands them out.
+        // A backup of an earlier release asks for all rows, whatever process hands them out.
         let page = self.page(after: isSame || life == 0 ? last : nil, since: isSame ? write : 0)
         self.reply(
             .rows(
@@ -264,7 +265,11 @@ extension Node {
         {
             return page
         }
-        return self.acceptor.rows(
+        return self.page(of: self.acceptor, after: last, since: write)
+    }
+
+    func page(of acceptor: Acceptor, after last: RegisterID?, since write: UInt64 = 0) -> RowsPage {
+        acceptor.rows(
             after: last, since: write, looks: 16 * self.settings.stepLimit, bytes: Self.pageBytes)
     }
 
@@ -273,8 +278,7 @@ extension Node {
         _ page: RowsPage, for attempt: UInt64, of host: HostName, life: UInt64, serving: UInt64
     ) {
         guard let configuration = self.configuration else { return }
-        self.backups.take(
-            page, for: attempt, of: host, serving: serving, configuration, &self.outbox)
+        self.backups.take(page, for: attempt, of: host, &self.outbox)
         guard var succession = self.handover.succession, succession.awaits(attempt, of: host) else {
             return
         }

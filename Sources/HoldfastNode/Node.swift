@@ -60,6 +60,7 @@ package struct Node: Sendable {
         case sweep
         case recovery
         case backup(UInt64)
+        case snapshot(UInt64)
         /// The next end of a drain.
         case drain
         case balance
@@ -119,6 +120,7 @@ package struct Node: Sendable {
     /// Hosts that take no jobs, and services that go to others.
     var rest = Rest()
     var backups: Backups
+    var snapshots = Snapshots()
     var journal = WriteJournal()
 
     /// Counts the session records that were learned: only with them the candidates for keys change.
@@ -154,7 +156,7 @@ package struct Node: Sendable {
         self.locks = Locks(settings: settings)
         self.clock = ClusterClock(settings: settings)
         self.keyListings = KeyListings(host: settings.host)
-        self.backups = Backups()
+        self.backups = Backups(settings: settings)
         self.voter = SessionVoter(
             records: Self.sessions(of: self.acceptor), started: now.moment,
             // mutant m8LongestAtStart: settings.lease.term
@@ -177,7 +179,8 @@ package struct Node: Sendable {
         switch event {
         case .started: self.start()
         case .received(let envelope, let host): self.receive(envelope, from: host)
-        case .wrote(let number): self.didWrite(through: number)
+        case .wrote(let number):
+            if !self.snapshots.holds(write: number) { self.didWrite(through: number) }
         case .woke: break
         case .diskStalled(let isStalled): self.session.isDiskStalled = isStalled
         case .guardReported(let report): self.receive(report)
@@ -196,6 +199,10 @@ package struct Node: Sendable {
         }
         self.drain()
         self.fireTimers()
+        if let number = self.snapshots.releaseWrite(after: self.acceptor.durableWrite) {
+            self.didWrite(through: number)
+            self.drain()
+        }
         return self.takeEffects()
     }
 
@@ -284,7 +291,8 @@ package struct Node: Sendable {
         case .voteChange: self.pushVoteChange()
         case .sweep: self.dropSwept()
         case .recovery: self.tendRecovery()
-        case .backup(let attempt): self.backups.askAgain(attempt, self.configuration, &self.outbox)
+        case .backup(let id): self.backups.goOn(id, self.configuration, &self.outbox)
+        case .snapshot(let number): self.snapshots.end(number, &self.outbox)
         case .drain: self.noteDrains()
         case .balance: self.goOnBalancing()
         }

@@ -71,8 +71,10 @@ package enum NodeRequest: Equatable, Sendable {
     /// One without rows comes first, and forgets what an earlier attempt has left. The last one has
     /// the longest lease that the old cluster gave; then `found` begins with what is there.
     case restore([Row], longest: Duration?)
-    /// What a majority holds after this register, for a backup.
-    case backup(after: RegisterID?)
+    /// What a majority held after this register when the backup of this number began (R5).
+    ///
+    /// The answer `unknown` says that too few voters have it still.
+    case backup(UInt64, after: RegisterID?)
     /// How many hosts are to vote, and, unless empty, which.
     case seats(Int, [HostName])
     /// Spreads the services over the hosts, a few at a time; the answer comes before the first moves.

@@ -40,7 +40,7 @@ extension Node.TimerName {
     fileprivate var isUrgent: Bool {
         switch self {
         case .beat, .voterCheck, .closing, .examine, .formation, .recall, .suspicion,
-            .succession:
+            .succession, .snapshot:
             true
         case .attempt, .retry, .read, .forward, .claim, .reconcile, .lockAttempt, .advanceLock,
             .tick,

@@ -333,7 +333,7 @@ struct Checker: Sendable {
             .formation, .relay,
             .recall, .recalled, .clock, .configuration, .copyAhead, .isAhead, .fetch, .rows,
             .wentOn,
-            .removed, .forget:
+            .removed, .forget, .snapshot:
             break
         }
     }

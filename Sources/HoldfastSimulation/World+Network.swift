@@ -182,6 +182,7 @@ extension PeerMessage {
         case .removed: "removed"
         case .forget(let registers): "forget \(registers.count) registers"
         case .relay: "relay"
+        case .snapshot(let message): "snapshot: \(message)"
         case .recall(let attempt): "recall \(attempt)"
         case .recalled(let attempt): "recalled \(attempt)"
         case .clock(let wall, _, _): "clock \(wall.milliseconds)"

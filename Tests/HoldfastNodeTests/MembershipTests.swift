@@ -403,7 +403,7 @@ struct MembershipTests {
         var last: RegisterID?
         var longest = Duration.zero
         repeat {
-            let answer = cluster.answer(.backup(after: last), at: self.b)
+            let answer = cluster.answer(.backup(1, after: last), at: self.b)
             guard case .backup(let page, let term)? = answer else {
                 Issue.record("\(String(describing: answer))")
                 return

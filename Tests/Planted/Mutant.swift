@@ -215,6 +215,14 @@ package enum Mutant: UInt8, Hashable, Sendable, CaseIterable {
     case r3LeaseIsOver
     /// A host goes over to the recovered cluster before its epoch is retired.
     case r3NothingIsLeft
+    /// A voter acknowledges a write between its snapshot and the instant of the backup.
+    case r5NothingNewerIsShown
+    /// A snapshot is still read after its voter has given up waiting for the instant.
+    case r5LateReaderGetsNothing
+    /// A snapshot that was taken after the instant is read.
+    case r5NoLateSource
+    /// A voter that has not taken over the rows of those before gives a snapshot.
+    case r5OnlyWhoVotes
 
     /// Messages name the operation that was asked for last, durable or not.
     case d4DurableOperation

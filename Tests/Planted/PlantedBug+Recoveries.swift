@@ -5,9 +5,11 @@ import HoldfastPaxos
 import HoldfastRecords
 import HoldfastSimulation
 
-/// Mistakes on the way on after a majority was lost (R1 to R3, C11).
+/// Mistakes on the way on after a majority was lost (R1 to R3, R5, C11).
 extension PlantedBug {
-    static var aboutRecoveries: [PlantedBug] { Self.inRecovering + Self.afterRecovery }
+    static var aboutRecoveries: [PlantedBug] {
+        Self.inRecovering + Self.afterRecovery + Self.inBackups
+    }
 
     // MARK: The voter that is left
 
@@ -64,6 +66,58 @@ extension PlantedBug {
         if let other { host.hear(.probe(sequence: 1), from: other) }
         host.take(.requested(2, .recover(lost: lost.map { LoneNode.seat($0).host })))
         return host
+    }
+
+    // MARK: Backups
+
+    private static var inBackups: [PlantedBug] {
+        @Sendable func snapshot(_ host: inout LoneNode) -> SnapshotMessage {
+            host.hear(.snapshot(.take(attempt: 1)), from: 2)
+            let number = host.last(to: 2) {
+                if case .snapshot(.taken(_, let number)) = $0 { number } else { nil }
+            }
+            return .read(attempt: 2, number: number ?? 0, after: nil)
+        }
+        @Sendable func hasAccepted(_ host: LoneNode) -> Bool {
+            host.last(to: 1) { if case .accepted = $0 { true } else { nil } } ?? false
+        }
+        return [
+            Self.core(.r5NothingNewerIsShown, "a write waits for the instant", .linearizable) {
+                var host = LoneNode()
+                let read = snapshot(&host)
+                host.accept(LoneNode.value)
+                let waits = !hasAccepted(host)
+                host.hear(.snapshot(read), from: 2)
+                return waits && hasAccepted(host)
+            },
+            Self.core(.r5LateReaderGetsNothing, "a backup is late", .linearizable) {
+                var host = LoneNode()
+                let read = snapshot(&host)
+                host.accept(LoneNode.value)
+                host.wait(milliseconds: 2000)
+                host.hear(.snapshot(read), from: 2)
+                return hasAccepted(host)
+                    && host.last(to: 2) { if case .rows = $0 { true } else { nil } } == nil
+            },
+            Self.core(.r5OnlyWhoVotes, "a new voter has no rows yet", .linearizable) {
+                var host = LoneNode(voters: [1, 2, 3])
+                host.seal(for: [0, 1, 2])
+                host.hear(.snapshot(.take(attempt: 1)), from: 2)
+                return host.last(to: 2) { if case .snapshot = $0 { true } else { nil } } == nil
+            },
+            Self.core(.r5NoLateSource, "a voter is late for a backup", .linearizable) {
+                var host = LoneNode()
+                host.take(.requested(2, .backup(1, after: nil)))
+                let attempt = host.last(to: 1) {
+                    if case .snapshot(.take(let attempt)) = $0 { attempt } else { nil }
+                }
+                for voter in 1...2 {
+                    host.hear(.snapshot(.taken(attempt: attempt ?? 0, number: 7)), from: voter)
+                    host.wait(milliseconds: 50)
+                }
+                return host.said(to: 2).contains(.snapshot(.drop(number: 7)))
+            },
+        ]
     }
 
     // MARK: The others

@@ -9,9 +9,8 @@ struct BackupCommand: ParsableCommand {
         abstract: "Write everything that the cluster knows into a file.",
         discussion: """
             Every value, lock, job and schedule as a majority has them, while everything runs. \
-            'holdfast init NAME --from FILE' makes a new cluster of it. All that was acknowledged \
-            before the backup began is in it; a key that changes meanwhile is in it as it was before \
-            or after, whatever the other keys are.
+            'holdfast init NAME --from FILE' makes a new cluster of it. It is of one instant: all that \
+            was acknowledged before is in it, and nothing that was asked for afterwards.
 
             The file has the secrets of all jobs, and only its owner may read it. Not in it: who \
             belongs to the cluster, invitations, what jobs have written, and numbers of sequences that were \

@@ -51,6 +51,7 @@ private enum Kind: UInt8 {
     case breakLock = 96
     case configuration = 112
     case copyAhead, isAhead, fetch, rows, wentOn, removed, forget
+    case snapshot = 128
 }
 
 extension ByteWriter {
@@ -152,6 +153,9 @@ extension ByteWriter {
         case .relay(let bytes):
             self.write(Kind.relay.rawValue)
             self.write(bytes)
+        case .snapshot(let message):
+            self.write(Kind.snapshot.rawValue)
+            self.write(message)
         case .recall(let attempt): self.begin(.recall, attempt)
         case .recalled(let attempt): self.begin(.recalled, attempt)
         case .forgetful: self.write(Kind.forgetful.rawValue)
@@ -360,6 +364,7 @@ extension ByteReader {
         case .configuration, .copyAhead, .isAhead, .fetch, .rows, .wentOn, .removed, .forget:
             return try self.versionMessage(kind)
         case .relay: return .relay(try self.blob(limit: Limits.peerFrameBytes))
+        case .snapshot: return .snapshot(try self.snapshotMessage())
         case .recall: return .recall(attempt: try self.integer())
         case .recalled: return .recalled(attempt: try self.integer())
         case .forgetful: return .forgetful

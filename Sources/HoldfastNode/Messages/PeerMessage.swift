@@ -86,6 +86,7 @@ package enum PeerMessage: Hashable, Sendable {
     case forget([RegisterID])
     /// The receiver was removed from the cluster, by the cluster's time.
     case removed(since: WallTime)
+    case snapshot(SnapshotMessage)
 
     /// What have you seen of me (D4)? The envelope of the answer says it, as every envelope does.
     case recall(attempt: UInt64)

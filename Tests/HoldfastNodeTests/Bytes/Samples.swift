@@ -265,6 +265,10 @@ enum Samples {
                     rows: [Row(register: register, accepted: accepted)], last: register,
                     through: 39, ceiling: 40)),
             .wentOn(version: 3, base: 41), .removed(since: time), .forget([]), .forget([register]),
+            .snapshot(.take(attempt: 42)), .snapshot(.taken(attempt: 42, number: 43)),
+            .snapshot(.read(attempt: 44, number: 43, after: nil)),
+            .snapshot(.read(attempt: 44, number: 43, after: register)),
+            .snapshot(.drop(number: 43)), .snapshot(.gone(number: 43)),
         ]
 
     static let envelopes: [Envelope] = messages.enumerated().map { index, message in

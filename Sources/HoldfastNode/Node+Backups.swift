@@ -1,0 +1,35 @@
+import HoldfastCore
+import HoldfastPaxos
+
+/// Hands on what is said about snapshots (R5).
+extension Node {
+    mutating func receive(_ message: SnapshotMessage, from host: HostName) {
+        switch message {
+        case .take(let attempt):
+            // mutant r5OnlyWhoVotes: true
+            guard self.mayVote else { return }
+            self.snapshots.take(
+                self.acceptor, attempt, for: host, span: self.settings.lease.heartbeat, &self.outbox
+            )
+        case .taken(let attempt, let number):
+            self.backups.taken(
+                number, for: attempt, by: host, version: self.configuration?.version ?? 0,
+                &self.outbox)
+        case .read(let attempt, let number, let last):
+            // D4: it may lack what was acknowledged.
+            if self.diskMemory.hasForgotten {
+                self.snapshots.endAll(onlyFresh: false, &self.outbox)
+            }
+            guard let acceptor = self.snapshots.read(number, for: host, &self.outbox) else {
+                return
+            }
+            self.outbox.send(
+                .rows(
+                    attempt: attempt, life: self.settings.incarnation,
+                    serving: acceptor.serving.version, self.page(of: acceptor, after: last)),
+                to: host)
+        case .drop(let number): self.snapshots.drop(number, for: host, &self.outbox)
+        case .gone(let number): self.backups.gone(number, at: host)
+        }
+    }
+}
