@@ -67,6 +67,7 @@ extension Node {
             after: isMore ? Self.nextSweep : self.settings.sweepInterval)
         self.sweeping.toDrop += registers
         self.forget(registers)
+        self.proposals.forget(swept: registers, self.localView, &self.outbox)
         self.dropSwept()
     }
 

@@ -202,6 +202,16 @@ struct Proposals: Sendable {
         }
     }
 
+    /// Forgets what is remembered of registers that were swept, unless they are being changed (X1).
+    mutating func forget(swept registers: [RegisterID], _ view: LocalView, _ outbox: inout Outbox) {
+        for register in registers where self.work[register]?.isIdle == true {
+            self.idle.cancel(register)
+            outbox.timers.cancel(.retry(register))
+            self.forget(register, view)
+        }
+        self.work.shrink()
+    }
+
     private mutating func forget(_ register: RegisterID, _ view: LocalView) {
         guard let work = self.work.removeValue(forKey: register) else { return }
         if let last = work.lastAttempt { self.attempts[last] = nil }

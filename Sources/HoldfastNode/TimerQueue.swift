@@ -18,6 +18,9 @@ struct TimerQueue<Name: Hashable & Sendable>: Sendable {
     private var slots: [Name: Int] = [:]
     private var order: UInt64 = 0
 
+    init() {}
+    private init(order: UInt64) { self.order = order }
+
     /// Sets a timer, or moves it.
     mutating func set(_ name: Name, due: Int64) {
         self.order += 1
@@ -66,6 +69,8 @@ struct TimerQueue<Name: Hashable & Sendable>: Sendable {
         self.slots[removed.name] = nil
         self.freeSlots.append(removed.slot)
         if place != last { self.settle(place) }
+        // The room of a crowd is given back.
+        if last == 0, self.places.count > 1024 { self = Self(order: self.order) }
     }
 
     /// Moves an entry that has changed to where it belongs.

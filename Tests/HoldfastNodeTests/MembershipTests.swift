@@ -328,6 +328,8 @@ struct MembershipTests {
                 }
             }, within: .seconds(20))
         #expect(isSwept)
+        #expect(
+            cluster.hosts[self.b]?.node?.proposals.work.keys.count(where: \.isOfEntries) ?? 0 <= 6)
         #expect(self.get("x39", &cluster, at: self.c) == "x39")
         #expect(self.get("x3", &cluster, at: self.c) == nil)
         let put = EntryPut(value: [1], condition: .absent, at: cluster.moment.wall)
