@@ -194,6 +194,7 @@ package final class Agent: Sendable {
 
     /// Gives freed memory back every minute, on the loop of the logs, where nothing is urgent.
     private func keepSmall() {
+        FreedMemory.limitEnds()
         let loop = self.logGroup.next()
         let memory = NIOLoopBoundBox.makeBoxSendingValue(FreedMemory(), eventLoop: loop)
         loop.scheduleRepeatedTask(initialDelay: .minutes(1), delay: .minutes(1)) { _ in

@@ -9,13 +9,23 @@ package struct FreedMemory {
     private static let smallPages = (40 << 20) / 4096
     /// With less freed memory than this a trim isn't worth its time, some milliseconds for each ten
     /// thousand pieces.
-    private static let leastBytes = 4 << 20
+    private static let leastBytes = 1 << 20
 
     /// What the library counted as free after the last trim: pieces smaller than a page, and memory
     /// that was given back, which it counts as well.
     private var keptBytes = 0
+    private var keptPages = 0
 
     package init() {}
+
+    /// Has the end of every heap given back as soon as some megabytes are free there.
+    ///
+    /// malloc_trim(3) leaves the ends of the threads' heaps alone, and by itself the library keeps
+    /// up to 64 MB at each, once it has seen a large block.
+    package static func limitEnds() {
+        mallopt(M_TRIM_THRESHOLD, 2 << 20)
+        mallopt(M_MMAP_THRESHOLD, 1 << 20)
+    }
 
     /// Trims the heaps if it is worth it; call this now and then, on a thread that nobody waits
     /// for.
@@ -25,12 +35,16 @@ package struct FreedMemory {
         ThisThread.takePrecedence()
         defer { ThisThread.dropPrecedence() }
         let free = mallinfo2().fordblks
-        guard free - self.keptBytes >= Self.leastBytes else {
+        let resident = Self.residentPages
+        // What was given back and used again counts as free as before, once it is free again.
+        let grown = max(free - self.keptBytes, (resident - self.keptPages) * 4096)
+        guard grown >= Self.leastBytes else {
+            self.keptPages = min(self.keptPages, resident)
             self.keptBytes = min(self.keptBytes, free)
             return
         }
         malloc_trim(0)
-        self.keptBytes = free
+        (self.keptBytes, self.keptPages) = (mallinfo2().fordblks, Self.residentPages)
     }
 
     private static var residentPages: Int {

@@ -34,8 +34,9 @@ enum ForgettingFigures {
             }
             try tell("after \(method)")
         }
-        Clock.pause(240)
-        try tell("four minutes later", store: 2)
-        try restart("four minutes later")
+        // Some four hundred are forgotten in a second; memory is given back once a minute.
+        Clock.pause(600)
+        try tell("ten minutes later", store: 2)
+        try restart("ten minutes later")
     }
 }
