@@ -8,6 +8,8 @@ struct Sweeping: Sendable {
     var toDrop: [RegisterID] = []
     /// When there may be another sweep, on the monotonic clock.
     var next: Int64?
+    /// Whether the last sweep was large: the next one takes what is left, however little that is.
+    var isUnfinished = false
     /// Registers that no majority has, though others hand them on (X3).
     var gone: Set<RegisterID> = []
 }
@@ -27,7 +29,7 @@ extension Node {
     /// The change to the same voters, if there is so much to forget that it is worth one.
     var sweep: ClusterConfiguration? {
         guard let configuration = self.configuration, !configuration.voters.isEmpty,
-            self.learner.empty.count > self.settings.sweepCount,
+            self.learner.empty.count > (self.sweeping.isUnfinished ? 0 : self.settings.sweepCount),
             self.learner.empty.count * 4 > self.learner.count,
             self.sweeping.next.map({ self.outbox.hasExpired($0) }) ?? true
         else { return nil }
@@ -61,13 +63,12 @@ extension Node {
     ///
     /// An agent that ends before has some of it once more, which does no harm.
     mutating func forgetSwept(_ registers: [RegisterID]) {
+        self.sweeping.isUnfinished = registers.count >= Self.sweepLimit / 2
         guard !registers.isEmpty else { return }
-        let isMore = registers.count >= Self.sweepLimit / 2
         self.sweeping.next = self.outbox.deadline(
-            after: isMore ? Self.nextSweep : self.settings.sweepInterval)
+            after: self.sweeping.isUnfinished ? Self.nextSweep : self.settings.sweepInterval)
         self.sweeping.toDrop += registers
         self.forget(registers)
-        self.proposals.forget(swept: registers, self.localView, &self.outbox)
         self.dropSwept()
     }
 
@@ -89,6 +90,7 @@ extension Node {
             self.stock.unlearned.cancel(register)
             self.stock.missing.cancel(register)
         }
+        self.proposals.forget(swept: forgotten, self.localView, &self.outbox)
         self.outbox.add(.forgotten(forgotten))
     }
 
