@@ -14,6 +14,7 @@ extension Node {
 
     /// So many keys that are passed by cost as much as one that is looked at.
     private static let passedForOne = 16
+    private static let forgettingPause = Duration.milliseconds(5)
 
     /// Looks again at everything that an event may concern.
     ///
@@ -42,8 +43,15 @@ extension Node {
             for key in slice.keys { self.reconcile(key) }
             for entry in slice.entries { self.reconcile(entry) }
         }
+        guard let next = self.tours.current else { return }
+        // A host that has lost its vote forgets nearly all entries. Nobody waits for that, and this
+        // thread takes the processor from all others.
+        let isForgetting = next.ground == .entries && next.hasBegun && !self.hasVote
+        if isForgetting, !self.tours.giveWay() {
+            return self.outbox.setTimer(.tour, after: Self.forgettingPause)
+        }
         // After the shortest time there is: the events that have come meanwhile are taken first.
-        if !self.tours.isEmpty { self.outbox.setTimer(.tour, after: .nanoseconds(1)) }
+        self.outbox.setTimer(.tour, after: .nanoseconds(1))
     }
 
     private func slice(of tour: Tour, limit: Int) -> Slice {

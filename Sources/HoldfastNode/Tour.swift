@@ -64,6 +64,14 @@ struct Tours: Equatable, Sendable {
         (self.urgent + self.others).contains { $0.ground == ground }
     }
 
+    /// Has the current tour, which is not urgent, go on after the others.
+    ///
+    /// - Returns: Whether there are others.
+    mutating func giveWay() -> Bool {
+        self.others.append(self.others.removeFirst())
+        return self.others.count > 1
+    }
+
     /// The tour whose turn it is.
     var current: Tour? {
         get { self.urgent.first ?? self.others.first }
