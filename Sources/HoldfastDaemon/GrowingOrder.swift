@@ -6,7 +6,7 @@ struct GrowingOrder<Name: Comparable> {
     /// Names that are merged into `sorted` at the next call of `all`.
     private var new: [Name] = []
 
-    /// Adds a name that is not there yet.
+    /// Adds a name; one that is there already counts once.
     mutating func add(_ name: Name) { self.new.append(name) }
 
     /// Takes out every name of which this is true.
@@ -24,7 +24,7 @@ struct GrowingOrder<Name: Comparable> {
         var old = self.sorted[...]
         for name in self.new {
             while let first = old.first, first < name { merged.append(old.removeFirst()) }
-            merged.append(name)
+            if name != old.first, name != merged.last { merged.append(name) }
         }
         self.sorted = merged + old
         self.new = []

@@ -64,20 +64,14 @@ struct HostView {
             } else {
                 self.queueKeys.insert(key)
             }
-            if self.keys[key] == nil {
-                self.tidyOrders()
-                self.keyOrder.add(key)
-            }
+            if self.keys[key] == nil { self.keyOrder.add(key) }
             self.keys[key] = now
         case .session(let host, _, let now): self.sessions[host] = now
         case .host(let host, _, let now): self.hostRecords[host] = now.record
         case .successor: break
         case .entry(let entry, let before, let now):
             self.index(entry, now.record)
-            if self.entries[entry] == nil {
-                self.tidyOrders()
-                self.entryOrder.add(entry)
-            }
+            if self.entries[entry] == nil { self.entryOrder.add(entry) }
             guard let known = self.entries[entry], before?.token == now.record.token else {
                 self.entries[entry] = now
                 return
