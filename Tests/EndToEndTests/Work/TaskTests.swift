@@ -72,6 +72,7 @@ extension EndToEndTests {
                 for host in cluster.hosts {
                     try cluster.type("awk '(n += $1) > 2 { exit 1 }' load.\(host.name)")
                 }
+                try cluster.type("seq 102 | holdfast each -j 8 -- false", status: 101)
                 try cluster.type("holdfast ps", says: "no keys")
                 try cluster.type(
                     "printf 'a\\n\\377\\n' | holdfast each -- touch", status: 255, says: "line 2",
