@@ -9,13 +9,13 @@ import Testing
 extension EndToEndTests {
     /// Goal: whoever votes may change at any time, and nobody who only uses the cluster notices.
     ///
-    /// Method: forty clients put values without a pause through five hosts while others come to vote,
+    /// Method: eighty clients put values without a pause through five hosts while others come to vote,
     /// and at each change a host is killed; in the end every acknowledged value is read.
     @Suite("Votes under load")
     struct VoteLoadTests {
-        private static let writersPerHost = 8
+        private static let writersPerHost = 16
         /// How often a client puts a value, if it can: together they put more than a thousand a second.
-        private static let pace = 0.025
+        private static let pace = 0.05
 
         private struct Put: Sendable {
             var entry: EntryID
