@@ -48,8 +48,11 @@ final class EntryLog {
         // This compares wall clocks of two hosts, which is good enough, as only what watchers read
         // depends on it.
         let isOld = before == nil && now.at.milliseconds < self.started
+        // No watcher is told of these, and each list would keep a page of the heap in use.
+        var record = now
+        record.recent = []
         let change = Change(
-            number: self.lastNumber, entry: entry, record: now,
+            number: self.lastNumber, entry: entry, record: record,
             missed: isOld ? 0 : now.version - last - 1, isOld: isOld)
         self.changes.append(change)
         self.bytes += Self.size(now)
