@@ -366,7 +366,8 @@ extension Node {
             self.outbox.send(self.goneOn, to: host)
         }
         self.hearing.subscription.end(&self.outbox)
-        self.takeStock(pause: Self.stockPause)
+        // The next sweep comes within seconds, and has it begin anew.
+        self.takeStock(pause: Self.stockPause * (self.sweeping.isUnfinished ? 25 : 1))
         self.checkVoters()
         self.removeLostHosts()
     }

@@ -297,6 +297,27 @@ struct MembershipTests {
         }
     }
 
+    @Test("X1: after a large sweep the next one takes what is left, however little that is")
+    func sweepingAll() throws {
+        var cluster = try self.founded([self.a])
+        for batch in 0..<42 {
+            let entries = (0..<100).map { EntryID(key: key("x\(batch)-\($0)")) }
+            let put = EntryPut(value: [1], condition: .any, at: cluster.moment.wall)
+            for change in [
+                RequestedEntryChange.put(put), .delete(EntryDeletion(at: cluster.moment.wall)),
+            ] {
+                for entry in entries {
+                    _ = cluster.ask(.changeEntry(entry, change, within: nil), at: self.a)
+                }
+                cluster.run(for: .milliseconds(8))
+            }
+        }
+        #expect(cluster.hosts[self.a]?.node?.knowledge.entries.count == 4200)
+        cluster.run(for: .seconds(30))
+        #expect(cluster.hosts[self.a]?.node?.knowledge.entries.count == 0)
+        #expect(cluster.hosts[self.a]?.disk.registers.keys.count(where: \.isOfEntries) == 0)
+    }
+
     @Test("X1: what was deleted is forgotten by all, on disk too, and its tokens go on rising")
     func sweeping() throws {
         var cluster = Cluster(apart: [self.a, self.b, self.c])
