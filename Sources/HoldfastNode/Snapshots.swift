@@ -87,7 +87,8 @@ struct Snapshots: Sendable {
     }
 
     mutating func end(_ number: UInt64, _ outbox: inout Outbox) {
-        // mutant r5LateReaderGetsNothing: self.snapshots[number]?.isFresh = false
+        // mutant r5LateReaderGetsNothing:
+        //   if self.snapshots[number] != nil { self.snapshots[number]?.isFresh = false; return }
         self.snapshots[number] = nil
         outbox.timers.cancel(.snapshot(number))
     }
