@@ -10,6 +10,9 @@ package final class ProcessTable {
     private static let textBytes = 64
     /// How long the exec of a process may take before the process counts as nobody's.
     package static let executingLimit = Duration.seconds(1)
+    /// The same where a wrong "nobody's" would let a run live on (G8): on a busy machine a process
+    /// may wait for the processor for seconds.
+    private static let executingPatience = Duration.seconds(10)
 
     package struct Entry {
         let raw: holdfast_process
@@ -151,7 +154,7 @@ package final class ProcessTable {
                 return incarnation == wanted
             case .none: return false
             case .notYet:
-                guard Clocks.read().holderElapsed(since: start) < Self.executingLimit else {
+                guard Clocks.read().holderElapsed(since: start) < Self.executingPatience else {
                     return false
                 }
                 ThisProcess.pause(milliseconds: 1)
