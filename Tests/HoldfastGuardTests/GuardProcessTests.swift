@@ -438,7 +438,8 @@ struct GuardProcessTests {
             let agent = try harness.connect()
             defer { agent.close() }
             _ = try agent.hello()
-            #expect(!Processes.exists(leftOver.processIdentifier))
+            // One that has given its memory back may yet wait for the processor to become a zombie.
+            #expect(Processes.isGone(leftOver.processIdentifier))
         }
     }
 

@@ -99,8 +99,13 @@ extension TransportTests {
             try Data(Bytes.greeting(name, to: "a")).write(
                 to: URL(fileURLWithPath: folder + "/greeting"))
             return try Self.run(
-                "timeout 1 openssl s_client -quiet -connect 127.0.0.1:\(port) "
-                    + "-cert certificate -key key \(options) <greeting 2>/dev/null", in: folder)
+                """
+                : >answer
+                timeout 30 openssl s_client -quiet -connect 127.0.0.1:\(port) \
+                    -cert certificate -key key \(options) <greeting >answer 2>/dev/null &
+                while [ ! -s answer ] && kill -0 $! 2>/dev/null; do sleep 0.02; done
+                kill $! 2>/dev/null; wait; cat answer
+                """, in: folder)
         }
 
         private static func run(_ script: String, in folder: String) throws -> [UInt8] {
