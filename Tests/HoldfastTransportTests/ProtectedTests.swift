@@ -110,8 +110,9 @@ extension TransportTests {
 
         private static func run(_ script: String, in folder: String) throws -> [UInt8] {
             let process = Process()
-            process.executableURL = URL(fileURLWithPath: "/bin/sh")
-            process.arguments = ["-c", script]
+            // The threads of tests block signals, and a child would, too.
+            process.executableURL = URL(fileURLWithPath: "/usr/bin/env")
+            process.arguments = ["--default-signal", "/bin/sh", "-c", script]
             process.currentDirectoryURL = URL(fileURLWithPath: folder)
             let output = Pipe()
             process.standardOutput = output
