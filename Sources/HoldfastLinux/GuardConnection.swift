@@ -104,7 +104,8 @@ package final class GuardConnection: Sendable {
         while true {
             table.refresh()
             var isFound = false
-            for index in 0..<table.count where !table[index].isDead && table.isMarked(index, mark) {
+            for index in 0..<table.count
+            where !table[index].isDead && table.isMarked(index, mark, within: limit) {
                 table.signal(index, SIGKILL)
                 isFound = true
             }

@@ -142,7 +142,8 @@ package final class ProcessTable {
     ///
     /// A mark without an incarnation fits every guard of that name. If the guard's own incarnation
     /// is unknown, all marks with its name fit, except those of processes in another PID namespace.
-    package func isMarked(_ index: Int, _ mark: RunMark) -> Bool {
+    package func isMarked(_ index: Int, _ mark: RunMark, within limit: Duration? = nil) -> Bool {
+        let limit = limit ?? Self.executingPatience
         let start = Clocks.read()
         while true {
             switch self.mark(index, mark) {
@@ -154,7 +155,7 @@ package final class ProcessTable {
                 return incarnation == wanted
             case .none: return false
             case .notYet:
-                guard Clocks.read().holderElapsed(since: start) < Self.executingPatience else {
+                guard Clocks.read().holderElapsed(since: start) < limit else {
                     return false
                 }
                 ThisProcess.pause(milliseconds: 1)
