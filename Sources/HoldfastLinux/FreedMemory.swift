@@ -44,7 +44,7 @@ package struct FreedMemory {
             return
         }
         malloc_trim(0)
-        (self.keptBytes, self.keptPages) = (mallinfo2().fordblks, Self.residentPages)
+        (self.keptBytes, self.keptPages) = (free, Self.residentPages)
     }
 
     private static var residentPages: Int {
