@@ -18,9 +18,6 @@ struct TimerQueue<Name: Hashable & Sendable>: Sendable {
     private var slots: [Name: Int] = [:]
     private var order: UInt64 = 0
 
-    init() {}
-    private init(order: UInt64) { self.order = order }
-
     /// Sets a timer, or moves it.
     mutating func set(_ name: Name, due: Int64) {
         self.order += 1
@@ -70,7 +67,7 @@ struct TimerQueue<Name: Hashable & Sendable>: Sendable {
         self.freeSlots.append(removed.slot)
         if place != last { self.settle(place) }
         // The room of a crowd is given back.
-        if last == 0, self.places.count > 1024 { self = Self(order: self.order) }
+        if last == 0, self.places.count > 1024 { self = Self() }
     }
 
     /// Moves an entry that has changed to where it belongs.
