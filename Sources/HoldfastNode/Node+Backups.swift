@@ -16,10 +16,6 @@ extension Node {
                 number, for: attempt, by: host, version: self.configuration?.version ?? 0,
                 &self.outbox)
         case .read(let attempt, let number, let last):
-            // D4: it may lack what was acknowledged.
-            if self.diskMemory.hasForgotten {
-                self.snapshots.endAll(onlyFresh: false, &self.outbox)
-            }
             guard let acceptor = self.snapshots.read(number, for: host, &self.outbox) else {
                 return
             }

@@ -146,6 +146,8 @@ extension Node {
         // Replies that wait for the disk must not leave any more.
         // mutant d4WaitingIsUnsaid: ()
         self.outbox.forgetReplies()
+        // R5: they may lack what was acknowledged.
+        self.snapshots.endAll(onlyFresh: false, &self.outbox)
         // mutant d4AmnesiaIsKept: ()
         self.write([.amnesia(amnesia)], number: self.acceptor.nextWrite())
     }

@@ -135,6 +135,31 @@ struct BackupTests {
         }
     }
 
+    @Test("R5: voters that learn that their disks have forgotten hand out no more of a backup")
+    func forgetful() throws {
+        var cluster = try self.filled()
+        let last = try self.page(cluster.answer(.backup(1, after: nil), at: self.hosts[0])).last
+        for host in self.hosts[1...] {
+            cluster.say(.probe(sequence: 1), from: self.hosts[0], to: host, seen: 1_000_000)
+        }
+        cluster.run(for: .milliseconds(10))
+        #expect(
+            last != nil && cluster.answer(.backup(1, after: last), at: self.hosts[0]) == .unknown)
+    }
+
+    @Test("R5: a snapshot that nobody reads doesn't hold up the next configuration")
+    func sealing() throws {
+        var cluster = try self.filled()
+        let (reader, voter) = (self.hosts[0], self.hosts[1])
+        let own = try #require(cluster.hosts[voter]?.node?.configuration)
+        let next = own.next(voters: own.voters, seats: own.seats)
+        cluster.passes = { _, _, _ in false }
+        cluster.say(.snapshot(.take(attempt: 1)), from: reader, to: voter)
+        cluster.say(.configuration(next), from: reader, to: voter)
+        cluster.run(for: .milliseconds(20))
+        #expect(cluster.hosts[voter]?.node?.configuration == next)
+    }
+
     @Test("without one voter there is a backup, without two there is none")
     func absent() throws {
         var cluster = try self.filled()
