@@ -235,6 +235,12 @@ enum Processes {
         return state != "Z" && state != "X"
     }
 
+    /// Whether a process has a program, also in an exec; one that is ending has given it back.
+    static func hasMemory(_ processID: Int32) -> Bool {
+        let sizes = try? String(contentsOfFile: "/proc/\(processID)/statm", encoding: .utf8)
+        return sizes.map { !$0.isEmpty && !$0.hasPrefix("0 ") } ?? false
+    }
+
     /// Waits until it is.
     static func isGone(_ processID: Int32, within limit: Duration = .seconds(10)) -> Bool {
         comesTrue(within: limit) { !Self.exists(processID) }

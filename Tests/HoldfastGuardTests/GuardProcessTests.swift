@@ -439,7 +439,7 @@ struct GuardProcessTests {
             defer { agent.close() }
             _ = try agent.hello()
             // One that has given its memory back may yet wait for the processor to become a zombie.
-            #expect(Processes.isGone(leftOver.processIdentifier))
+            #expect(!Processes.hasMemory(leftOver.processIdentifier))
         }
     }
 

@@ -82,8 +82,8 @@ struct RunawayTests {
 
     @Test(
         "G8: what left its group is ended after its guard's death, by the agent or the next guard",
-        arguments: [false, true])
-    func isEndedAfterItsGuard(byAgent: Bool) throws {
+        arguments: [false, true], [false, true])
+    func isEndedAfterItsGuard(byAgent: Bool, areGroupsGone: Bool) throws {
         try GuardProcessTests().withGuard(.cgroup) { harness, agent in
             try agent.begin()
             let mark = Processes.newMark()
@@ -93,6 +93,8 @@ struct RunawayTests {
             #expect(comesTrue { Processes.matching("sleep\0\(mark)").count == 1 })
             harness.signal(SIGKILL)
             _ = harness.waitForEnd()
+            // As systemd does, or any guard that starts beside it.
+            if areGroupsGone { GuardHarness.removeGroup(harness.name) }
             #expect(Processes.matching("sleep\0\(mark)").count == 1)
             if byAgent {
                 #expect(agent.connection.guardHasEnded(within: 5000))
@@ -102,25 +104,6 @@ struct RunawayTests {
                 defer { next.end() }
                 _ = try next.connect().hello()
             }
-            #expect(Processes.matching("sleep\0\(mark)").isEmpty)
-        }
-    }
-
-    @Test("G8: the agent ends what left its group also if the dead guard's groups are gone")
-    func isEndedWithoutItsGroups() throws {
-        try GuardProcessTests().withGuard(.cgroup) { harness, agent in
-            try agent.begin()
-            let mark = Processes.newMark()
-            let order = Orders.shell("a", "\(Self.escape(mark)); exec sleep 100")
-            try agent.send(.launch(order))
-            _ = try agent.output(of: order.name, until: "out")
-            #expect(comesTrue { Processes.matching("sleep\0\(mark)").count == 1 })
-            harness.signal(SIGKILL)
-            #expect(agent.connection.guardHasEnded(within: 20_000))
-            // As systemd does, or any guard that starts beside it.
-            GuardHarness.removeGroup(harness.name)
-            #expect(Processes.matching("sleep\0\(mark)").count == 1)
-            #expect(agent.connection.emptyLeftOvers(within: .seconds(20)))
             #expect(Processes.matching("sleep\0\(mark)").isEmpty)
         }
     }
