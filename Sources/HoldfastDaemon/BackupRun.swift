@@ -22,11 +22,6 @@ final class BackupRun {
     private var lastPage = NIODeadline.now()
 
     private static let what = "cannot make a backup"
-    private static let tooFew = APIFailure(
-        status: 503, what: BackupRun.what,
-        why: "too few voters still have what they held when it began: they are away, or were "
-            + "restarted, or nothing was read for ten minutes",
-        next: "see 'holdfast status', and begin it again", exit: .unavailable)
     /// How long a majority may be away in the middle.
     private static let patience = TimeAmount.seconds(60)
     private static let retryDelay = TimeAmount.milliseconds(500)
@@ -62,12 +57,12 @@ final class BackupRun {
             guard !self.isOver else { return }
             switch response {
             case .backup(let page, let longest): self.take(page, longest)
-            case .unknown: self.end(Self.tooFew)
-            case .chosen, .refused, .entry, .keys, .known, .membership, .noQuorum:
-                // What was sent is still right when a majority is back.
-                guard self.isOpen, NIODeadline.now() - self.lastPage < Self.patience else {
-                    return self.end(
-                        self.isOpen ? Self.tooFew : self.answers.failure(Self.what, response))
+            case .chosen, .refused, .entry, .keys, .known, .membership, .unknown, .noQuorum:
+                // What was sent is still right when a majority is back with its snapshots.
+                guard self.isOpen, response != .unknown,
+                    NIODeadline.now() - self.lastPage < Self.patience
+                else {
+                    return self.end(self.answers.failure(Self.what, response))
                 }
                 self.port.loop.assumeIsolated().scheduleTask(in: Self.retryDelay) { self.fetch() }
             }

@@ -61,13 +61,15 @@ struct RecoveryCommandTests {
         try CommandTests.withServer { server in
             let file = server.directory + "/prod.backup"
             try Self.write([1, 2, 3], to: file)
-            let bytes = try SampleBackup(count: 100).bytes
+            // More than sockets hold, so that some of it was read when it ends.
+            let bytes = try SampleBackup(count: 30_000).bytes
             try server.with {
                 $0.backend.backupBytes = bytes
                 $0.backend.endsInBackup = true
             }
             let ended = try Command.holdfast(["backup", file], socket: server.socket)
             #expect(ended.status == 69 && ended.output == "", "\(ended.errors)")
+            #expect(ended.errors.contains("most voters"), "\(ended.errors)")
             #expect(Self.size(file)?.count == 3)
             // What is no backup is not kept either.
             try server.with {

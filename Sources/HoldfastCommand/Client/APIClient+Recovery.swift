@@ -57,8 +57,14 @@ extension APIClient {
                 }
             }
         } catch {
-            let other = state.failure.withLock { $0 }
-            throw other.map(Self.garbledBackup) ?? error
+            if let other = state.failure.withLock({ $0 }) { throw Self.garbledBackup(other) }
+            guard state.reader.withLock({ $0.byteCount > 0 }) else { throw error }
+            // Between the bytes of a backup there is no place for a reason.
+            throw APIFailure(
+                status: 503, what: "cannot make a backup",
+                why: "it broke off: this host's agent or most voters were restarted or are away, "
+                    + "or nothing was read for ten minutes",
+                next: "see 'holdfast status', and begin it again", exit: .unavailable)
         }
         let reader = state.reader.withLock { $0 }
         do { try reader.finish() } catch { throw Self.garbledBackup(error) }
