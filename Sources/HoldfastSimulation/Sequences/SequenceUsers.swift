@@ -128,11 +128,29 @@ extension SequenceWorld {
                 && !self.users.hasForgotten.contains(other)
         }
         for number in range { self.checkTold(number, of: name, to: host, others) }
+        // N9. Hosts that are down in turns have never seen each other, though no link is cut.
+        guard self.settings.partsNobody, !self.wasCut, !self.deathsOverlap else { return }
+        for other in self.hosts.indices where other != host {
+            guard let number = range.first(where: { self.uses($0, of: name, other) }) else {
+                continue
+            }
+            self.fail(
+                .givenOnce,
+                "\(number) of \(name) is already \(self.hosts[other].name)'s, and nothing has "
+                    + "happened but one restart")
+        }
+    }
+
+    /// Whether programs of a host were told a number, and it knows of no other owner.
+    private func uses(_ number: UInt64, of name: SequenceName, _ host: Int) -> Bool {
+        self.users.programs[host][name]?.numbers.contains(number) == true
+            && self.hosts[host].disk.lost[name]?.contains(number) != true
     }
 
     private mutating func checkTold(
         _ number: UInt64, of name: SequenceName, to host: Int, _ others: [Int]
     ) {
+        let view = self.hosts[host].core?.openView?.ballot
         var ballots: Set<Ballot> = []
         for other in others {
             let disk = self.hosts[other].disk
@@ -142,12 +160,11 @@ extension SequenceWorld {
                     "\(number) of \(name) was told, and \(self.hosts[other].name) in the same view "
                         + "has not written it down")
             }
-            // Settled numbers have none any more.
-            if ballot.counter > 0 { ballots.insert(ballot) }
-            let isItsOwn =
-                self.users.programs[other][name]?.numbers.contains(number) == true
-                && disk.lost[name]?.contains(number) != true
-            if other != host, isItsOwn {
+            // Settled numbers have none any more; and who has left the view hears of other ones.
+            if ballot.counter > 0, self.hosts[other].core?.openView?.ballot == view {
+                ballots.insert(ballot)
+            }
+            if other != host, self.uses(number, of: name, other) {
                 self.fail(
                     .givenOnce,
                     "\(number) of \(name) is already \(self.hosts[other].name)'s in the same view")
@@ -230,13 +247,19 @@ extension SequenceWorld {
     }
 
     /// The longest that any host may take once nothing has changed any more.
-    private static let limit: Duration = .seconds(5)
+    ///
+    /// Where many messages are lost or late, any number of tries may fail in a row: a request is then
+    /// refused in time.
+    private var limit: Duration {
+        self.settings.loss + self.settings.lateness < 0.05
+            ? .seconds(5) : SequenceHost.patience + .seconds(1)
+    }
 
     private mutating func checkWaiting(of host: Int) {
         let isWell = self.hosts.allSatisfy { self.now >= $0.disk.troubledUntil }
         for question in self.users.open.values where question.host == host && isWell {
             let wait = self.now - max(self.disturbed, question.asked)
-            guard wait > Self.limit else { continue }
+            guard wait > self.limit else { continue }
             let name = self.hosts[host].name
             self.fail(.partitionAnswers, "\(name) answers nothing, and nobody knows why")
         }
@@ -270,7 +293,8 @@ extension SequenceWorld {
 
     /// Judges who has which number in the end.
     mutating func judgeEnd() {
-        if self.settings.partsNobody, !self.wasCut, self.figures.renumberings > 0 {
+        let wasAway = self.wasCut || self.figures.restarts > 0
+        if self.settings.partsNobody, !wasAway, self.figures.renumberings > 0 {
             self.fail(
                 .givenOnce, "hosts that always saw each other were given one number")
         }

@@ -44,6 +44,8 @@ package struct SequenceWorld: Sendable {
     /// By sender and receiver.
     private(set) var isCut: [[Bool]]
     private(set) var wasCut = false
+    /// Whether the last agent to die did so before all hosts had met again.
+    private(set) var deathsOverlap = false
     /// When anything last changed from outside.
     private(set) var disturbed = VirtualTime.zero
     /// Since when a host sees no other one, and nothing else is wrong with it.
@@ -162,10 +164,18 @@ package struct SequenceWorld: Sendable {
         self.readAll(on: host)
     }
 
+    /// Whether all hosts are in one open view.
+    private var haveAllMet: Bool {
+        guard let view = self.hosts[0].core?.openView else { return false }
+        return view.hosts.count == self.hosts.count
+            && self.hosts.allSatisfy { $0.core?.openView?.ballot == view.ballot }
+    }
+
     /// The process dies; of what it wrote last, a part may be durable.
     mutating func kill(_ host: Int) {
         guard self.hosts[host].core != nil else { return }
         self.note(host, "agent", "dies")
+        self.deathsOverlap = !self.haveAllMet
         self.hosts[host].core = nil
         self.disturb(host)
         self.hosts[host].life += 1

@@ -7,9 +7,9 @@ struct SeqCommand: ParsableCommand {
         commandName: "seq",
         abstract: "Give short numbers, even to a host that is alone.",
         discussion: """
-            Hosts that all see each other never give a number twice. Hosts that were parted may have: \
-            when they meet again, one owner keeps the number, and the other gets a new one and \
-            is told by 'seq watch'.
+            Hosts that all see each other never give a number twice. Hosts that were parted may have, \
+            also because one was down: when they meet again, one owner keeps the number, and \
+            the other gets a new one and is told by 'seq watch'.
 
             \(AgreedOption.advice)
             """,
