@@ -307,6 +307,16 @@ if let wantedTests, wantedTests != "all" {
     package.targets.removeAll { $0.type == .test && !wanted.contains($0.name) }
 }
 
+// The three programs in one build: `--product` takes one, and each build ends with an idle processor.
+if Context.environment["HOLDFAST_ONLY_PROGRAMS"] != nil {
+    var needed: Set = ["holdfast", "holdfastd", "holdfast-guard"]
+    // A target stands below those that it needs.
+    for target in package.targets.reversed() where needed.contains(target.name) {
+        for case .byNameItem(let name, _) in target.dependencies { needed.insert(name) }
+    }
+    package.targets.removeAll { !needed.contains($0.name) }
+}
+
 // Built alone, with flags of its own, by Tests/fuzz.
 if Context.environment["HOLDFAST_FUZZ"] != nil {
     package.targets.append(
