@@ -284,6 +284,16 @@ extension SequenceWorld {
             if !host.disk.losing.isEmpty {
                 return (.oneOwner, "\(host.name) doesn't replace its duplicates")
             }
+            for name in self.users.names {
+                guard let program = self.users.programs[index][name],
+                    let number = host.disk.lost[name]?.intersection(program.numbers)
+                        .filter({ program.replaced[$0] == nil }).min()
+                else { continue }
+                return (
+                    .ownerIsTold,
+                    "\(host.name) was never told that \(number) of \(name) isn't its own"
+                )
+            }
             if host.disk.shared != self.hosts[0].disk.shared {
                 return (.mapsAreEqual, "\(host.name) and \(self.hosts[0].name) differ")
             }
@@ -312,16 +322,11 @@ extension SequenceWorld {
             }
             for (index, host) in self.hosts.enumerated() {
                 guard let program = self.users.programs[index][name] else { continue }
-                for number in program.numbers.sorted() {
-                    let isLost = host.disk.lost[name]?.contains(number) == true
-                    let isReplaced = program.replaced[number] != nil
-                    if isLost, !isReplaced {
-                        self.fail(
-                            .ownerIsTold,
-                            "\(host.name) was never told that \(number) of \(name) isn't its own")
-                    } else if isReplaced, !isLost {
-                        self.fail(.oneOwner, "\(number) of \(name) was replaced without need")
-                    }
+                for number in program.numbers.sorted()
+                where program.replaced[number] != nil
+                    && host.disk.lost[name]?.contains(number) != true
+                {
+                    self.fail(.oneOwner, "\(number) of \(name) was replaced without need")
                 }
             }
         }
