@@ -47,7 +47,7 @@ final class Process {
 
     init(
         _ command: [String], environment: [String]? = nil, input: String = "",
-        directory: String? = nil
+        directory: String? = nil, hasOwnGroup: Bool = false
     ) throws {
         let outputs = (try Self.file(), try Self.file())
         (self.output, self.errors) = outputs
@@ -79,8 +79,9 @@ final class Process {
         sigfillset(&all)
         posix_spawnattr_setsigmask(&attributes, &none)
         posix_spawnattr_setsigdefault(&attributes, &all)
+        let group = hasOwnGroup ? POSIX_SPAWN_SETPGROUP : 0
         posix_spawnattr_setflags(
-            &attributes, Int16(POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF))
+            &attributes, Int16(POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF | group))
         var pid: pid_t = 0
         let result =
             environment == nil

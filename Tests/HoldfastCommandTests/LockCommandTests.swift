@@ -8,9 +8,11 @@ import Testing
 @Suite("The command lock")
 struct LockCommandTests {
     private static func lock(_ words: [String], at server: TestServer) throws -> Process {
+        // The group of a test run may be an orphan, in which SIGTSTP stops nothing.
         try Process(
             [Command.folder + "/holdfast", "lock", "k"] + words,
-            environment: ["PATH=/usr/bin:/bin", "HOLDFAST_SOCKET=\(server.socket)"])
+            environment: ["PATH=/usr/bin:/bin", "HOLDFAST_SOCKET=\(server.socket)"],
+            hasOwnGroup: true)
     }
 
     /// A script that goes on once `file` is there.

@@ -129,8 +129,9 @@ struct LeftOverTests {
         let place = try #require(agent.connection.runsPlace)
         first.signal(SIGKILL)
         _ = first.waitForEnd()
-        #expect(agent.connection.emptyLeftOvers(within: .seconds(20)))
+        // Once it is empty, the guard of any other test may remove it.
         #expect(FileManager.default.fileExists(atPath: place))
+        #expect(agent.connection.emptyLeftOvers(within: .seconds(20)))
         let other = try GuardHarness(["--contain", "cgroup"])
         defer { other.end() }
         let stranger = try other.connect()
