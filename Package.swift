@@ -307,6 +307,9 @@ if let wantedTests, wantedTests != "all" {
     package.targets.removeAll { $0.type == .test && !wanted.contains($0.name) }
 }
 
+// Only Tests/mutants has a use for it, in a build of its own.
+if wantedTests != "none" { package.targets.removeAll { $0.name == "holdfast-planted" } }
+
 // The three programs in one build: `--product` takes one, and each build ends with an idle processor.
 if Context.environment["HOLDFAST_ONLY_PROGRAMS"] != nil {
     var needed: Set = ["holdfast", "holdfastd", "holdfast-guard"]
