@@ -75,6 +75,8 @@ struct GuardProcessTests {
         let shell = ["/bin/sh", "-c", script, "sh"]
         try self.withGuard(containment, through: shell) { harness, agent in
             defer { for number in Processes.matching("sleep\0\(mark)") { kill(number, SIGKILL) } }
+            // Its socket is there before it takes in orphans.
+            _ = try agent.hello()
             close(open(sign, O_WRONLY | O_CREAT, 0o600))
             var found: [Int32] = []
             let isOrphaned = comesTrue {

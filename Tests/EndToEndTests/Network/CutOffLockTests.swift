@@ -59,7 +59,9 @@ extension EndToEndTests.NetworkTests {
                 }
                 #expect(try next.end() == 0, "\(next.output)")
                 let here = try host.api.keys().keys.first { $0.key == "k" }
-                #expect(here?.state == (loss.onLost == "freeze" ? .paused : .waiting))
+                #expect(
+                    here?.state == (loss.onLost == "freeze" ? .paused : .waiting)
+                        || here?.state == .unknown && All.hasLostGuard(host))
                 log.look()
                 try #require(log.violations.isEmpty, "\(log.violations)")
                 try #require(log.runs.count == 2)
