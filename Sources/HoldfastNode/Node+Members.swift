@@ -164,6 +164,14 @@ extension Node {
             admission.replaces == admission.host || present == admission.acceptor
                 || self.membership.record(of: admission.host)?.isMember == false
         else { return .nameTaken(admission.host) }
+        // A host that was removed may still vote, and is reached by its name (M12).
+        if admission.replaces != admission.host,
+            let seat = self.configuration?.voter(admission.host),
+            seat.acceptor != admission.acceptor,
+            let refusal = self.objection(toReplacementOf: admission.host)
+        {
+            return self.hasListened ? refusal : .hasJustStarted
+        }
         guard let replaced = admission.replaces else { return nil }
         guard self.hosts.contains(replaced) else { return .unknownHost(replaced) }
         guard self.hasListened else { return .hasJustStarted }

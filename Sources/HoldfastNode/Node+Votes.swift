@@ -113,15 +113,21 @@ extension Node {
             guard record?.isMember ?? true else { return nil }
             let age = record.map { self.wall.milliseconds - $0.since.milliseconds } ?? .max
             let labels = self.learner.sessions[member.host]?.record.details?.labels ?? []
+            let voter = ClusterConfiguration.Voter(host: member.host, acceptor: member.acceptor)
             var candidate = Electorate.Candidate(
-                voter: ClusterConfiguration.Voter(host: member.host, acceptor: member.acceptor),
-                isUp: self.isUp(member.host)
+                voter: voter,
+                isUp: self.isUp(member.host) && self.hasSource(voter)
                     && self.votes.unfit[member.host].map { self.outbox.hasExpired($0) } ?? true,
                 isComing: age < Self.comingSpan.wholeNanoseconds / 1_000_000,
                 zone: labels.first { $0.name == "zone" }?.value)
             candidate.hasForgotten = self.votes.forgetful[member.host] == member.acceptor
             return candidate
         }
+    }
+
+    /// Whether there is a voter that a host can ask for its rows: not one of its own name (M12).
+    private func hasSource(_ next: ClusterConfiguration.Voter) -> Bool {
+        self.configuration?.voters.contains { $0 == next || $0.host != next.host } ?? true
     }
 
     // MARK: One change (M11)
@@ -146,7 +152,7 @@ extension Node {
             change.next.version == self.configuration.map({ $0.version + 1 }),
             // One of them may have been replaced meanwhile, under the same name.
             change.next.voters.allSatisfy({
-                self.membership.acceptor(of: $0.host) == $0.acceptor
+                self.membership.acceptor(of: $0.host) == $0.acceptor && self.hasSource($0)
             })
         else { return self.endVoteChange() }
         self.outbox.setTimer(.voteChange, after: Self.changeInterval)

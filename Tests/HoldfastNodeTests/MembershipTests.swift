@@ -268,6 +268,23 @@ struct MembershipTests {
         #expect(self.voters(cluster, at: self.a) == [self.a, self.b, self.c])
     }
 
+    @Test("M12: no new host gets the name of the only voter, until its seat has moved")
+    func nameOfVoter() throws {
+        var cluster = try self.founded([self.a, self.b, self.c])
+        self.join(self.b, &cluster, through: self.a)
+        cluster.run(for: .seconds(4))
+        _ = cluster.answer(.remove(self.a), at: self.b)
+        let acceptor = try #require(cluster.hosts[self.c]?.disk.acceptor)
+        let admission = Admission(host: self.a, acceptor: acceptor, address: "c:1", replaces: nil)
+        let refusal = MembershipRefusal.losesMajority(self.a, away: [], have: 0, of: 1)
+        #expect(cluster.answer(.admit(admission), at: self.b) == .membership(.refused(refusal)))
+        self.expectVoters([self.b], &cluster)
+        guard case .membership(.welcome) = cluster.answer(.admit(admission), at: self.b) else {
+            Issue.record("the name is still refused")
+            return
+        }
+    }
+
     @Test("votes go from three to one and back while values are put, and none is lost")
     func backAndForth() throws {
         var cluster = try self.founded([self.a, self.b, self.c])
