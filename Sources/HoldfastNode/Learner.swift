@@ -56,6 +56,8 @@ package struct Learner: Sendable {
     private(set) var interests = Interests()
     /// Registers whose record says nothing any more (X2).
     private(set) var empty = OrderedKeys<RegisterID>()
+    /// Holdings that were over when the records of their keys were forgotten (X1).
+    private var sweptHoldings: Set<BoundKey> = []
     /// Per bucket, the exclusive or of a hash of every (register, ballot) in it.
     private(set) var digest = [UInt64](repeating: 0, count: Learner.bucketCount)
 
@@ -183,7 +185,19 @@ package struct Learner: Sendable {
 
     /// Whether a holding is chosen to be over: nobody has the key under its token any more.
     func isOver(_ bound: BoundKey) -> Bool {
-        self.keys[bound.key]?.record.isOver(bound.token) ?? false
+        guard self.knows(bound) else { return self.sweptHoldings.contains(bound) }
+        return self.keys[bound.key]?.record.isOver(bound.token) ?? false
+    }
+
+    /// Whether the record of a key is known from the time of a holding, or later.
+    func knows(_ bound: BoundKey) -> Bool {
+        self.keys[bound.key].map { $0.record.token >= bound.token } ?? false
+    }
+
+    /// Notes that no record tells of a holding any more; of many, those before are found out again.
+    mutating func noteSwept(_ bound: BoundKey) {
+        if self.sweptHoldings.count >= 4096 { self.sweptHoldings = [] }
+        self.sweptHoldings.insert(bound)
     }
 
     static func bucket(of register: RegisterID) -> Int {

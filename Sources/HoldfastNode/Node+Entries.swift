@@ -13,6 +13,8 @@ extension Node {
     private static let expiryRankDelay = Duration.milliseconds(60)
     private static let voidTimeout = Duration.seconds(2)
     private static let voidRetry = Duration.milliseconds(300)
+    /// How long the record of a key may come after a value that is bound to it.
+    private static let recordDelay = Duration.seconds(1)
 
     // MARK: Looking at an entry
 
@@ -36,6 +38,9 @@ extension Node {
             // Only the host of a process knows that it has ended: nobody goes before it.
             let rank = end == .process ? 0 : self.expiryRank(entry)
             self.outbox.setTimer(.entry(entry), within: Self.expiryRankDelay * rank)
+        } else if self.unknownHolding(of: known.record.bindings) != nil {
+            let delay = min(Self.recordDelay, self.timeLeft(entry, known) ?? Self.recordDelay)
+            self.outbox.setTimer(.entry(entry), within: max(delay, Self.voidRetry))
         } else if let left = self.timeLeft(entry, known) {
             let turn = Self.expiryRankDelay * self.expiryRank(entry) + .milliseconds(1)
             guard left > .zero else {
@@ -69,6 +74,28 @@ extension Node {
         //       return .key }
         if let key = bindings.key, self.learner.isOver(key) { return .key }
         return nil
+    }
+
+    /// The holding to which a value is bound, if this voter has no record that tells of it.
+    private func unknownHolding(of bindings: Bindings) -> BoundKey? {
+        // mutant c5SweptHoldingIsOver: false
+        guard let bound = bindings.key, self.hasVote, !self.learner.knows(bound) else { return nil }
+        return bound
+    }
+
+    /// A quorum was asked for the record of a key, after a value was bound to this holding.
+    mutating func didExamine(_ bound: BoundKey, _ outcome: ChangeOutcome) {
+        self.sweeping.examined.remove(bound)
+        switch outcome {
+        case .refused(_, nil): self.learner.noteSwept(bound)
+        case .won(let accepted), .refused(_, let accepted?):
+            // The key has begun anew since.
+            if let record = try? KeyRecord(bytes: accepted.value), record.token < bound.token {
+                self.learner.noteSwept(bound)
+            }
+        case .unknown, .notProposed: break
+        }
+        self.reconcileEntries(boundTo: bound.key)
     }
 
     /// How long until this host would give the value up for its time.
@@ -120,6 +147,9 @@ extension Node {
         }
         if let end = self.chosenEnd(of: record.bindings) {
             self.void(entry, record.token, end)
+        } else if let bound = self.unknownHolding(of: record.bindings) {
+            guard self.sweeping.examined.insert(bound).inserted else { return }
+            self.read(.key(bound.key), for: .examineHolding(bound), within: Self.voidTimeout)
         } else if record.bindings.until != nil {
             self.pollExpiry(of: entry, record.token)
         }

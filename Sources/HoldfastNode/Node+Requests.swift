@@ -98,6 +98,7 @@ extension Node {
         case .entryRequest(let id):
             self.outbox.add(.respond(id, Self.entryResponse(to: outcome)))
         case .voidEntry(let entry, let token): self.didVoid(entry, token, outcome)
+        case .examineHolding(let bound): self.didExamine(bound, outcome)
         case .hostRequest(let id): self.didChangeHost(id, outcome)
         case .succession: self.didPropose(outcome)
         }

@@ -12,6 +12,8 @@ struct Sweeping: Sendable {
     var isUnfinished = false
     /// Registers that no majority has, though others hand them on (X3).
     var gone: Set<RegisterID> = []
+    /// Holdings to which values are bound, and whose records are being looked for.
+    var examined: Set<BoundKey> = []
 }
 
 /// Forgets the records of what was deleted (X1 to X3).

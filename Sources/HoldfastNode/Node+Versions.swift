@@ -327,6 +327,8 @@ extension Node {
             && configuration.before == configuration.voters
         // X1: only where nobody joins may anything be left out.
         let swept = isSame ? self.swept(over: rows) : []
+        // mutant c5CopyBeginsCount: false
+        if isSame { self.beginCounts(of: rows) }
         let (writes, number) = self.acceptor.goOn(
             to: configuration.version, taking: rows, dropping: dropped, sweeping: swept,
             ceiling: estate.ceiling)
@@ -335,6 +337,16 @@ extension Node {
         self.handover.goingOn = GoingOn(
             write: number, sessions: isSame ? Self.sessions(in: rows) : nil, swept: swept)
         self.write(writes, number: number)
+    }
+
+    /// Counts the time of copied values from now, for a voter that keeps its other counts (C5).
+    private mutating func beginCounts(of rows: [Row]) {
+        for row in rows where row.register.isOfEntries {
+            guard let record = try? EntryRecord(bytes: row.accepted.value) else { continue }
+            self.entryVoter.didAccept(
+                record, over: self.acceptedEntry(row.register), of: row.register,
+                at: self.now.moment)
+        }
     }
 
     /// What this voter begins with is on disk: it is one that has just restarted (P5, M8).

@@ -71,6 +71,7 @@ enum Purpose: Equatable, Sendable {
     case forOther(HostName, attempt: UInt64)
     case entryRequest(RequestID)
     case voidEntry(EntryID, Token)
+    case examineHolding(BoundKey)
     /// A change of a host's record, for a question of a user.
     case hostRequest(RequestID)
     case succession

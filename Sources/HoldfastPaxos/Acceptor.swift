@@ -106,8 +106,12 @@ package struct Acceptor: Hashable, Sendable {
             guard accepted.value == proposal.value else {
                 return Answer(reply: .mismatch, writes: [], afterWrite: 0)
             }
-            // A repetition: the answer waits for the write that the first one asked for.
-            return Answer(reply: .accepted, writes: [], afterWrite: self.wait(for: slot))
+            // M6: a copy was never checked here as a proposal is, and is below the base.
+            // mutant m6CopyIsNoRepetition: true
+            if !self.isCopy(accepted) {
+                // A repetition: the answer waits for the write that the first one asked for.
+                return Answer(reply: .accepted, writes: [], afterWrite: self.wait(for: slot))
+            }
         }
         // mutant p3AcceptFromPromise: false
         if let promised = self.promise(of: slot), proposal.ballot < promised {

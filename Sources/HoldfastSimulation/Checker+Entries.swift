@@ -91,13 +91,13 @@ extension Checker {
     }
 
     func isOver(_ bound: BoundKey) -> Bool {
-        let newest = self.registers[.key(bound.key)]?.newest
-        guard let newest, let record = try? KeyRecord(bytes: newest.value) else {
-            return false
-        }
+        // A key that was swept begins anew, without a token (X1).
+        let records = (self.registers[.key(bound.key)]?.versions ?? []).reversed().lazy
+            .compactMap { try? KeyRecord(bytes: $0.value) }
+        guard let record = records.first(where: { $0.token >= bound.token }) else { return false }
         let isRunning = record.holder != nil && record.token == bound.token
         let isLocked = record.lock?.holders.contains { $0.token == bound.token } ?? false
-        return record.token >= bound.token && !isRunning && !isLocked
+        return !isRunning && !isLocked
     }
 
     private func hasPassed(_ register: RegisterID, _ record: EntryRecord) -> Bool {

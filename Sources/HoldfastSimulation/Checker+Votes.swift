@@ -11,7 +11,7 @@ struct VoteWatch: Sendable {
         var version: UInt64
         var majority: Int
         /// Whether it counts for all that the disk holds: nobody else has a say in what the only
-        /// voter of a version begins with.
+        /// voter of a version begins with, but for sessions (M6).
         var isInheritance = false
     }
 

@@ -53,6 +53,7 @@ extension World {
         let writes =
             vote.isInheritance
             ? self.hosts[host].disk.durable.registers.sorted { $0.key < $1.key }
+                .filter { $0.key.bucket != RegisterID.sessionBucket }
                 .map { DurableWrite.accepted($0.key, $0.value) }
             : batch.writes
         for write in writes {

@@ -239,10 +239,14 @@ struct EntryTests {
         func end() -> EntryEnd? {
             cluster.hosts[self.a]?.node?.knowledge.entries[self.entry]?.record.end
         }
+        var held = KeyRecord()
+        held.token = 1
+        held.holder = Holder(
+            session: SessionID(host: name("z"), epoch: 1), nonce: Nonce(high: 0, low: 1),
+            phase: .starting, generation: 0, since: WallTime(milliseconds: 0))
         for count in 1...1000 where end() == nil {
             let record = Accepted(
-                ballot: Ballot(counter: UInt64(count), incarnation: 1),
-                value: KeyRecord().bytes)
+                ballot: Ballot(counter: UInt64(count), incarnation: 1), value: held.bytes)
             for host in Cluster.names {
                 let other = host == self.a ? self.b : self.a
                 cluster.say(.chosen(.key(lock), record), from: other, to: host)

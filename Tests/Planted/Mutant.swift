@@ -145,6 +145,8 @@ package enum Mutant: UInt8, Hashable, Sendable, CaseIterable {
 
     /// What a voter has copied counts as accepted by it.
     case m6CopyIsNoVote
+    /// A proposal that a voter has copied before it came is answered as accepted.
+    case m6CopyIsNoRepetition
     /// A read counts the report of a copy.
     case m6CopyInRead
     /// What a majority of promises reports is taken for chosen, though it was copied.
@@ -394,6 +396,10 @@ package enum Mutant: UInt8, Hashable, Sendable, CaseIterable {
     case c5HostByChosenClosing
     /// A value bound to the holding of a lock is given up while that is held.
     case c5LockIsHeld
+    /// A value stays that is bound to a holding whose record was swept.
+    case c5SweptHoldingIsOver
+    /// The time of a value that was copied in a sweep is counted from the voter's start.
+    case c5CopyBeginsCount
 
     /// All hosts claim a free key at once.
     case c6RankDelay

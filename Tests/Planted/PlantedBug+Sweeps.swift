@@ -41,6 +41,40 @@ extension PlantedBug {
                 }
                 return isKnown == [false, true]
             },
+            Self.core(.c5SweptHoldingIsOver, "a value is bound to a key that was swept", .liveness)
+            {
+                var host = LoneNode()
+                var record = EntryRecord()
+                (record.value, record.token) = ([1], 5)
+                record.bindings = Bindings(key: BoundKey(key: Self.key, token: 3))
+                let row = LoneNode.row(LoneNode.entry.register, 5, record.bytes)
+                func isEnding() -> Bool {
+                    host.said(to: 1).contains {
+                        if case .prepare(_, row.register, _) = $0 { true } else { false }
+                    }
+                }
+                host.hear(.chosen(row.register, row.accepted), from: 1)
+                host.wait(milliseconds: 1000)
+                let attempt = host.last(to: 1) {
+                    if case .read(let attempt, .key(Self.key)) = $0 { attempt } else { nil }
+                }
+                let isEarly = isEnding()
+                host.hear(.report(attempt: attempt ?? 0, accepted: nil), from: 1)
+                host.wait(milliseconds: 300)
+                return !isEarly && isEnding()
+            },
+            Self.core(.c5CopyBeginsCount, "a value with a time is copied in a sweep", .boundIsKept)
+            {
+                var host = LoneNode()
+                var record = EntryRecord()
+                (record.value, record.token) = ([1], 5)
+                record.bindings = Bindings(until: .seconds(1))
+                host.wait(milliseconds: 2000)
+                host.seal(for: [0, 1, 2])
+                host.fetch([LoneNode.row(LoneNode.entry.register, 5, record.bytes)], from: 1)
+                host.hear(.wouldExpire(attempt: 7, LoneNode.entry, 5), from: 1)
+                return host.said(to: 1).contains(.wouldExpireAnswer(attempt: 7, false))
+            },
         ]
     }
 

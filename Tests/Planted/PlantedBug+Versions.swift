@@ -141,6 +141,14 @@ extension PlantedBug {
                 .m6ClosingAmongTheSame, "a closing that is copied in a sweep refuses heartbeats",
                 .noAcknowledgementAfterClosing
             ) { Self.refusesAfterClosing(among: [0, 1, 2]) },
+            Self.core(
+                .m6CopyIsNoRepetition, "a closing that was copied in a sweep is not accepted",
+                .closedIsOver
+            ) {
+                var host = Self.copyingClosing(among: [0, 1, 2])
+                host.accept(Self.closing)
+                return host.hasGoneOn && !host.said(to: 1).contains(.accepted(attempt: 1))
+            },
             Self.core(.m6BaseAboveRows, "a row above all ceilings is a copy, too", .linearizable) {
                 var acceptor = Acceptor(restoring: Self.durable(directory: 0))
                 let row = LoneNode.row(.key(Self.key), 5000, [1])
@@ -150,12 +158,16 @@ extension PlantedBug {
         ]
     }
 
+    private static var closing: Row {
+        let record = SessionRecord(epoch: 1, nonce: Self.nonce(1), phase: .closed(.expired))
+        return LoneNode.row(.session(of: Self.names[2]), 5, record.bytes)
+    }
+
     /// A host that has gone on with a closing of `h2` that `h1` alone had accepted.
     private static func copyingClosing(among voters: [Int]) -> LoneNode {
-        let closing = SessionRecord(epoch: 1, nonce: Self.nonce(1), phase: .closed(.expired))
         var host = LoneNode()
         host.seal(for: voters)
-        host.fetch([LoneNode.row(.session(of: Self.names[2]), 5, closing.bytes)], from: 1)
+        host.fetch([Self.closing], from: 1)
         return host
     }
 
