@@ -40,6 +40,19 @@ struct EntryVoterTests {
         }
     }
 
+    @Test("C5: another value under the same token, of a rival proposer, has a count of its own")
+    func rival() {
+        var first = Self.record(5, until: nil)
+        first.recent = [Nonce(high: 0, low: 1)]
+        var second = Self.record(5, until: .seconds(60))
+        second.recent = [Nonce(high: 0, low: 2)]
+        var disk = Disk()
+        disk.accept(first, at: 100)
+        disk.accept(second, at: 101)
+        #expect(self.refuses(disk, 5, at: 150))
+        #expect(!self.refuses(disk, 5, at: 170))
+    }
+
     private func refuses(_ disk: Disk, _ token: Token, at seconds: Double) -> Bool {
         disk.refuses(token, at: Self.moment(seconds))
     }

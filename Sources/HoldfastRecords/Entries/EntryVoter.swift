@@ -32,8 +32,10 @@ package struct EntryVoter: Hashable, Sendable {
     package mutating func didAccept(
         _ record: EntryRecord, over before: EntryRecord?, of register: RegisterID, at now: Moment
     ) {
+        // Rival proposers may have the same counter, and so the same token for two values.
+        let isSame = before?.token == record.token && before?.lastRequest == record.lastRequest
         // mutant c5IdentityKeepsCount: false
-        if before?.token == record.token { return }
+        if isSame { return }
         self.counts[register] =
             record.bindings.until == nil ? nil : Count(token: record.token, armed: now)
     }
