@@ -42,7 +42,9 @@ final class EntryLog {
     /// Adds the change that led to `now`, a record newer than `before`.
     func append(_ entry: EntryID, before: EntryRecord?, now: EntryRecord) {
         // A record that was written again as it was, or saw a higher fencing token, is no change.
-        let last = before?.version ?? 0
+        var last = before?.version ?? 0
+        // After a sweep the versions begin anew, and tokens don't (X1).
+        if let before, now.token > before.token, now.version <= last { last = 0 }
         guard now.version > last else { return }
         self.lastNumber += 1
         // This compares wall clocks of two hosts, which is good enough, as only what watchers read

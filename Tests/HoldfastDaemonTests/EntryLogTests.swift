@@ -29,6 +29,17 @@ struct EntryLogTests {
         #expect(log.changes.map(\.isOld) == [true, false])
     }
 
+    @Test("a value that is put after a sweep is a change, though its versions begin anew")
+    func afterSweep() throws {
+        let log = EntryLog(startedAt: 0)
+        var (deleted, anew) = (self.record(2), self.record(1))
+        (deleted.token, deleted.value, anew.token) = (7, nil, 2000)
+        log.append(try self.entry(), before: deleted, now: anew)
+        log.append(try self.entry(), before: deleted, now: EntryRecord())
+        #expect(log.changes.map(\.record.token) == [2000])
+        #expect(log.changes.map(\.missed) == [0])
+    }
+
     @Test("what is kept is bounded, and where it begins is known", arguments: [1, 60_000])
     func bounded(bytes: Int) throws {
         let log = EntryLog(startedAt: 0)
