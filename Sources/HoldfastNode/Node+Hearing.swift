@@ -131,7 +131,12 @@ extension Node {
         let foreign =
             keys.filter(self.isForeign(_:)).map { RegisterID.key($0) }
             + entries.filter(self.isForeign(_:)).map(\.register)
-        let dropped = foreign.filter { self.learner.drop($0) }
+        self.dropKnown(foreign)
+    }
+
+    /// Forgets records of keys and entries, whatever they say, and what was planned for them.
+    mutating func dropKnown(_ registers: [RegisterID]) {
+        let dropped = registers.filter { self.learner.drop($0) }
         guard !dropped.isEmpty else { return }
         for register in dropped {
             self.stock.unlearned.cancel(register)

@@ -38,6 +38,8 @@ extension Node {
         /// The sessions that were taken over, where all voters are those of before (M8).
         let sessions: [HostName: SessionRecord]?
         let swept: [RegisterID]
+        /// Registers that others have swept while this voter was away.
+        var dropped: [RegisterID] = []
         /// Since when this voter has answered nothing; `nil`: since it is on disk.
         var began: Moment?
     }
@@ -335,7 +337,8 @@ extension Node {
         self.handover.succession = nil
         self.outbox.timers.cancel(.succession)
         self.handover.goingOn = GoingOn(
-            write: number, sessions: isSame ? Self.sessions(in: rows) : nil, swept: swept)
+            write: number, sessions: isSame ? Self.sessions(in: rows) : nil, swept: swept,
+            dropped: dropped)
         self.write(writes, number: number)
     }
 
@@ -373,6 +376,13 @@ extension Node {
         self.forget(
             self.learner.empty.all.filter { register in
                 self.learner.ballot(of: register).map { self.isForgotten(register, $0) } ?? false
+            })
+        // It may not even have heard that they were deleted.
+        self.dropKnown(
+            goingOn.dropped.filter { register in
+                (register.isOfEntries || register.bucket == RegisterID.keyBucket)
+                    && self.learner.ballot(of: register).map { self.isForgotten(register, $0) }
+                        == true
             })
         for host in self.hosts {
             self.outbox.send(self.goneOn, to: host)

@@ -380,6 +380,37 @@ struct MembershipTests {
         #expect(record.token > newest)
     }
 
+    @Test("X3: a voter that was cut off while values were deleted and swept forgets them, too")
+    func sweptBehindItsBack() throws {
+        var cluster = Cluster(apart: [self.a, self.b, self.c])
+        cluster.sweepCount = 5
+        cluster.start()
+        _ = cluster.answer(.found(name: "prod"), at: self.a)
+        self.join(self.b, &cluster, through: self.a)
+        self.join(self.c, &cluster, through: self.a)
+        self.expectVoters([self.a, self.b, self.c], &cluster)
+        for number in 0..<11 { self.put("x\(number)", &cluster, at: self.a) }
+        func known(_ cluster: Cluster, _ host: HostName) -> Int? {
+            cluster.hosts[host]?.node?.knowledge.entries.count
+        }
+        let isKnown = cluster.run(until: { known($0, self.c) == 11 }, within: .seconds(5))
+        let before = cluster.passes
+        cluster.passes = { [c] _, from, to in from != c && to != c }
+        for number in 0..<10 {
+            let deletion = EntryDeletion(at: cluster.moment.wall)
+            _ = cluster.answer(
+                .changeEntry(EntryID(key: key("x\(number)")), .delete(deletion), within: nil),
+                at: self.a)
+        }
+        let isSwept = cluster.run(
+            until: { known($0, self.a) == 1 && known($0, self.b) == 1 }, within: .seconds(20))
+        #expect(isKnown && isSwept)
+        cluster.passes = before
+        cluster.run(for: .seconds(10))
+        #expect(known(cluster, self.c) == 1)
+        #expect(self.get("x10", &cluster, at: self.c) == "x10")
+    }
+
     @Test("R1, R2: one voter of three goes on alone, once no lease of the lost ones can last")
     func recovering() throws {
         var cluster = try self.founded([self.a, self.b, self.c, self.d])
