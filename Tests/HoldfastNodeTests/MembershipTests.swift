@@ -89,6 +89,18 @@ struct MembershipTests {
         #expect(isSo, "\(found)", sourceLocation: place)
     }
 
+    /// Three voters that sweep once more than five values are deleted.
+    private func sweepingSoon() -> Cluster {
+        var cluster = Cluster(apart: [self.a, self.b, self.c])
+        cluster.sweepCount = 5
+        cluster.start()
+        _ = cluster.answer(.found(name: "prod"), at: self.a)
+        self.join(self.b, &cluster, through: self.a)
+        self.join(self.c, &cluster, through: self.a)
+        self.expectVoters([self.a, self.b, self.c], &cluster)
+        return cluster
+    }
+
     // MARK: Tests
 
     @Test("a host alone is at work at once, and has the only vote")
@@ -337,13 +349,7 @@ struct MembershipTests {
 
     @Test("X1: what was deleted is forgotten by all, on disk too, and its tokens go on rising")
     func sweeping() throws {
-        var cluster = Cluster(apart: [self.a, self.b, self.c])
-        cluster.sweepCount = 5
-        cluster.start()
-        _ = cluster.answer(.found(name: "prod"), at: self.a)
-        self.join(self.b, &cluster, through: self.a)
-        self.join(self.c, &cluster, through: self.a)
-        self.expectVoters([self.a, self.b, self.c], &cluster)
+        var cluster = self.sweepingSoon()
         for number in 0..<40 { self.put("x\(number)", &cluster, at: self.a) }
         // So few of them are deleted that a sweep leaves some.
         var newest: Token = 0
@@ -382,13 +388,7 @@ struct MembershipTests {
 
     @Test("X3: a voter that was cut off while values were deleted and swept forgets them, too")
     func sweptBehindItsBack() throws {
-        var cluster = Cluster(apart: [self.a, self.b, self.c])
-        cluster.sweepCount = 5
-        cluster.start()
-        _ = cluster.answer(.found(name: "prod"), at: self.a)
-        self.join(self.b, &cluster, through: self.a)
-        self.join(self.c, &cluster, through: self.a)
-        self.expectVoters([self.a, self.b, self.c], &cluster)
+        var cluster = self.sweepingSoon()
         for number in 0..<11 { self.put("x\(number)", &cluster, at: self.a) }
         func known(_ cluster: Cluster, _ host: HostName) -> Int? {
             cluster.hosts[host]?.node?.knowledge.entries.count
