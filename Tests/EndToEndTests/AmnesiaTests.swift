@@ -74,7 +74,7 @@ extension EndToEndTests {
                 Instant.pause(cluster.term)
                 #expect(try first.api.status().quorum.have == 1)
                 try second.start()
-                try cluster.waitUntilServing([first, second])
+                try cluster.waitUntilServingAfterLapse([first, second])
 
                 // It is written down: another start changes nothing.
                 third.killAgent()

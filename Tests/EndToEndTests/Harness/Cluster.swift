@@ -180,6 +180,19 @@ final class Cluster {
         }
     }
 
+    /// The same after a lease may have lapsed: a guard that the kernel killed for a slow job (G4)
+    /// is started again.
+    func waitUntilServingAfterLapse(_ hosts: [TestHost]? = nil) throws {
+        let wanted = hosts ?? self.hosts
+        try Instant.wait(self.term * 3 + 30, until: "\(wanted.map(\.name)) to serve again") {
+            for host in wanted { try EndToEndTests.NetworkTests.reviveGuard(of: host) }
+            return wanted.allSatisfy { host in
+                guard let status = try? host.api.status() else { return false }
+                return status.quorum.ok && status.session.state == "open"
+            }
+        }
+    }
+
     private func destroy() {
         for host in self.hosts { host.disk?.goOn() }
         for host in self.hosts { host.kill() }

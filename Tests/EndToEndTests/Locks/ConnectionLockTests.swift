@@ -123,7 +123,7 @@ extension EndToEndTests {
                 #expect(try connection.wait(for: .lost).error?.exit == 74)
 
                 for other in cluster.hosts[1...] { try other.start() }
-                try cluster.waitUntilServing()
+                try cluster.waitUntilServingAfterLapse()
                 let next = try LockConnection(
                     "alone", Self.question(heir), at: cluster.hosts[1])
                 #expect(try #require(try next.wait(for: .held).token) > token)

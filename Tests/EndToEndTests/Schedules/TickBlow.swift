@@ -65,7 +65,7 @@ enum TickBlow: CaseIterable {
             cluster.hosts[0].kill()
             Self.wait(&chance)
             try cluster.hosts[0].start()
-            try cluster.waitUntilServing()
+            try cluster.waitUntilServingAfterLapse()
             try clock.step(toSeconds: 0)
         }
     }

@@ -46,7 +46,7 @@ extension EndToEndTests {
                     if order.isEmpty { order = TickBlow.allCases.shuffled(using: &chance) }
                     try order.removeLast().strike(cluster, clock, &chance)
                     count += 1
-                    try cluster.waitUntilServing()
+                    try cluster.waitUntilServingAfterLapse()
                     try Self.acknowledge(cluster)
                     Instant.pause(Double.random(in: 0.2...1.5, using: &chance))
                 }
