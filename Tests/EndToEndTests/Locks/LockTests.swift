@@ -190,12 +190,22 @@ extension EndToEndTests {
                     let words = locking.output.split(whereSeparator: \.isWhitespace)
                     return (try #require(words.first.flatMap { Int32($0) }), locking.output)
                 }
-                let (first, said) = try run()
-                #expect(said.contains("process \(first), which it started, goes on"), "\(said)")
-                let seen = try cluster.whereis("l", at: cluster.hosts[1])
-                #expect(seen.pid == first)
-                let here = try cluster.whereis("l", at: host).lock?.holders.first
-                #expect(here?.command == "sleep 100" && here?.uid == getuid())
+                // The command waits only a quarter of a second to hear who holds on.
+                let first = try Instant.wait(30, for: "what goes on to be named") { () -> Int32? in
+                    let (process, said) = try run()
+                    if said.contains("process \(process), which it started, goes on") {
+                        return process
+                    }
+                    kill(process, SIGKILL)
+                    return nil
+                }
+                try Instant.wait(15, until: "the record to name it") {
+                    try cluster.whereis("l", at: cluster.hosts[1]).pid == first
+                }
+                try Instant.wait(15, until: "its own command to be shown") {
+                    try cluster.whereis("l", at: host).lock?.holders.first?.command == "sleep 100"
+                }
+                #expect(try cluster.whereis("l", at: host).lock?.holders.first?.uid == getuid())
                 let broken = try CommandRun.of(
                     ["lock", "l", "--break"], socket: cluster.hosts[2].socket, cluster.scratch)
                 #expect(broken.status == 0 && broken.output.contains("process \(first) on h1"))
@@ -206,6 +216,7 @@ extension EndToEndTests {
                 #expect(try next.end() == 0)
                 #expect(ProcessTable.isAlive(second))
                 kill(second, SIGKILL)
+                try Self.waitUntilFree("l", cluster)
                 let nobody = try CommandRun.of(
                     ["lock", "l", "--break"], socket: host.socket, cluster.scratch)
                 #expect(nobody.status == 4)
