@@ -394,8 +394,10 @@ extension EndToEndTests {
                 try holder.wait(for: "in")
                 let number = try #require(
                     Int32(holder.output.split(whereSeparator: \.isWhitespace).last ?? ""))
+                // A zombie is dead, however late its client reaps it.
+                let lives = "grep -qs '^State:.[^ZX]' /proc/\(number)/status"
                 let next = try Locking(
-                    ["g", "--", "sh", "-c", "kill -0 \(number) && echo both; echo next"],
+                    ["g", "--", "sh", "-c", "\(lives) && echo both; echo next"],
                     at: cluster.hosts[1], cluster)
                 host.killGuard()
                 try Instant.wait(5, every: 0.001, until: "the holder to be gone") {
