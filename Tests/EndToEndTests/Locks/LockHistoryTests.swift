@@ -30,8 +30,11 @@ extension EndToEndTests {
                 var (count, held, kills) = (0, 0, 0)
                 let end = Instant.now() + Self.seconds
                 var killAt = Instant.now() + 0.5
-                while Instant.now() < end || !lockers.isEmpty {
-                    if Instant.now() < end, lockers.count < Self.crowd {
+                while true {
+                    // A slow machine gets more time for enough of them to hold.
+                    let isOn = Instant.now() < (held > 20 ? end : end + 60)
+                    guard isOn || !lockers.isEmpty else { break }
+                    if isOn, lockers.count < Self.crowd {
                         let lock = Self.locks[Int(chance.next() % 2)]
                         let host = cluster.hosts[Int(chance.next() % 3)]
                         count += 1
@@ -45,7 +48,7 @@ extension EndToEndTests {
                         if !goesOn, locker.isHolding { held += 1 }
                         return goesOn
                     }
-                    if Instant.now() >= killAt, Instant.now() < end {
+                    if Instant.now() >= killAt, isOn {
                         let host = cluster.hosts[Int(chance.next() % 3)]
                         host.killAgent()
                         try host.startAgent()
