@@ -91,12 +91,14 @@ extension EndToEndTests.NetworkTests {
                     }
                 }
                 #expect(now.count == all.count)
-                // What was written is not told again.
+                // What was written is not told again, but for a last line that the watch was killed
+                // before it could acknowledge (N7).
                 for watch in watches { watch.end() }
+                let last = watches[0].changes.last?.old
                 let again = try Watch(name, at: cluster.hosts[0], cluster.scratch)
                 Instant.pause(1)
                 again.end()
-                #expect(again.changes.isEmpty)
+                #expect(again.changes.allSatisfy { $0.old == last })
             }
         }
 
