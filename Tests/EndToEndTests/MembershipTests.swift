@@ -106,7 +106,10 @@ extension EndToEndTests {
                 try cluster.type("holdfast drain h2", says: "Don't switch it off while h3")
 
                 #expect(try first.api.remove("h3").hosts == ["h1", "h2"])
-                #expect(try cluster.waitUntilRunning("web", above: old.token ?? 0).host == "h1")
+                // h2 may have taken it before the drain, and not have given it up yet.
+                try Instant.wait(30, until: "'web' to run on h1") {
+                    try cluster.waitUntilRunning("web", above: old.token ?? 0).host == "h1"
+                }
                 try third.start()
                 try Instant.wait(20, until: "h3 to say that it was removed") {
                     (try? third.api.status())?.summary.contains("was removed from test") == true
