@@ -67,6 +67,8 @@ extension EndToEndTests {
                 // Each once: what an agent reads at its start doesn't happen again.
                 let hosts = events.matches(of: /(h\d) +web exited with 3/).map(\.1)
                 #expect(hosts == ["h1", "h2"], "\(events)")
+                // The new agent of h3 may serve by h2 alone, with no connection to h1 yet.
+                try cluster.waitUntilAllAnswer()
                 cluster.hosts[1].kill()
                 let rest = try holdfast("logs web -q")
                 #expect(rest.status == 69 && rest.output.contains("h2 does not answer"))

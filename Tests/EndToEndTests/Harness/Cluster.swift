@@ -139,6 +139,11 @@ final class Cluster {
         try self.waitUntilServing()
         // A change of the votes is over once a majority has gone on. One that is cut off before it has
         // must hear the others first.
+        try self.waitUntilAllAnswer()
+    }
+
+    /// Until each host is answered by all voters, and not only by a majority.
+    func waitUntilAllAnswer() throws {
         for host in self.hosts {
             try Instant.wait(30, until: "all voters to answer \(host.name)") {
                 let quorum = try host.api.status().quorum
