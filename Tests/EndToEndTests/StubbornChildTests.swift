@@ -13,6 +13,7 @@ extension EndToEndTests {
             let line: String
             /// Whether its main process ends by SIGTERM.
             let obeys: Bool
+            var grace = "200ms"
 
             var testDescription: String { self.name }
         }
@@ -25,10 +26,11 @@ extension EndToEndTests {
                 name: "double-forks",
                 line: "setsid sh -c \"setsid sleep 1000 & setsid sleep 1000 &\"; : > $MARK; "
                     + "exec sleep 1000", obeys: true),
+            // A shell blocks signals while it forks, until its child has got to execute.
             Stubborn(
                 name: "forks without end",
                 line: "while :; do setsid sh -c \"sleep 1000 & sleep 1000 &\"; : > $MARK; done",
-                obeys: true),
+                obeys: true, grace: "3s"),
             Stubborn(
                 name: "closes its descriptors",
                 line: "exec <&- >&- 2>&-; : > $MARK; exec sleep 1000", obeys: true),
@@ -69,9 +71,8 @@ extension EndToEndTests {
                 for (number, child) in Self.all.enumerated() {
                     let key = "child\(number)"
                     unlink(mark)
-                    try cluster.apply(
-                        "  \(key): {shell: '\(child.line)', stop: {grace: 200ms}, env: {MARK: \(mark)}}\n"
-                    )
+                    let more = "stop: {grace: \(child.grace)}, env: {MARK: \(mark)}"
+                    try cluster.apply("  \(key): {shell: '\(child.line)', \(more)}\n")
                     let run = try cluster.waitUntilRunning(key)
                     try Instant.wait(15, until: "'\(child.name)' to be at it") {
                         TestFile.exists(mark)
