@@ -24,6 +24,7 @@ extension EndToEndTests {
                 try #require(ProcessTable.isAlive(first.pid ?? 0))
                 try log.wait(for: first.token)
 
+                let shortage = ProcessorShortage()
                 let killed = Instant.now()
                 holder.kill()
                 let other = try #require(cluster.hosts.first { $0.name != holder.name })
@@ -34,7 +35,7 @@ extension EndToEndTests {
                 try #require(log.violations == [])
                 try #require(!ProcessTable.isAlive(first.pid ?? 0))
                 Figure.tell("host killed, running elsewhere (T \(cluster.term) s)", start - killed)
-                #expect(start - killed < cluster.term + 3)
+                #expect(start - killed < cluster.term + 3 || shortage.isGrave)
                 #expect(second.last?.how == .lost)
                 #expect(second.last?.token == first.token)
             }

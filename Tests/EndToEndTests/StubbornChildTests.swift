@@ -123,6 +123,7 @@ extension EndToEndTests {
                 )
                 let run = try cluster.waitUntilRunning("loud")
                 var slowest = 0.0
+                let shortage = ProcessorShortage()
                 try Instant.wait(90, until: "all of the output to be read") {
                     let asked = Instant.now()
                     _ = try host.api.status()
@@ -136,7 +137,7 @@ extension EndToEndTests {
                 try #require(sizes[...2].allSatisfy { $0 <= 1 << 20 })
                 try #require(sizes[3] == 0)
                 try #require(try cluster.waitUntilRunning("loud").pid == run.pid)
-                #expect(slowest < 3)
+                #expect(slowest < 3 || shortage.isGrave)
             }
         }
     }

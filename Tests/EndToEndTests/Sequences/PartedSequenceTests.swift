@@ -38,6 +38,7 @@ extension EndToEndTests.NetworkTests {
                 defer { for watch in watches { watch.end() } }
                 #expect(Set(taken.flatMap(\.self)).count == 300)
 
+                let sinceCut = ProcessorShortage()
                 let start = Instant.now()
                 switch split {
                 case .oneAndTwo: try cluster.network.isolate(["h1"])
@@ -46,7 +47,7 @@ extension EndToEndTests.NetworkTests {
                 taken[0] += try Self.take(1, name, from: cluster.hosts[0])
                 let first = Instant.now() - start
                 Figure.tell("cut off → the first number of a lone host", first)
-                #expect(first < Self.firstAnswerLimit)
+                #expect(first < Self.firstAnswerLimit || sinceCut.isGrave)
                 taken[0] += try Self.take(999, name, from: cluster.hosts[0])
                 switch split {
                 case .oneAndTwo:
@@ -62,6 +63,7 @@ extension EndToEndTests.NetworkTests {
 
                 try cluster.network.heal()
                 let healed = Instant.now()
+                let sinceHealing = ProcessorShortage()
                 let whole = try Instant.wait(All.recoveryLimit, for: "the same on all hosts") {
                     () -> SequenceDocument? in
                     let said = try cluster.hosts.map { try $0.api.sequences(name).sequences }
@@ -72,7 +74,7 @@ extension EndToEndTests.NetworkTests {
                 }
                 let joined = Instant.now() - healed
                 Figure.tell("healed → all hosts say the same", joined)
-                #expect(joined < Self.joinLimit)
+                #expect(joined < Self.joinLimit || sinceHealing.isGrave)
                 #expect(whole.renumbered == UInt64(duplicates))
                 #expect(whole.last == UInt64(all.count))
 
