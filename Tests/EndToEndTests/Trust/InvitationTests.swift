@@ -113,15 +113,16 @@ extension EndToEndTests {
                 let (first, second) = (try cluster.startApart(), cluster.hosts[1])
                 let invitation = try first.api.invite().invitation
                 let port = try FreePorts.take(1)[0]
-                // It hands on whatever is said, by connections of its own.
+                // It hands on whatever is said, by connections of its own. It dials only once
+                // something is said: a host gives a stranger two seconds to speak.
                 let folder = cluster.scratch.path
                 let script = """
                     cd \(folder) && mkfifo back &&
                     openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes \
                       -subj /CN=holdfast -keyout evil.key -out evil.pem 2>/dev/null &&
                     openssl s_server -quiet -accept \(port) -cert evil.pem -key evil.key -Verify 1 \
-                      <back | openssl s_client -quiet -connect \(first.address) -cert evil.pem \
-                      -key evil.key >back
+                      <>back | { head -c 1 >first; cat first - | openssl s_client -quiet \
+                      -connect \(first.address) -cert evil.pem -key evil.key >back; }
                     """
                 let relay = try ChildProcess(
                     ["/bin/sh", "-c", script], output: folder + "/relay.log")
@@ -129,7 +130,8 @@ extension EndToEndTests {
                     for number in ProcessTable.find("evil.pem") { Glibc.kill(number, SIGKILL) }
                     relay.kill()
                 }
-                Instant.pause(1)
+                let number = String(port, radix: 16)
+                try cluster.until("grep -qsi ':\(number) 0*:0000 0A' /proc/net/tcp*")
                 let failure = #expect(throws: APIFailure.self) {
                     try second.api.join(invitation, at: "127.0.0.1:\(port)")
                 }
