@@ -172,6 +172,8 @@ extension EndToEndTests {
                 try #require(try other.end() == .exited(1))
                 #expect(other.output.hasPrefix("error unavailable notChosen"), "\(other.output)")
                 for host in cluster.hosts.dropFirst() { try host.start() }
+                try cluster.waitUntilServing(Array(cluster.hosts.dropFirst()))
+                try EndToEndTests.NetworkTests.reviveGuard(of: cluster.hosts[0])
                 try cluster.waitUntilServing()
                 try Self.waitUntilFree("q", cluster)
             }

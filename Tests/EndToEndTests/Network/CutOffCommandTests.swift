@@ -96,7 +96,11 @@ extension EndToEndTests.NetworkTests {
             "Every command says that there is no quorum, by its exit status too, and none keeps its user waiting",
             .timeLimit(.minutes(3)))
         func commands() throws {
-            try Cluster.runFormed(All.options()) { cluster in
+            // The deadline of the other tests, but more time to kill a job before the kernel kills
+            // the guard (G4): a host without a guard says other things.
+            let lease = ["heartbeat: 416ms", "soft: 1500ms", "fence: 1750ms", "wake_up: 800ms"]
+            let options = Cluster.Options(term: 5, lease: lease, isNetworked: true)
+            try Cluster.runFormed(options) { cluster in
                 let (host, scratch) = (cluster.hosts[0], cluster.scratch)
                 try cluster.apply(
                     """
@@ -114,7 +118,8 @@ extension EndToEndTests.NetworkTests {
                 try cluster.network.isolate([host.name])
                 _ = try All.waitForSummary(
                     "no quorum: 1 of 3; 2 jobs paused, 1 ended; resumes by itself", at: host)
-                Instant.pause(1)
+                // Until the term is over.
+                Instant.pause(cluster.term - 1.5)
 
                 let commands = Self.commands(file)
                 let socket = host.socket
