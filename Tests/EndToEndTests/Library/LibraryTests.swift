@@ -78,6 +78,11 @@ extension EndToEndTests {
                 let late = try await clients[2].put("k", "two", in: "b")
                 #expect(!late.won && late.entry?.text == "one")
                 let token = try #require(late.entry?.token)
+                // The host of the watcher could hear of the next value first, and miss this one.
+                for _ in 0..<2000 {
+                    if try await clients[1].getStale("k", in: "b") != nil { break }
+                    try await Task.sleep(for: .milliseconds(10))
+                }
                 // Of a hundred that swap from the same value, one wins.
                 let wins = try await withThrowingTaskGroup(of: Bool.self) { group in
                     for number in 0..<100 {

@@ -41,7 +41,11 @@ extension EndToEndTests {
                 try Instant.wait(60, until: "all jobs to run") {
                     try running(at: last).count == names.count
                 }
-                #expect(try running(at: cluster.hosts[0]) == running(at: last))
+                try Instant.wait(20, until: "a voter to have heard the same") {
+                    let heard = try running(at: cluster.hosts[0])
+                    let listed = try running(at: last)
+                    return heard.count == names.count && heard == listed
+                }
                 // Each host waits a moment for those that come before it.
                 let hosts = Set(try running(at: last).values)
                 #expect(hosts.count >= Self.workers)

@@ -99,8 +99,10 @@ extension EndToEndTests.NetworkTests {
                 }
                 try cluster.network.isolate(cluster.hosts.map(\.name))
                 try Instant.wait(cluster.term, until: "the holder to be silent") {
+                    // Before the look: a pause of this process is none of the holder.
+                    let now = Instant.now()
                     log.look()
-                    return Instant.now() - (log.newest?.last ?? 0) > 0.2
+                    return now - (log.newest?.last ?? 0) > 0.2
                 }
                 try cluster.network.heal()
                 #expect(try holder.end() == 0, "\(holder.output)")

@@ -34,7 +34,7 @@ extension EndToEndTests.NetworkTests {
                     "no quorum: 1 of 3; 2 jobs paused; resumes by itself", missing: 2, at: holder)
                 try #require(!alone.quorum.ok && alone.quorum.lostFor != nil)
                 try #require(alone.missing.map(\.host) == ["h2", "h3"])
-                try #require(alone.missing.allSatisfy { $0.text.contains(" not heard for ") })
+                try All.waitUntilMissed(["h2", "h3"], for: [" not heard for "], at: holder)
 
                 // The side that goes on.
                 try Instant.wait(All.recoveryLimit, until: "both jobs to run elsewhere") {

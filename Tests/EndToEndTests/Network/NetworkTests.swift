@@ -51,6 +51,20 @@ extension EndToEndTests {
             try host.startGuard()
         }
 
+        /// Until `host` misses these hosts, each for one of these reasons.
+        ///
+        /// One that was last heard a little after it last answered is missed for that at first.
+        static func waitUntilMissed(
+            _ names: [String], for reasons: [String], at host: TestHost
+        ) throws {
+            try Instant.wait(Self.recoveryLimit, until: "\(names) to be missed: \(reasons)") {
+                let told = try host.api.status().missing.filter { missing in
+                    reasons.contains { missing.text.contains($0) }
+                }
+                return told.map(\.host) == names
+            }
+        }
+
         /// Until `host` says this, word for word.
         static func waitForSummary(
             _ text: String, missing: Int? = nil, at host: TestHost,

@@ -34,9 +34,7 @@ extension EndToEndTests.NetworkTests {
                 let complaints =
                     ["not heard for "] + (kind == .mute ? ["has not answered for "] : [])
                 try #require(alone.missing.map(\.host) == ["h2", "h3"])
-                for missing in alone.missing {
-                    #expect(complaints.contains { missing.text.contains($0) }, "\(missing.text)")
-                }
+                try All.waitUntilMissed(["h2", "h3"], for: complaints, at: holder)
                 // A mute host is last heard at the cut; a deaf one speaks up to its deadline.
                 let limit = All.term * (kind == .mute ? 1 : 1.7) + All.margin
                 try Instant.wait(All.recoveryLimit, until: "both jobs to run elsewhere") {

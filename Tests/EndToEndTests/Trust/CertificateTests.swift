@@ -40,6 +40,7 @@ extension EndToEndTests {
                 ]
                 let address = "https://127.0.0.1:\(port)"
                 for (who, command, status, words) in trials {
+                    if words == "secret" { try cluster.until("holdfast logs web | grep secret") }
                     let run = try cluster.shell(
                         "HOLDFAST_CERTIFICATES=\(who) HOLDFAST_ADDRESS=\(address) holdfast \(command)"
                     )
