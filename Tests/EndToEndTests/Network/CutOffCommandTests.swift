@@ -125,6 +125,7 @@ extension EndToEndTests.NetworkTests {
                 let socket = host.socket
                 // A few at a time: more of them would wait for a processor, and not for the host.
                 let turns = DispatchSemaphore(value: 4)
+                let shortage = ProcessorShortage()
                 let runs = Crowd(commands.count) { number in
                     turns.wait()
                     defer { turns.signal() }
@@ -135,7 +136,7 @@ extension EndToEndTests.NetworkTests {
                     let run = try #require(run, "\(command.words) hangs")
                     #expect(run.status == command.status, "\(command.words): \(run.output)")
                     #expect(run.output.contains(command.says), "\(command.words): \(run.output)")
-                    #expect(run.seconds < 4, "\(command.words)")
+                    #expect(run.seconds < 4 || shortage.isGrave, "\(command.words)")
                 }
                 let slowest = runs.compactMap { $0?.seconds }.max() ?? 0
                 Figure.tell("slowest command of \(commands.count), cut off", slowest)

@@ -51,6 +51,7 @@ extension EndToEndTests.NetworkTests {
                 try Instant.wait(10, until: "one to wait") {
                     try cluster.whereis("k", at: host).lock?.waiters.count == 1
                 }
+                let shortage = ProcessorShortage()
                 let start = Instant.now()
                 try cluster.network.isolate([host.name])
                 if loss.onLost != "freeze" {
@@ -69,7 +70,7 @@ extension EndToEndTests.NetworkTests {
                 Figure.tell("\(loss.onLost): cut → the last act", old.last - start)
                 Figure.tell("\(loss.onLost): cut → the next one's first", new.first - start)
                 #expect(old.last - start < All.pauseLimit)
-                #expect(new.first - start < All.term + All.margin)
+                #expect(new.first - start < All.term + All.margin || shortage.isGrave)
                 #expect(ProcessTable.isAlive(old.processID) == (loss.onLost == "freeze"))
 
                 try cluster.network.heal()

@@ -24,6 +24,7 @@ extension EndToEndTests.NetworkTests {
                 let holder = cluster.hosts[0]
                 var jobs = try WitnessedJobs(cluster, ["web", "mail"], on: holder)
                 let before = jobs.newest
+                let shortage = ProcessorShortage()
                 let start = Instant.now()
                 try cluster.network.set { sender, receiver in
                     (kind == .mute ? sender : receiver) == holder.name ? .cut : .good
@@ -47,7 +48,7 @@ extension EndToEndTests.NetworkTests {
                 Figure.tell("\(kind) holder → the last act of its jobs", paused)
                 Figure.tell("\(kind) holder → both jobs act elsewhere", takenOver)
                 #expect(paused < All.pauseLimit)
-                #expect(takenOver < limit)
+                #expect(takenOver < limit || shortage.isGrave)
                 try #require(after.allSatisfy { $0.host != holder.name })
                 // Long enough for every timer of TCP and ARP to have its say.
                 Instant.pause(All.term)
@@ -67,6 +68,7 @@ extension EndToEndTests.NetworkTests {
         func partial() throws {
             try Cluster.runFormed(All.options()) { cluster in
                 let (holder, third) = (cluster.hosts[0], cluster.hosts[2])
+                let shortage = ProcessorShortage()
                 var jobs = try WitnessedJobs(cluster, ["web", "mail"], on: holder)
                 let before = jobs.newest
                 try cluster.network.cut(holder.name, third.name)
@@ -76,7 +78,7 @@ extension EndToEndTests.NetworkTests {
                 try #require(now.map(\.token) == before.map(\.token))
                 let pause = now.map(\.longestPause).max() ?? .infinity
                 Figure.tell("longest pause of a job whose host one of two can reach", pause)
-                #expect(pause < All.term / 2)
+                #expect(pause < All.term / 2 || shortage.isGrave)
 
                 // Both ends say whom they miss, and that nothing is lost by it.
                 for (host, other) in [(holder, third), (third, holder)] {

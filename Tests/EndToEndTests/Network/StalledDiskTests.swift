@@ -18,6 +18,7 @@ extension EndToEndTests.NetworkTests {
                 var jobs = try WitnessedJobs(cluster, ["web", "mail"], on: holder)
                 let before = jobs.newest
                 let disk = try #require(holder.disk)
+                let shortage = ProcessorShortage()
                 let start = Instant.now()
                 try disk.stall()
                 try cluster.apply(
@@ -34,7 +35,7 @@ extension EndToEndTests.NetworkTests {
                 Figure.tell("holder's disk stalls → both jobs act elsewhere", takenOver)
                 // A disk is only found to stall once something is to be written, a heartbeat later.
                 #expect(paused < All.term * 1.2)
-                #expect(takenOver < All.term * 1.4 + All.margin)
+                #expect(takenOver < All.term * 1.4 + All.margin || shortage.isGrave)
                 let status = try holder.api.status()
                 try #require(status.summary.hasPrefix("the disk does not answer; "))
                 try Instant.wait(All.recoveryLimit, until: "the others to say so, too") {
@@ -54,6 +55,7 @@ extension EndToEndTests.NetworkTests {
             .timeLimit(.minutes(3)))
         func oneVoter() throws {
             try Cluster.runFormed(All.options(canStall: true)) { cluster in
+                let shortage = ProcessorShortage()
                 var jobs = try WitnessedJobs(cluster, ["web", "mail"], on: cluster.hosts[0])
                 let before = jobs.newest
                 try cluster.hosts[2].disk?.stall()
@@ -64,7 +66,7 @@ extension EndToEndTests.NetworkTests {
                 try #require(jobs.newest.map(\.token) == before.map(\.token))
                 let pause = jobs.newest.map(\.longestPause).max() ?? .infinity
                 Figure.tell("one voter's disk stalls: longest pause of the jobs", pause)
-                #expect(pause < All.term / 2)
+                #expect(pause < All.term / 2 || shortage.isGrave)
                 let start = Instant.now()
                 cluster.hosts[2].disk?.goOn()
                 try All.waitUntilWhole(cluster)

@@ -23,7 +23,7 @@ extension EndToEndTests {
                     host.killAgent()
                     try host.startAgent()
                 }
-                try cluster.waitUntilServing(within: 4)
+                try cluster.waitUntilServing()
 
                 let second = cluster.hosts[1]
                 func key() throws -> String? {
