@@ -56,7 +56,11 @@ extension EndToEndTests {
                     #expect(run.status == 0, "holdfast \(words): \(run.output)")
                     shown[command.prefix(2).joined(separator: " ")] = run.output
                 }
-                #expect(shown["timers"]?.contains("30 2 * * * (Europe/Berlin)") == true)
+                // Its schedule gives way to other columns as soon as any job has had a tick.
+                #expect(shown["timers"]?.contains("nightly-invoice") == true)
+                #expect(
+                    try host.api.timers().timers.map(\.schedule)
+                        .contains("30 2 * * * (Europe/Berlin)"))
                 #expect(shown["next nightly-invoice"]?.contains("02:30") == true)
                 #expect(shown["history nightly-invoice"]?.contains("(by hand)") == true)
                 #expect(shown["why heartbeat"]?.contains("exited 0") == true)
