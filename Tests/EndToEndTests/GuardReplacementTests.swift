@@ -23,7 +23,6 @@ extension EndToEndTests {
                 let other = try #require(cluster.hosts.first { $0.name != holder.name })
                 let guardProcess = try #require(holder.guardProcess)
                 let epoch = try holder.api.status().session.epoch
-                let shortage = ProcessorShortage()
                 for count in 1...4 {
                     // Longer than a lease, so that it must be renewed through the new image.
                     guardProcess.signal(SIGHUP)
@@ -45,7 +44,7 @@ extension EndToEndTests {
                 try #require(log.violations == [])
                 try #require(log.runs.count == 1)
                 // Never paused, as it would be with nobody renewing: from 0.7 T to 1.2 T.
-                try #require(log.runs[0].longestPause < cluster.term / 2 || shortage.isGrave)
+                try #require(log.runs[0].longestPause < cluster.term / 2)
             }
         }
     }
