@@ -211,6 +211,9 @@ extension Node {
         }
     }
 
+    /// The voters that this host has copy ahead, to propose them next (M11).
+    package var preparedConfiguration: ClusterConfiguration? { self.votes.change?.next }
+
     /// What is known to be chosen: for lists, hints and `--stale` (P10).
     package var knowledge: Learner { self.learner }
 

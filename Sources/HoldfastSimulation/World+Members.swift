@@ -85,6 +85,15 @@ extension World {
                 next.voters.contains { $0.acceptor == acceptor }
             })
         else { return false }
+        // One that is still prepared is proposed on the word of hosts that were there a second ago.
+        let isNeededNext = self.hosts.compactMap(\.node?.preparedConfiguration).contains { next in
+            let others = next.voters.count { voter in
+                voter.acceptor != acceptor
+                    && self.hosts.contains { $0.disk.durable.acceptor == voter.acceptor }
+            }
+            return next.version > configuration.version && others < next.majority
+        }
+        guard !isNeededNext else { return false }
         // A list is waited for as a whole.
         let isFormed = configuration.version > 1 || voters.count == configuration.voters.count
         return isFormed && left >= configuration.majority
