@@ -318,7 +318,7 @@ package struct Composer {
         if let first = pending.firstProposed, let found = self.found, found.ballot >= first,
             let request = change.request,
             // P9 °: the record keeps the nonces of its newest changes, which settles most retries.
-            record?.excludes(request, since: pending.baseline?.version ?? 0) != true
+            record.map({ $0.excludes(request, since: pending.lowestVersion(before: $0)) }) != true
         {
             self.unknown.append(pending.id)
             return .later

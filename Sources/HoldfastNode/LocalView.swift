@@ -39,7 +39,10 @@ struct LocalView {
     func baseline(of register: RegisterID) -> Baseline? {
         if register.isOfEntries {
             return EntryID(register).flatMap { self.learner.entries[$0]?.record }.map {
-                Baseline(lastRequest: $0.lastRequest, version: $0.version)
+                // The changes that nobody asked for share one nonce, which names no record.
+                Baseline(
+                    lastRequest: $0.recent.first { $0 != EntryRecordChange.nobody },
+                    version: $0.version)
             }
         }
         return (try? Key(register.key)).flatMap { self.learner.keys[$0]?.record }.map {

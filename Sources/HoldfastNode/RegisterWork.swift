@@ -110,6 +110,17 @@ package struct PendingChange: Equatable, Sendable {
         // Any of the proposals may be the one that is chosen, so the lowest version counts.
         self.baseline?.version = min(known.version, found?.version ?? 0)
     }
+
+    /// The lowest version of an entry over which the change may have been applied on the way to
+    /// this record (P9 °).
+    ///
+    /// The baseline of a forwarded change is only what its host had heard. That record may have been
+    /// swept, and the versions have begun anew (X1).
+    func lowestVersion(before record: EntryRecord) -> UInt64 {
+        guard let baseline = self.baseline else { return 0 }
+        let isAncestor = baseline.lastRequest.map(record.recent.contains) ?? false
+        return !self.wasForwarded || isAncestor ? baseline.version : 0
+    }
 }
 
 extension PendingChange {

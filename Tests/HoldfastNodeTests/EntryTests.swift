@@ -356,4 +356,20 @@ struct EntryTests {
             #expect(composer.unknown == (verdict == .later ? [1] : []))
         }
     }
+
+    // The host knew version 4, made by request 1. That was deleted and swept, the primary put the
+    // change as the new version 1, and eight others followed.
+    @Test("P9, X1: what a host had heard of an entry proves nothing once its versions began anew")
+    func forwardedOverSwept() {
+        let put = EntryRecordChange.put(
+            EntryPut(value: [1], condition: .any, at: Self.time), request: Self.nonce(2))
+        var pending = Self.pending(
+            1, put, first: 35, base: Baseline(lastRequest: Self.nonce(1), version: 4))
+        pending.wasForwarded = true
+        var anew = self.composer(self.record("v", version: 9, by: Array(11...18)))
+        #expect(anew.take(pending) { _ in false } == .later)
+        #expect(anew.unknown == [1])
+        var same = self.composer(self.record("v", version: 9, by: Array(11...15) + [1, 21, 22]))
+        #expect(same.take(pending) { _ in false } == .applied)
+    }
 }

@@ -31,7 +31,7 @@ package enum EntryRecordChange: Hashable, Sendable {
     }
 
     /// The nonce of a change that no user asked for.
-    private static let nobody = Nonce(high: 0, low: 0)
+    package static let nobody = Nonce(high: 0, low: 0)
 
     /// Applies the change to the record that a ballot found.
     ///
