@@ -106,7 +106,7 @@ extension Node {
 
     /// Whether this host has no reason to remember a key that others have.
     private func isForeign(_ key: Key) -> Bool {
-        guard !self.keepsAll, let known = self.learner.keys[key],
+        guard let known = self.learner.keys[key],
             self.now.moment.holderElapsed(since: known.learned) > self.settings.lease.term,
             !known.record.hosts.contains(self.settings.host), self.runs[key] == nil,
             self.runs.claim(of: key) == nil, !self.locks.concern(key),
@@ -120,14 +120,28 @@ extension Node {
     }
 
     private func isForeign(_ entry: EntryID) -> Bool {
-        guard !self.keepsAll, let known = self.learner.entries[entry] else { return false }
+        guard let known = self.learner.entries[entry] else { return false }
         return self.now.moment.holderElapsed(since: known.learned) > self.settings.lease.term
             && !known.record.bindings.sessions.contains { $0.host == self.settings.host }
     }
 
     /// Forgets those of these records that don't concern this host.
     mutating func forgetForeign(_ keys: [Key], _ entries: [EntryID]) {
+        if !self.keepsAll { self.dropForeign(keys, entries) }
+    }
+
+    /// Forgets what a voter says was deleted and swept, though this host never heard of the deletion
+    /// (X3).
+    ///
+    /// What was learned lately is not foreign: it may have been written since the voter spoke.
+    mutating func forgetUnheardOf(_ registers: [RegisterID]) {
         guard !self.hasVote else { return }
+        let keys = registers.filter { $0.bucket == RegisterID.keyBucket }
+        self.dropForeign(
+            keys.compactMap { try? Key($0.key) }, registers.compactMap { EntryID($0) })
+    }
+
+    private mutating func dropForeign(_ keys: [Key], _ entries: [EntryID]) {
         let foreign =
             keys.filter(self.isForeign(_:)).map { RegisterID.key($0) }
             + entries.filter(self.isForeign(_:)).map(\.register)

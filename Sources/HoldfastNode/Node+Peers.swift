@@ -199,6 +199,7 @@ extension Node {
         case .forget(let registers):
             // What this host holds as a voter is forgotten with the next sweep.
             self.forget(registers.filter { self.acceptor.acceptedBallot(of: $0) == nil })
+            self.forgetUnheardOf(registers)
         case .formation, .configuration: break
         }
     }

@@ -90,14 +90,15 @@ struct MembershipTests {
     }
 
     /// Three voters that sweep once more than five values are deleted.
-    private func sweepingSoon() -> Cluster {
-        var cluster = Cluster(apart: [self.a, self.b, self.c])
+    private func sweepingSoon(beside others: [HostName] = []) -> Cluster {
+        var cluster = Cluster(apart: [self.a, self.b, self.c] + others)
         cluster.sweepCount = 5
         cluster.start()
         _ = cluster.answer(.found(name: "prod"), at: self.a)
         self.join(self.b, &cluster, through: self.a)
         self.join(self.c, &cluster, through: self.a)
         self.expectVoters([self.a, self.b, self.c], &cluster)
+        for host in others { self.join(host, &cluster, through: self.a) }
         return cluster
     }
 
@@ -386,16 +387,21 @@ struct MembershipTests {
         #expect(record.token > newest)
     }
 
-    @Test("X3: a voter that was cut off while values were deleted and swept forgets them, too")
-    func sweptBehindItsBack() throws {
-        var cluster = self.sweepingSoon()
+    @Test(
+        "X3: who was cut off while values were deleted and swept forgets them, too",
+        arguments: [true, false])
+    func sweptBehindItsBack(hasVote: Bool) throws {
+        let away = hasVote ? self.c : self.d
+        var cluster = self.sweepingSoon(beside: hasVote ? [] : [self.d])
         for number in 0..<11 { self.put("x\(number)", &cluster, at: self.a) }
+        // As with a watcher, for which a host without a vote keeps everything.
+        #expect(cluster.answer(.learnAll, at: away) == .known)
         func known(_ cluster: Cluster, _ host: HostName) -> Int? {
             cluster.hosts[host]?.node?.knowledge.entries.count
         }
-        let isKnown = cluster.run(until: { known($0, self.c) == 11 }, within: .seconds(5))
+        let isKnown = cluster.run(until: { known($0, away) == 11 }, within: .seconds(5))
         let before = cluster.passes
-        cluster.passes = { [c] _, from, to in from != c && to != c }
+        cluster.passes = { _, from, to in from != away && to != away }
         for number in 0..<10 {
             let deletion = EntryDeletion(at: cluster.moment.wall)
             _ = cluster.answer(
@@ -406,9 +412,12 @@ struct MembershipTests {
             until: { known($0, self.a) == 1 && known($0, self.b) == 1 }, within: .seconds(20))
         #expect(isKnown && isSwept)
         cluster.passes = before
-        cluster.run(for: .seconds(10))
-        #expect(known(cluster, self.c) == 1)
-        #expect(self.get("x10", &cluster, at: self.c) == "x10")
+        for _ in 0..<(hasVote ? 1 : 12) {
+            cluster.run(for: .seconds(10))
+            #expect(cluster.answer(.learnAll, at: away) == .known)
+        }
+        #expect(known(cluster, away) == 1)
+        #expect(self.get("x10", &cluster, at: away) == "x10")
     }
 
     @Test("R1, R2: one voter of three goes on alone, once no lease of the lost ones can last")
