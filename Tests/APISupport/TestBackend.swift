@@ -98,16 +98,19 @@ package final class TestBackend: JobBackend, LockBackend, ScheduleBackend, Entry
 
     package func list(_ query: KeyQuery, _ answer: @escaping Answer<KeyList>) {
         self.queries.append(query)
-        let known = self.documents.values
-            .filter { (try? query.range.contains(Key($0.key))) == true }
-            .filter { query.states.isEmpty || query.states.contains($0.state) }
-            .sorted { $0.key < $1.key }
+        // Names are sorted, not documents: there may be thousands, and as many pages.
+        let known = self.documents.keys
+            .filter { (try? query.range.contains(Key($0))) == true }
+            .filter { name in
+                query.states.isEmpty || query.states.contains { $0 == self.documents[name]?.state }
+            }
+            .sorted()
         let page = known.prefix(query.range.limit)
-        var keys = Array(page)
+        var keys = page.compactMap { self.documents[$0] }
         if !query.withJobs { for index in keys.indices { keys[index].job = nil } }
         answer(
             .success(
-                KeyList(keys: keys, next: page.count < known.count ? page.last?.key : nil)))
+                KeyList(keys: keys, next: page.count < known.count ? page.last : nil)))
     }
 
     package func hosts(_ answer: @escaping Answer<HostList>) {

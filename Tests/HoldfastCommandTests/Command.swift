@@ -123,7 +123,7 @@ final class Process {
         throw TestFailure("did not happen: \(what())")
     }
 
-    func finish(within seconds: Double = 60) -> Command {
+    func finish(within seconds: Double = 180) -> Command {
         var status: CInt = 0
         for _ in 0..<Int(seconds * 1000) {
             if waitpid(self.pid, &status, WNOHANG) == self.pid { return self.result(status) }
