@@ -59,11 +59,18 @@ struct PlantedBug: Sendable {
         self.trial = trial
     }
 
+    /// Where a long search has ended, which is tried first. One that is out of date costs one world.
+    private static let likelySeeds: [Mutant: UInt64] = [
+        .c2RecordsAreScanned: 11, .g8LeftOversEmptied: 15, .m1FirstSuccessorStays: 182,
+        .n2HigherBallot: 17, .n4MineIsKnown: 13, .n6LostIsNotTold: 13, .n9BothWays: 38,
+        .p2CachedBallotOnce: 14, .p8AskedBefore: 19, .p8CacheIsNoAnswer: 29,
+    ]
+
     /// Leaves the clause out, seed after seed.
     ///
     /// - Returns: What was noticed first; `nil`: nothing up to the limit.
     func hunt() -> Catch? {
-        for seed in 1...self.limit {
+        for seed in [Self.likelySeeds[self.mutant]].compactMap(\.self) + (1...self.limit) {
             guard let violation = self.mutated(seed) else { continue }
             return Catch(seed: seed, violation: violation)
         }
