@@ -31,13 +31,14 @@ func program(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
         linkerSettings: released(["-Xlinker", "-s"]))
 }
 
-/// Never optimised themselves: that would take longer than they run.
+/// Never optimised themselves: that would take longer than they run. Nothing waits for their
+/// modules, so no second compiler has to read them for that.
 func tests(
     _ name: String, _ dependencies: [Target.Dependency], exclude: [String] = []
 ) -> Target {
     .testTarget(
         name: name, dependencies: dependencies, exclude: exclude,
-        swiftSettings: settings + [.unsafeFlags(["-Onone"])])
+        swiftSettings: settings + [.unsafeFlags(["-Onone", "-no-emit-module-separately-wmo"])])
 }
 
 let argumentParser = Target.Dependency.product(
