@@ -31,8 +31,9 @@ func program(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
         linkerSettings: released(["-Xlinker", "-s"]))
 }
 
-/// Never optimised themselves: that would take longer than they run. Nothing waits for their
-/// modules, so no second compiler has to read them for that.
+/// Never optimised themselves: that would take longer than they run.
+///
+/// Nothing waits for their modules, so no second compiler has to read them for that.
 func tests(
     _ name: String, _ dependencies: [Target.Dependency], exclude: [String] = []
 ) -> Target {

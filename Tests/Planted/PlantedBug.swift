@@ -59,7 +59,9 @@ struct PlantedBug: Sendable {
         self.trial = trial
     }
 
-    /// Where a long search has ended, which is tried first. One that is out of date costs one world.
+    /// Where a long search has ended, which is tried first.
+    ///
+    /// One that is out of date costs one world.
     private static let likelySeeds: [Mutant: UInt64] = [
         .c2RecordsAreScanned: 11, .g8LeftOversEmptied: 15, .m1FirstSuccessorStays: 182,
         .n2HigherBallot: 17, .n4MineIsKnown: 13, .n6LostIsNotTold: 13, .n9BothWays: 38,
