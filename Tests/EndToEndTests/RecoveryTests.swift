@@ -112,7 +112,7 @@ extension EndToEndTests {
                 #expect(silent.status == 75, "\(silent.output)")
                 let other = ["recover", "--name", "prod", "--lost", "h2,h3"]
                 #expect(try self.run(other, at: first, cluster).status == 78)
-                try NetworkTests.reviveGuard(of: first)
+                try first.reviveGuard()
                 let done = try self.run(words + ["h2,h3"], at: first, cluster)
                 try #require(done.status == 0, "\(done.output)")
                 #expect(done.output.contains("Never connect their disks again"))

@@ -185,7 +185,7 @@ extension EndToEndTests {
                 try #require(log.violations == [])
 
                 unlink(data + "/ballast")
-                try NetworkTests.reviveGuard(of: host)
+                try host.reviveGuard()
                 try host.startAgent()
                 _ = try cluster.waitUntilRunning("web", at: cluster.hosts[1])
                 log.look()

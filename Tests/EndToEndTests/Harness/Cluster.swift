@@ -178,10 +178,7 @@ final class Cluster {
     func waitUntilServing(_ hosts: [TestHost]? = nil, within limit: Double? = nil) throws {
         let limit = limit ?? self.term * 3 + 15
         for host in hosts ?? self.hosts {
-            try Instant.wait(limit, until: "\(host.name) to serve") {
-                guard let status = try? host.api.status() else { return false }
-                return status.quorum.ok && status.session.state == "open"
-            }
+            try Instant.wait(limit, until: "\(host.name) to serve") { host.isServing }
         }
     }
 
@@ -190,11 +187,8 @@ final class Cluster {
     func waitUntilServingAfterLapse(_ hosts: [TestHost]? = nil) throws {
         let wanted = hosts ?? self.hosts
         try Instant.wait(self.term * 3 + 30, until: "\(wanted.map(\.name)) to serve again") {
-            for host in wanted { try EndToEndTests.NetworkTests.reviveGuard(of: host) }
-            return wanted.allSatisfy { host in
-                guard let status = try? host.api.status() else { return false }
-                return status.quorum.ok && status.session.state == "open"
-            }
+            for host in wanted { try host.reviveGuard() }
+            return wanted.allSatisfy(\.isServing)
         }
     }
 

@@ -69,6 +69,24 @@ final class TestHost {
             self.place + command, output: self.agentLog, environment: self.agentEnvironment)
     }
 
+    /// Whether the kernel has killed the guard: on a busy machine a job may be slow to die (G4).
+    var hasLostGuard: Bool {
+        self.guardProcess?.isAlive == false && self.guardProcess?.end == .signalled(SIGKILL)
+    }
+
+    /// Starts such a guard again, as a service manager would.
+    func reviveGuard() throws {
+        guard self.hasLostGuard else { return }
+        print("the guard of \(self.name) was killed, and is started again")
+        try self.startGuard()
+    }
+
+    /// Whether it has a quorum and an open session.
+    var isServing: Bool {
+        guard let status = try? self.api.status() else { return false }
+        return status.quorum.ok && status.session.state == "open"
+    }
+
     func startGuard() throws {
         guard self.guardProcess?.isAlive != true else { return }
         var command = [

@@ -172,9 +172,7 @@ extension EndToEndTests {
                 try #require(try other.end() == .exited(1))
                 #expect(other.output.hasPrefix("error unavailable notChosen"), "\(other.output)")
                 for host in cluster.hosts.dropFirst() { try host.start() }
-                try cluster.waitUntilServing(Array(cluster.hosts.dropFirst()))
-                try EndToEndTests.NetworkTests.reviveGuard(of: cluster.hosts[0])
-                try cluster.waitUntilServing()
+                try cluster.waitUntilServingAfterLapse()
                 try Self.waitUntilFree("q", cluster)
             }
         }

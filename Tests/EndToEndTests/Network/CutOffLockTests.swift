@@ -62,7 +62,7 @@ extension EndToEndTests.NetworkTests {
                 let here = try host.api.keys().keys.first { $0.key == "k" }
                 #expect(
                     here?.state == (loss.onLost == "freeze" ? .paused : .waiting)
-                        || here?.state == .unknown && All.hasLostGuard(host))
+                        || here?.state == .unknown && host.hasLostGuard)
                 log.look()
                 try #require(log.violations.isEmpty, "\(log.violations)")
                 try #require(log.runs.count == 2)

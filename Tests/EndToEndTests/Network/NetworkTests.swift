@@ -30,25 +30,13 @@ extension EndToEndTests {
             _ cluster: Cluster, within limit: Double = Self.recoveryLimit
         ) throws {
             for host in cluster.hosts {
-                try Self.reviveGuard(of: host)
+                try host.reviveGuard()
                 try Instant.wait(limit, until: "\(host.name) to be as before") {
                     guard let status = try? host.api.status() else { return false }
                     return status.quorum.have == cluster.hosts.count && status.missing.isEmpty
                         && status.session.state == "open"
                 }
             }
-        }
-
-        /// Whether the kernel has killed the guard: on a busy machine a job may be slow to die (G4).
-        static func hasLostGuard(_ host: TestHost) -> Bool {
-            host.guardProcess?.isAlive == false && host.guardProcess?.end == .signalled(SIGKILL)
-        }
-
-        /// Starts such a guard again, as a service manager would.
-        static func reviveGuard(of host: TestHost) throws {
-            guard Self.hasLostGuard(host) else { return }
-            print("the guard of \(host.name) was killed, and is started again")
-            try host.startGuard()
         }
 
         /// Until `host` misses these hosts, each for one of these reasons.
