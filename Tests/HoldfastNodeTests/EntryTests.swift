@@ -357,6 +357,20 @@ struct EntryTests {
         }
     }
 
+    @Test("P9: the nonce of all changes that nobody asked for does not name what a host has heard")
+    func heardOfNobody() throws {
+        let cluster = try Cluster.serving()
+        var node = try #require(cluster.hosts.values.first?.node)
+        let accepted = Accepted(
+            ballot: Ballot(counter: 40, incarnation: 1),
+            value: self.record("v", version: 4, by: [0, 7]).bytes)
+        _ = node.learner.learn(self.entry.register, accepted, at: cluster.moment.moment)
+        #expect(Self.nonce(0) == EntryRecordChange.nobody)
+        #expect(
+            node.localView.baseline(of: self.entry.register)
+                == Baseline(lastRequest: Self.nonce(7), version: 4))
+    }
+
     // The host knew version 4, made by request 1. That was deleted and swept, the primary put the
     // change as the new version 1, and eight others followed.
     @Test("P9, X1: what a host had heard of an entry proves nothing once its versions began anew")
