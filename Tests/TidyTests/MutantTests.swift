@@ -7,8 +7,8 @@ struct MutantTests {
     private static func markers() throws -> [String: String] {
         var places: [String: String] = [:]
         for file in try SourceFile.all(in: "Sources") {
-            for (number, line) in file.lines where line.contains("// mutant ") {
-                let name = line.firstMatch(of: /^ *\/\/ mutant (\w+):/)
+            for (number, line) in file.lines(with: "// mutant ") {
+                let name = line.prefixMatch(of: /^ *\/\/ mutant (\w+):/)
                 if let name { places[String(name.1)] = "\(file.path):\(number)" }
             }
         }
@@ -25,24 +25,23 @@ struct MutantTests {
             Issue.record("\(place): Tests/Planted/Mutant.swift has no \(name)")
         }
         let rules = try SourceFile.text(of: "Sources/Protocol.md")
+            .matches(of: /### (\w+):/).map { String($0.1) }
         let trials = try SourceFile.names(in: "Tests/Planted").filter { $0.contains("+") }
             .map { try SourceFile.text(of: "Tests/Planted/\($0)") }.joined()
+        let tried = Set(trials.matches(of: /\.(\w+),/).map { String($0.1) })
         for clause in clauses {
             #expect(markers[clause] != nil, "no marker in the sources names \(clause)")
-            #expect(trials.contains(".\(clause),"), "\(clause) has no trial in Tests/Planted")
+            #expect(tried.contains(clause), "\(clause) has no trial in Tests/Planted")
             let rule = try #require(clause.prefixMatch(of: /[a-z]\d+/)?.0.uppercased())
-            #expect(rules.contains("### \(rule): "), "\(clause) begins with no rule of Protocol.md")
+            #expect(rules.contains(rule), "\(clause) begins with no rule of Protocol.md")
         }
     }
 
     @Test("no source can leave a rule out")
     func code() throws {
         for file in try SourceFile.all(in: "Sources") {
-            for (number, line) in file.code {
-                for word in ["omissions", "omits(", "Mutant", "MUTANTS"]
-                where line.contains(word) {
-                    Issue.record("\(file.path):\(number): a rule may not be left out here")
-                }
+            for (number, _) in ["omissions", "omits(", "Mutant", "MUTANTS"].flatMap(file.code) {
+                Issue.record("\(file.path):\(number): a rule may not be left out here")
             }
         }
     }

@@ -3,21 +3,31 @@ import Testing
 
 /// A Swift file of this repository, line by line.
 struct SourceFile {
-    let path: String
-    let lines: [(number: Int, text: Substring)]
+    typealias Line = (number: Int, text: String)
 
-    /// Lines that are no comments.
-    var code: [(number: Int, text: Substring)] {
-        self.lines.filter { !$0.text.drop(while: { $0 == " " }).hasPrefix("//") }
+    let path: String
+    private let text: String
+
+    var lineCount: Int { self.text.utf8.count { $0 == UInt8(ascii: "\n") } }
+
+    /// The lines that hold a word.
+    ///
+    /// Searched by bytes: by characters, or with a `Regex`, all sources take minutes.
+    func lines(with word: String) -> [Line] {
+        guard strstr(self.text, word) != nil else { return [] }
+        return self.text.components(separatedBy: "\n").enumerated()
+            .filter { strstr($0.element, word) != nil }.map { ($0.offset + 1, $0.element) }
+    }
+
+    /// The lines that hold a word, and are no comments.
+    func code(with word: String) -> [Line] {
+        self.lines(with: word).filter { !$0.text.drop(while: { $0 == " " }).hasPrefix("//") }
     }
 
     var imports: [(number: Int, name: String)] {
-        self.code.compactMap { number, line in
-            guard
-                let name = line.firstMatch(
-                    of: /^(?:@\w+ )*(?:\w+ )?import (?:struct |enum |class |func )?(\w+)/)?.1
-            else { return nil }
-            return (number, String(name))
+        let pattern = /(?:@\w+ )*(?:\w+ )?import (?:struct |enum |class |func )?(\w+)/
+        return self.code(with: "import ").compactMap { number, line in
+            line.prefixMatch(of: pattern).map { (number, String($0.1)) }
         }
     }
 
@@ -48,11 +58,8 @@ struct SourceFile {
             .filter { $0.pathExtension == "swift" }
             .sorted { $0.path < $1.path }
         try #require(!found.isEmpty, "no sources under \(start.path)")
-        return try found.map { url in
-            let text = try String(contentsOf: url, encoding: .utf8)
-            let lines = text.split(separator: "\n", omittingEmptySubsequences: false)
-            return SourceFile(
-                path: url.path, lines: lines.enumerated().map { ($0.offset + 1, $0.element) })
+        return try found.map {
+            SourceFile(path: $0.path, text: try String(contentsOf: $0, encoding: .utf8))
         }
     }
 }

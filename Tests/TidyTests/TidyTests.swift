@@ -123,18 +123,17 @@ struct TidyTests {
                 !["HoldfastAPI", "HoldfastServer", "HoldfastSpec", "NIOHTTP1"].contains(module),
                 "\(file.path):\(number): import \(module)")
         }
-        for (number, line) in file.code {
-            #expect(
-                !line.contains(/Host(Port|View)|Service|Describer|LogRelay/),
-                "\(file.path):\(number): this belongs to the loop of the API")
+        let types = ["HostPort", "HostView", "Service", "Describer", "LogRelay"]
+        for (number, _) in types.flatMap(file.code) {
+            Issue.record("\(file.path):\(number): this belongs to the loop of the API")
         }
     }
 
     @Test("pure modules take nothing from the world", arguments: pure.keys.sorted())
     func purity(module: String) throws {
         for file in try SourceFile.all(in: "Sources/\(module)") {
-            for (number, line) in file.code {
-                for (word, instead) in Self.banned where line.contains(word) {
+            for (word, instead) in Self.banned {
+                for (number, _) in file.code(with: word) {
                     Issue.record("\(file.path):\(number): '\(word)' is banned; use \(instead)")
                 }
             }
@@ -144,9 +143,7 @@ struct TidyTests {
     @Test("executables are thin")
     func thin() throws {
         for program in ["holdfast", "holdfastd", "holdfast-guard"] {
-            let lines = try SourceFile.all(in: "Sources/\(program)").reduce(0) {
-                $0 + $1.lines.count - 1
-            }
+            let lines = try SourceFile.all(in: "Sources/\(program)").map(\.lineCount).reduce(0, +)
             #expect(lines < 50, "\(program) has \(lines) lines")
         }
     }
@@ -155,9 +152,8 @@ struct TidyTests {
     func access() throws {
         for file in try SourceFile.all(in: "Sources")
         where !file.path.contains("/Sources/Holdfast/") {
-            for (number, line) in file.code {
-                let isPublic = line.contains("public ") || line.contains("open class ")
-                #expect(!isPublic, "\(file.path):\(number)")
+            for (number, _) in ["public ", "open class "].flatMap(file.code) {
+                Issue.record("\(file.path):\(number): use package")
             }
         }
     }
@@ -165,8 +161,8 @@ struct TidyTests {
     @Test("no source holds what it never should", arguments: ["Sources", "Tests"])
     func words(folder: String) throws {
         for file in try SourceFile.all(in: folder) {
-            for (number, line) in file.lines {
-                for word in Self.never where line.contains(word) {
+            for word in Self.never {
+                for (number, _) in file.lines(with: word) {
                     Issue.record("\(file.path):\(number): \(word)")
                 }
             }
@@ -184,7 +180,7 @@ struct TidyTests {
     @Test("texts are looked up by their bytes", arguments: ["GuardCore", "Records"])
     func exactTexts(module: String) throws {
         for file in try SourceFile.all(in: "Sources/Holdfast\(module)") {
-            for (number, line) in file.code where line.contains(/\[String: |Set<String>/) {
+            for (number, _) in ["[String: ", "Set<String>"].flatMap(file.code) {
                 Issue.record("\(file.path):\(number): use ExactText")
             }
         }
@@ -193,7 +189,7 @@ struct TidyTests {
     @Test("no file is one that nobody can hold in mind")
     func size() throws {
         for file in try SourceFile.all(in: "Sources") {
-            #expect(file.lines.count < 700, "\(file.path)")
+            #expect(file.lineCount < 699, "\(file.path)")
         }
     }
 }
