@@ -16,7 +16,10 @@ struct JournalTests {
         let hangs = Mutex(false)
         let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
         let journal = Journal(host: try HostName("h1"), logger: logger) { fields in
-            for _ in 0..<120_000 where hangs.withLock(\.self) { usleep(1000) }
+            for _ in 0..<120_000 {
+                guard hangs.withLock({ $0 }) else { break }
+                usleep(1000)
+            }
             entries.withLock {
                 $0.append(fields.map { String(decoding: $0.prefix(80), as: UTF8.self) })
             }
