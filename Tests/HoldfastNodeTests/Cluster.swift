@@ -331,16 +331,17 @@ struct Cluster {
     }
 
     private mutating func carryOut(_ entry: Entry) {
-        guard let host = self.hosts[entry.host] else { return }
+        // Not the whole host: beside a copy of it each step would copy all its tables.
+        guard let present = self.hosts[entry.host]?.life else { return }
         switch entry.happening {
         case .event(let event, let life):
-            if life == host.life { self.step(entry.host, event) }
+            if life == present { self.step(entry.host, event) }
         case .written(let writes, let number, let life):
-            guard life == host.life else { return }
+            guard life == present else { return }
             self.hosts[entry.host]?.disk.apply(writes, operation: number)
             self.step(entry.host, .wrote(through: number))
         case .asked(let request, let life):
-            guard life == host.life else { return }
+            guard life == present else { return }
             let moment = self.moment.moment
             let reports =
                 self.hosts[entry.host]?.guardProcess?.receive(request, at: moment) ?? []
