@@ -287,8 +287,16 @@ struct Checker: Sendable {
 
     // MARK: What hosts say
 
+    /// What a host's words are held against: a whole host is too much to copy for each message.
+    struct Speaker {
+        let name: HostName
+        let agentLife: UInt64
+        let durable: DurableState
+        let sessionsTakenIn: [RegisterID: Accepted]
+    }
+
     mutating func said(
-        _ message: PeerMessage, by host: Int, to other: Int, _ speaker: SimulatedHost
+        _ message: PeerMessage, by host: Int, to other: Int, _ speaker: Speaker
     ) {
         switch message {
         case .prepare(let attempt, let register, let ballot):
@@ -339,7 +347,7 @@ struct Checker: Sendable {
     }
 
     private mutating func checkCalledChosen(
-        _ register: RegisterID, _ ballot: Ballot, _ speaker: SimulatedHost
+        _ register: RegisterID, _ ballot: Ballot, _ speaker: Speaker
     ) {
         guard self.registers[register]?.isChosen(ballot) != true else { return }
         self.fail(
@@ -368,14 +376,14 @@ struct Checker: Sendable {
 
     /// Checks that what a reply shows is durable (I5).
     private mutating func checkReply(
-        _ asker: Int, _ number: UInt64, _ accepted: Accepted?, _ speaker: SimulatedHost,
+        _ asker: Int, _ number: UInt64, _ accepted: Accepted?, _ speaker: Speaker,
         isPromise: Bool
     ) {
         guard let asked = self.asked[Attempt(asker: self.names[asker], number: number)],
             !asked.isAmbiguous
         else { return }
         if let accepted { self.checkShown(asked.register, accepted.ballot, speaker) }
-        let durable = speaker.disk.durable
+        let durable = speaker.durable
         if isPromise, let ballot = asked.ballot, ballot.counter > durable.ceiling {
             self.fail(
                 .durableBeforeReply,
@@ -384,9 +392,9 @@ struct Checker: Sendable {
     }
 
     private mutating func checkShown(
-        _ register: RegisterID, _ ballot: Ballot, _ speaker: SimulatedHost
+        _ register: RegisterID, _ ballot: Ballot, _ speaker: Speaker
     ) {
-        let durable = speaker.disk.durable.registers[register]?.ballot
+        let durable = speaker.durable.registers[register]?.ballot
         guard durable.map({ $0 < ballot }) ?? true else { return }
         self.fail(
             .durableBeforeReply,
@@ -394,29 +402,29 @@ struct Checker: Sendable {
     }
 
     private mutating func checkAcceptance(
-        _ asker: Int, _ number: UInt64, _ speaker: SimulatedHost
+        _ asker: Int, _ number: UInt64, _ speaker: Speaker
     ) {
         guard let asked = self.asked[Attempt(asker: self.names[asker], number: number)],
             !asked.isAmbiguous,
             let ballot = asked.ballot
         else { return }
-        let durable = speaker.disk.durable.registers[asked.register]?.ballot
+        let durable = speaker.durable.registers[asked.register]?.ballot
         guard let durable, durable >= ballot else {
             self.fail(
                 .durableBeforeReply,
                 "\(speaker.name) accepts \(asked.register) at \(ballot) before it is durable")
             return
         }
-        if let next = asked.next, next.counter > speaker.disk.durable.ceiling {
+        if let next = asked.next, next.counter > speaker.durable.ceiling {
             self.fail(
                 .durableBeforeReply,
                 "\(speaker.name) promises \(next) above its ceiling "
-                    + "\(speaker.disk.durable.ceiling)")
+                    + "\(speaker.durable.ceiling)")
         }
     }
 
     /// Checks that a voter acknowledges no heartbeat of a session that it has closed (I7).
-    private mutating func checkAcknowledgement(_ beat: Beat, _ speaker: SimulatedHost) {
+    private mutating func checkAcknowledgement(_ beat: Beat, _ speaker: Speaker) {
         guard let epoch = self.beats[beat],
             let taken = speaker.sessionsTakenIn[.session(of: beat.host)],
             let record = try? SessionRecord(bytes: taken.value),

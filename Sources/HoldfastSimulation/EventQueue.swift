@@ -1,9 +1,10 @@
 /// Events to come, earliest first; those of the same instant in the order in which they were added.
 struct EventQueue<Event: Sendable>: Sendable {
+    /// Events are large, and stay in their places while these are moved about.
     private struct Entry: Sendable {
         var time: VirtualTime
         var sequence: UInt64
-        var event: Event
+        var place: Int
 
         func isBefore(_ other: Entry) -> Bool {
             (self.time.nanoseconds, self.sequence) < (other.time.nanoseconds, other.sequence)
@@ -11,13 +12,18 @@ struct EventQueue<Event: Sendable>: Sendable {
     }
 
     private var heap: [Entry] = []
+    private var places: [Event?] = []
+    private var freePlaces: [Int] = []
     private var sequence: UInt64 = 0
 
     var nextTime: VirtualTime? { self.heap.first?.time }
 
     mutating func add(_ event: Event, at time: VirtualTime) {
         self.sequence += 1
-        self.heap.append(Entry(time: time, sequence: self.sequence, event: event))
+        let place = self.freePlaces.popLast() ?? self.places.count
+        if place == self.places.count { self.places.append(nil) }
+        self.places[place] = event
+        self.heap.append(Entry(time: time, sequence: self.sequence, place: place))
         var child = self.heap.count - 1
         while child > 0 {
             let parent = (child - 1) / 2
@@ -28,7 +34,9 @@ struct EventQueue<Event: Sendable>: Sendable {
     }
 
     /// All events to come, in order.
-    var events: [Event] { self.heap.sorted { $0.isBefore($1) }.map(\.event) }
+    var events: [Event] {
+        self.heap.sorted { $0.isBefore($1) }.compactMap { self.places[$0.place] }
+    }
 
     mutating func popFirst() -> (time: VirtualTime, event: Event)? {
         guard let first = self.heap.first else { return nil }
@@ -37,7 +45,8 @@ struct EventQueue<Event: Sendable>: Sendable {
             self.heap[0] = last
             self.siftDown()
         }
-        return (first.time, first.event)
+        self.freePlaces.append(first.place)
+        return self.places[first.place].take().map { (first.time, $0) }
     }
 
     private mutating func siftDown() {

@@ -193,14 +193,16 @@ extension World {
     // MARK: Liveness
 
     /// The hosts without clones, which belong to no cluster.
-    var originals: [SimulatedHost] { self.hosts.filter { !$0.isClone } }
+    var originals: [SimulatedHost] {
+        self.figures.clones == 0 ? self.hosts : self.hosts.filter { !$0.isClone }
+    }
 
     /// Whether enough hosts still vote for anything to be chosen.
     var hasVoters: Bool {
         // Where hosts come and go, no disk is lost that is needed.
         guard self.settings.founderCount == nil else { return self.checker.votes.newest != nil }
         return self.canForm
-            && self.originals.filter(\.diskTrouble.mayVote).count >= self.majority
+            && self.originals.count(where: \.diskTrouble.mayVote) >= self.majority
     }
 
     /// Whether a host is of the cluster.
@@ -210,9 +212,10 @@ extension World {
 
     /// Whether the cluster is formed, or all hosts are there to form it (M2).
     private var canForm: Bool {
-        let present = self.originals.filter(\.diskTrouble.belongs)
-        return present.count == self.settings.hostCount
-            || present.contains { $0.disk.durable.configuration != nil }
+        self.originals.count(where: \.diskTrouble.belongs) == self.settings.hostCount
+            || self.originals.contains {
+                $0.diskTrouble.belongs && $0.disk.durable.configuration != nil
+            }
     }
 
     /// Whether a host that is still there may run a key.

@@ -26,7 +26,11 @@ extension World {
         if self.figures.messages - self.messagesBefore > Self.stormLimit * self.hosts.count {
             self.checker.fail(.defect, "messages beget messages without end")
         }
-        self.checker.said(envelope.message, by: from, to: to, self.hosts[from])
+        let speaker = Checker.Speaker(
+            name: self.hosts[from].name, agentLife: self.hosts[from].agentLife,
+            durable: self.hosts[from].disk.durable,
+            sessionsTakenIn: self.hosts[from].sessionsTakenIn)
+        self.checker.said(envelope.message, by: from, to: to, speaker)
         self.checkSilence(envelope.message, of: from)
         if case .nack(_, .some) = envelope.message { self.figures.conflicts += 1 }
         switch self.intercept?(envelope, from, to) ?? .pass {
