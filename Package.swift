@@ -31,15 +31,16 @@ func program(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
         linkerSettings: released(["-Xlinker", "-s"]))
 }
 
-/// Never optimised themselves: that would take longer than they run.
+/// For tests and their helpers: optimising them would take longer than they run.
 ///
-/// Nothing waits for their modules, so no second compiler has to read them for that.
+/// Little waits for their modules, so no second compiler has to read them for that.
+let unoptimised = settings + [.unsafeFlags(["-Onone", "-no-emit-module-separately-wmo"])]
+
 func tests(
     _ name: String, _ dependencies: [Target.Dependency], exclude: [String] = []
 ) -> Target {
     .testTarget(
-        name: name, dependencies: dependencies, exclude: exclude,
-        swiftSettings: settings + [.unsafeFlags(["-Onone", "-no-emit-module-separately-wmo"])])
+        name: name, dependencies: dependencies, exclude: exclude, swiftSettings: unoptimised)
 }
 
 let argumentParser = Target.Dependency.product(
@@ -254,7 +255,7 @@ let package = Package(
                 "HoldfastCore", "HoldfastRecords", "HoldfastSpec", "HoldfastAPI",
                 "HoldfastServer", "HoldfastCommand", nioCore, nioPosix,
             ],
-            path: "Tests/APISupport", swiftSettings: settings),
+            path: "Tests/APISupport", swiftSettings: unoptimised),
         tests(
             "EndToEndTests",
             [
@@ -300,7 +301,9 @@ let package = Package(
                 "HoldfastCore", "HoldfastJSON", "HoldfastGuardCore", "HoldfastLinux",
                 "HoldfastSpec", "HoldfastAPI", "HoldfastCommand",
             ],
-            path: "Tests/Benchmark", exclude: ["README.md"], swiftSettings: settings),
+            path: "Tests/Benchmark", exclude: ["README.md"],
+            // Beside the tests it is only compiled.
+            swiftSettings: wantedTests == nil ? settings : unoptimised),
     ]
 )
 
