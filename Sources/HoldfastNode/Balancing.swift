@@ -10,7 +10,7 @@ struct Balancing: Sendable {
         /// The holding that ends.
         let token: Token
         /// How long it may take.
-        let patience: Duration
+        let timeout: Duration
         /// When it is given up, on the monotonic clock.
         var deadline: Int64
         /// The run on the new host, and when it has lasted long enough, on the monotonic clock.

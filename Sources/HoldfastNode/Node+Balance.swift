@@ -15,20 +15,20 @@ extension Node {
         guard self.quorumHistory.isThere else {
             return self.outbox.add(.respond(id, .membership(.noQuorum)))
         }
-        if let balancing = self.rest.balancing {
+        if let balancing = self.balancing {
             let left = balancing.left.count + balancing.underWay.count
             return self.refuse(id, .balancing(left: left))
         }
-        self.rest.balancing = Balancing(asker: id, isTrial: isTrial, among: self.candidates)
+        self.balancing = Balancing(asker: id, isTrial: isTrial, among: self.candidates)
         self.outbox.setTimer(.balance, after: .nanoseconds(1))
     }
 
     /// Takes the next step, which looks at no more keys than any other.
     mutating func goOnBalancing() {
-        guard var balancing = self.rest.balancing else { return }
-        if !self.hasVote { self.hearing.subscription.extend(self.outbox) }
+        guard var balancing = self.balancing else { return }
+        if !self.hasVote { self.subscription.extend(self.outbox) }
         // So that no step copies it.
-        self.rest.balancing = nil
+        self.balancing = nil
         // The events that have come meanwhile are taken first.
         var pause = Duration.nanoseconds(1)
         switch balancing.phase {
@@ -43,7 +43,7 @@ extension Node {
             guard self.moveSome(&balancing, width) else { return }
             pause = Self.balanceInterval
         }
-        self.rest.balancing = balancing
+        self.balancing = balancing
         self.outbox.setTimer(.balance, after: pause)
     }
 
@@ -73,7 +73,7 @@ extension Node {
         guard self.quorumHistory.isThere else {
             // Nothing arrives now: the time that each may take begins anew.
             for (key, journey) in balancing.underWay {
-                balancing.underWay[key]?.deadline = self.outbox.deadline(after: journey.patience)
+                balancing.underWay[key]?.deadline = self.outbox.deadline(after: journey.timeout)
             }
             return true
         }
@@ -117,10 +117,10 @@ extension Node {
             record.holder?.session.host == move.from, let spec = record.job?.spec,
             self.takes(move.to, spec.placement)
         else { return nil }
-        let patience = spec.stop.grace + Self.journeyLimit
+        let timeout = spec.stop.grace + Self.journeyLimit
         var journey = Balancing.Journey(
-            from: move.from, to: move.to, token: record.token, patience: patience,
-            deadline: self.outbox.deadline(after: patience))
+            from: move.from, to: move.to, token: record.token, timeout: timeout,
+            deadline: self.outbox.deadline(after: timeout))
         self.push(move.key, &journey)
         return journey
     }
@@ -164,8 +164,8 @@ extension Node {
             record.holder.map({ $0.session.host == journey.to }) ?? true
         else { return nil }
         var back = Balancing.Journey(
-            from: journey.to, to: journey.from, token: record.token, patience: journey.patience,
-            deadline: self.outbox.deadline(after: journey.patience))
+            from: journey.to, to: journey.from, token: record.token, timeout: journey.timeout,
+            deadline: self.outbox.deadline(after: journey.timeout))
         back.isReturn = true
         self.push(key, &back)
         return back

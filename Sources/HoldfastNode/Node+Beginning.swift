@@ -46,12 +46,8 @@ extension Node {
     /// Begins to work in the cluster; the host votes once its disk is known to be complete (D4).
     mutating func didForm() {
         guard let configuration = self.configuration else { return }
-        self.entrance.listensSince = self.now.moment
         self.outbox.add(.members(self.membership.members))
-        for id in self.entrance.entering {
-            self.outbox.add(.respond(id, .membership(.done(configuration))))
-        }
-        self.entrance.entering = []
+        self.entrance.didForm(configuration, &self.outbox)
         if self.diskMemory.begin(configuration, &self.outbox) { self.didBeginVoting() }
         self.learnAnew()
         self.outbox.setTimer(.digest, after: self.outbox.randomness.upTo(.milliseconds(300)))
@@ -118,7 +114,7 @@ extension Node {
     private mutating func didBeginVoting() {
         self.takeOver()
         // The others may have answered already; the own disk may hold what no other does any more.
-        if self.stock.taking == nil, self.stock.lastTaken > 0 { self.learnAnew() }
+        if self.stock.wasTaken { self.learnAnew() }
         self.examineSession()
         self.beat()
     }

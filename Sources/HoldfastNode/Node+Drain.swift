@@ -1,15 +1,6 @@
 import HoldfastCore
 import HoldfastRecords
 
-/// Hosts that take no jobs, and services that go to others.
-struct Rest: Sendable {
-    /// Hosts that take no jobs at present.
-    var drained: Set<HostName> = []
-    /// Services of this host of which it was said that they stay, although it is drained.
-    var staying: Set<Key> = []
-    var balancing: Balancing?
-}
-
 /// Hosts that take nothing for a while, and services that go to other hosts (C9).
 extension Node {
     /// A drain is looked at again after at most this: the cluster's time may have changed.
@@ -18,7 +9,7 @@ extension Node {
     private static let clockWait: Int64 = 100
 
     /// Whether this host takes nothing new.
-    var isDrained: Bool { self.rest.drained.contains(self.settings.host) }
+    var isDrained: Bool { self.drains.contains(self.settings.host) }
 
     /// Has a host take no jobs, or take jobs again.
     mutating func drain(_ host: HostName, _ drain: HostRecord.Drain?, _ id: RequestID) {
@@ -61,10 +52,8 @@ extension Node {
         } else {
             self.outbox.timers.cancel(.drain)
         }
-        let changed = drained.symmetricDifference(self.rest.drained).sorted()
+        let changed = self.drains.replace(by: drained)
         guard !changed.isEmpty else { return }
-        self.rest.drained = drained
-        if !self.isDrained { self.rest.staying = [] }
         for host in changed where self.membership.record(of: host)?.isMember != false {
             let isDrained = drained.contains(host)
             self.outbox.observe(
@@ -89,10 +78,7 @@ extension Node {
         guard self.isDrained, let placement = record.job?.spec.placement else { return }
         // mutant c9FitsElsewhere: true
         if self.hasOther(for: placement) { return self.runs.giveUp(key, &self.outbox) }
-        guard self.rest.staying.insert(key).inserted else { return }
-        self.outbox.observe(
-            .stays, key: key, host: self.settings.host, token: record.token,
-            "stays on \(self.settings.host), which takes no jobs: it fits no other host that is up")
+        self.drains.noteStaying(key, record.token, &self.outbox)
     }
 
     /// Whether another host that is up and takes jobs has all required labels.

@@ -85,7 +85,7 @@ extension Node {
 
     /// A quorum was asked for the record of a key, after a value was bound to this holding.
     mutating func didExamine(_ bound: BoundKey, _ outcome: ChangeOutcome) {
-        self.sweeping.examined.remove(bound)
+        self.sweeping.didExamine(bound)
         switch outcome {
         case .refused(_, nil): self.learner.noteSwept(bound)
         case .won(let accepted), .refused(_, let accepted?):
@@ -148,7 +148,7 @@ extension Node {
         if let end = self.chosenEnd(of: record.bindings) {
             self.void(entry, record.token, end)
         } else if let bound = self.unknownHolding(of: record.bindings) {
-            guard self.sweeping.examined.insert(bound).inserted else { return }
+            guard self.sweeping.beginExamining(bound) else { return }
             self.read(.key(bound.key), for: .examineHolding(bound), within: Self.voidTimeout)
         } else if record.bindings.until != nil {
             self.pollExpiry(of: entry, record.token)

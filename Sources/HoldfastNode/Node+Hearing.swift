@@ -3,22 +3,6 @@ import HoldfastPaxos
 import HoldfastRecords
 import HoldfastSessions
 
-/// Who hears of what.
-struct Hearing: Sendable {
-    /// How this host learns what is chosen as long as it has no vote.
-    var subscription = Subscription()
-    /// Whether records are learned that are no news to anybody.
-    var isCatchingUp = false
-    /// Hosts without a vote that this voter tells everything, until when on the monotonic clock.
-    var listeners: [HostName: Int64] = [:]
-    /// Keys that nobody has, with the hosts that this voter has told of them.
-    var offers: [Key: [HostName]] = [:]
-    /// The agent of each host whose heartbeats come, as its guard counts them.
-    var agents: [HostName: UInt64] = [:]
-    /// Users of this voter who wait until it has taken stock, until when on the monotonic clock.
-    var patient: [RequestID: Int64] = [:]
-}
-
 /// Who hears of what (P10).
 ///
 /// Voters know everything. Any other host hears who belongs to the cluster and whose session is open,
@@ -28,15 +12,12 @@ extension Node {
     /// So many hosts are told at first of a key that nobody has.
     private static let offerCount = 3
     private static let offerInterval = Duration.seconds(1)
-    /// How long a user waits at most for a voter that takes stock.
-    private static let patience = Duration.seconds(2)
-    private static let stockInterval = Duration.milliseconds(50)
     /// How many records, and of how many bytes, a voter tells at once.
     private var pageCount: Int { 4 * self.settings.stepLimit }
     private static let pageBytes = 256 * 1024
 
     /// Whether this host keeps all records.
-    var keepsAll: Bool { self.hasVote || self.hearing.subscription.listens(at: self.now) }
+    var keepsAll: Bool { self.hasVote || self.subscription.listens(at: self.now) }
 
     /// Voters that were heard lately; all, where none was.
     private var audibleVoters: [HostName] {
@@ -52,46 +33,31 @@ extension Node {
     /// Finds out what is chosen, because this host has just started, or votes no longer.
     mutating func learnAnew() {
         guard !self.hasVote else { return self.takeStock() }
-        self.hearing.subscription.begin(self.audibleVoters, &self.outbox)
+        self.subscription.begin(self.audibleVoters, &self.outbox)
     }
 
     /// Answers a user once everything is known here that a voter knows.
     mutating func learnAll(_ id: RequestID) {
         guard !self.hasVote else {
-            self.hearing.subscription.extend(self.outbox)
+            self.subscription.extend(self.outbox)
             guard !self.knowsMost else { return self.outbox.add(.respond(id, .known)) }
-            self.hearing.patient[id] = self.outbox.deadline(after: Self.patience)
-            return self.outbox.setTimer(.subscription, within: Self.stockInterval)
+            return self.hearing.putOff(id, &self.outbox)
         }
-        self.hearing.subscription.take(id, within: self.timeout, self.audibleVoters, &self.outbox)
+        self.subscription.take(id, within: self.timeout, self.audibleVoters, &self.outbox)
     }
 
     mutating func subscribeAgain() {
-        self.answerPatient()
-        self.hearing.subscription.askAgain(self.audibleVoters, &self.outbox)
-    }
-
-    /// Answers users who asked this voter for everything before it had taken stock.
-    private mutating func answerPatient() {
-        for (id, expires) in self.hearing.patient.sorted(by: { $0.key < $1.key })
-        where self.knowsMost || self.outbox.hasExpired(expires) {
-            self.hearing.patient[id] = nil
-            // Without a quorum a voter that has just started knows of nothing.
-            let isKnown = self.knowsMost || self.quorum.isThere
-            self.outbox.add(.respond(id, isKnown ? .known : .noQuorum))
-        }
-        guard !self.hearing.patient.isEmpty else { return }
-        self.outbox.setTimer(.subscription, after: Self.stockInterval)
+        self.hearing.answerWaiting(
+            knowsMost: self.knowsMost, hasQuorum: self.quorum.isThere, &self.outbox)
+        self.subscription.askAgain(self.audibleVoters, &self.outbox)
     }
 
     mutating func take(
         _ rows: [Row], before next: LearnerPlace?, for attempt: UInt64, of host: HostName
     ) {
-        guard self.hearing.subscription.awaits(attempt, of: host) else { return }
-        self.hearing.isCatchingUp = true
+        guard self.subscription.beginPage(attempt, of: host) else { return }
         for row in rows { self.hear(row.register, row.accepted) }
-        self.hearing.isCatchingUp = false
-        self.hearing.subscription.took(pageBefore: next, &self.outbox)
+        self.subscription.took(pageBefore: next, &self.outbox)
     }
 
     /// Names what is known here of keys, so that a voter tells what is newer.
@@ -110,7 +76,7 @@ extension Node {
             self.now.moment.holderElapsed(since: known.learned) > self.settings.lease.term,
             !known.record.hosts.contains(self.settings.host), self.runs[key] == nil,
             self.runs.claim(of: key) == nil, !self.locks.concern(key),
-            !self.hearing.subscription.wasAskedFor(key, self.outbox)
+            !self.subscription.wasAskedFor(key, self.outbox)
         else { return false }
         guard known.record.isRunWanted || known.record.isScheduled,
             let job = known.record.job, job.isWanted, self.fitsHere(job.spec.placement)
@@ -153,7 +119,7 @@ extension Node {
         let dropped = registers.filter { self.learner.drop($0) }
         guard !dropped.isEmpty else { return }
         for register in dropped {
-            self.stock.unlearned.cancel(register)
+            self.stock.cancelRead(of: register)
             if let entry = EntryID(register) {
                 self.outbox.timers.cancel(.entry(entry))
             } else if let key = try? Key(register.key) {
@@ -172,7 +138,7 @@ extension Node {
         _ attempt: UInt64, ofAll: Bool, after place: LearnerPlace?, to host: HostName
     ) {
         guard self.mayVote, self.knowsMost else { return }
-        if ofAll { self.noteListener(host) }
+        if ofAll { self.hearing.noteListener(host, self.outbox) }
         let page = self.learner.page(
             after: place, for: ofAll ? nil : host, count: self.pageCount, bytes: Self.pageBytes)
         self.outbox.send(.known(attempt: attempt, page.rows, next: page.next), to: host)
@@ -180,24 +146,10 @@ extension Node {
 
     /// Whether this voter knows what is chosen: one that has just started, or come to vote, doesn't.
     var knowsMost: Bool {
-        guard self.stock.taking != nil else { return true }
+        guard self.stock.isTaking else { return true }
         // Without a quorum no stocktaking ends.
         let needed = self.quorum.isThere ? 0.9 : 0.5
         return Double(self.learner.count) >= needed * Double(self.acceptor.count)
-    }
-
-    /// Goes on to tell a host everything for a while.
-    mutating func noteListener(_ host: HostName) {
-        self.hearing.listeners[host] = self.outbox.deadline(after: Subscription.span)
-    }
-
-    /// Tells the hosts that listen of a record that has just become known.
-    mutating func tellListeners(_ register: RegisterID, _ accepted: Accepted) {
-        guard !self.hearing.listeners.isEmpty, register.concernsFew else { return }
-        self.hearing.listeners = self.hearing.listeners.filter { !self.outbox.hasExpired($0.value) }
-        for host in self.hearing.listeners.keys.sorted() {
-            self.outbox.sendSoon(.chosen(register, accepted), to: host)
-        }
     }
 
     /// What a host is to know of some buckets.
@@ -205,10 +157,10 @@ extension Node {
         in buckets: [UInt8], to host: HostName, naming known: [KnownBallot], isAnswer: Bool
     ) -> [KnownBallot] {
         // Who listens to everything compares by hashes, and only answers with names.
-        if !isAnswer { self.hearing.listeners[host] = nil }
+        if !isAnswer { self.hearing.forgetListener(host) }
         let isTold =
             !self.hasVote || self.configuration?.voter(host) != nil
-            || self.hearing.listeners[host] != nil
+            || self.hearing.isListener(host)
             || buckets.allSatisfy { Learner.commonBuckets.contains(Int($0)) }
         guard !isTold else { return self.known(in: buckets) }
         let own = self.learner.registers(concerning: host).prefix(Limits.inventoryCount).filter {
@@ -222,15 +174,10 @@ extension Node {
         }
     }
 
-    /// Notes who speaks for a host: a new agent knows nothing of what the last one was offered.
+    /// Offers keys anew to a host that another agent speaks for.
     mutating func noteAgent(_ number: UInt64, of host: HostName) {
-        guard self.hearing.agents.updateValue(number, forKey: host) != number,
-            self.configuration?.voter(host) == nil
-        else { return }
-        let offers = self.hearing.offers.filter { !$0.value.contains(host) }
-        guard offers.count < self.hearing.offers.count else { return }
-        self.hearing.offers = offers
-        self.look(at: .keys)
+        let hasVote = self.configuration?.voter(host) != nil
+        if self.hearing.noteAgent(number, of: host, hasVote: hasVote) { self.look(at: .keys) }
     }
 
     // MARK: Keys that nobody has (C6)
@@ -251,10 +198,7 @@ extension Node {
         let hosts = order.prefix(Self.offerCount << Int(seconds)).filter {
             self.configuration?.voter($0) == nil
         }
-        guard !hosts.isEmpty else { return }
-        self.hearing.offers[key] = hosts
-        let waited = Duration.milliseconds(max(0, waited.wholeNanoseconds / 1_000_000))
-        for host in hosts { self.outbox.send(.offered(key, accepted, waited: waited), to: host) }
+        self.hearing.offer(key, accepted, to: hosts, waited: waited, &self.outbox)
     }
 
     /// Looks again soon at a key that nobody has taken.
@@ -276,10 +220,7 @@ extension Node {
 
     /// Tells those that were offered a key what has become of it.
     mutating func tellOffered(_ key: Key, before told: [HostName]) {
-        let register = RegisterID.key(key)
-        guard !told.isEmpty, let accepted = self.learner.value(of: register) else { return }
-        for host in told where self.hearing.offers[key]?.contains(host) != true {
-            self.outbox.send(.chosen(register, accepted), to: host)
-        }
+        guard let accepted = self.learner.value(of: .key(key)) else { return }
+        self.hearing.tell(told, of: key, accepted, &self.outbox)
     }
 }

@@ -130,7 +130,7 @@ extension Node {
 
     /// Those of them that take jobs.
     package var candidates: [Ranking.Candidate] {
-        self.presentHosts.filter { !self.rest.drained.contains($0.host) }
+        self.presentHosts.filter { !self.drains.contains($0.host) }
     }
 
     /// Tries again to free a key whose run has ended, and looks at the key again.

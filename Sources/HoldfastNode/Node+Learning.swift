@@ -26,7 +26,7 @@ extension Node {
             return self.learn(register, accepted)
         }
         // X3 °: the voters' bases differ, so it may be one that was written just now.
-        if !self.sweeping.gone.contains(register) { self.readSoon(register) }
+        if !self.sweeping.isGone(register) { self.readSoon(register) }
     }
 
     /// Takes in a record that is chosen.
@@ -50,23 +50,23 @@ extension Node {
         let news = self.learner.learn(
             register, own == accepted ? own ?? accepted : accepted, at: moment ?? self.now.moment)
         if let known = self.learner.ballot(of: register) {
-            if own.map({ $0.ballot <= known }) ?? true { self.stock.unlearned.cancel(register) }
+            if own.map({ $0.ballot <= known }) ?? true { self.stock.cancelRead(of: register) }
             if own.map({ $0.ballot < known }) ?? true { self.noteMissing(register) }
         }
         guard let news else { return }
         self.outbox.add(.learned(news))
-        self.tellListeners(register, accepted)
+        self.hearing.tellListeners(register, accepted, &self.outbox)
         switch news {
         case .key(let key, let before, let now):
             // What others have known for long is no news, nor what this host knew before its start.
             if before != nil
-                || self.keepsAll && !self.hearing.isCatchingUp && self.knowsMost
+                || self.keepsAll && !self.subscription.isCatchingUp && self.knowsMost
                     && now.record.last == nil
             {
                 self.narrate(key, before, now.record)
             }
             self.noteSchedule(key, now.record)
-            let told = self.hearing.offers.removeValue(forKey: key)
+            let told = self.hearing.withdrawOffer(of: key)
             self.reconcile(key)
             if let told { self.tellOffered(key, before: told) }
             self.reconcileEntries(boundTo: key)
@@ -125,9 +125,7 @@ extension Node {
         guard !self.hasVote else {
             return self.outbox.send(.digest(self.learner.digest), to: other)
         }
-        if self.hearing.subscription.listens(at: self.now),
-            let source = self.hearing.subscription.source
-        {
+        if self.subscription.listens(at: self.now), let source = self.subscription.source {
             guard self.isHeard(source) else { return self.learnAnew() }
             // This also has the voter go on to tell everything.
             return self.outbox.send(.digest(self.learner.digest), to: source)
@@ -139,7 +137,9 @@ extension Node {
     mutating func compare(_ digest: [UInt64], from host: HostName) {
         let isWhole = digest.count == Learner.bucketCount
         guard isWhole || digest.count == Learner.commonBuckets.count else { return }
-        if self.hasVote, isWhole, self.configuration?.voter(host) == nil { self.noteListener(host) }
+        if self.hasVote, isWhole, self.configuration?.voter(host) == nil {
+            self.hearing.noteListener(host, self.outbox)
+        }
         let differing = digest.indices.filter { digest[$0] != self.learner.digest[$0] }
         guard !differing.isEmpty else { return }
         // A bucket that is too large for a message may differ for long. The first one is chosen at
@@ -194,7 +194,7 @@ extension Node {
                 isBehind = true
                 continue
             }
-            if self.sweeping.gone.contains(entry.register) {
+            if self.sweeping.isGone(entry.register) {
                 forgotten.append(entry.register)
             } else {
                 self.readSoon(entry.register)
@@ -225,10 +225,9 @@ extension Node {
         // the time.
         let due = self.outbox.deadline(after: Self.rereadDelay)
         for _ in 0..<Self.rescanBatch {
-            guard let register = self.stock.unlearned.pop(at: self.now.moment.monotonic) else {
+            guard let register = self.stock.nextRead(at: self.now.moment, again: due) else {
                 return
             }
-            self.stock.unlearned.set(register, due: due)
             self.read(register, for: .learn, within: .seconds(2))
         }
         // More registers are due: they are read once these may have been answered.
@@ -237,7 +236,7 @@ extension Node {
 
     /// Reads a register for what is chosen there, when it is its turn.
     mutating func readSoon(_ register: RegisterID) {
-        self.stock.unlearned.set(register, due: self.now.moment.monotonic)
+        self.stock.read(register, due: self.now.moment.monotonic)
         if self.outbox.timers.isSet(.rescan) { self.outbox.setTimer(.rescan, after: .zero) }
     }
 

@@ -3,18 +3,6 @@ import HoldfastPaxos
 import HoldfastRecords
 import HoldfastSessions
 
-/// How hosts come into the cluster, and this one too.
-struct Entrance: Sendable {
-    /// Hosts that are being let in, by the question.
-    var admissions: [RequestID: Admission] = [:]
-    /// Who asked this host to enter a cluster, or to form one.
-    var entering: [RequestID] = []
-    /// Since when this process has belonged to a cluster.
-    var listensSince: Moment?
-    /// When this host was removed from the cluster, by the cluster's time.
-    var removed: WallTime?
-}
-
 /// Hosts come, go, and rest.
 extension Node {
     /// The voters, and where this host votes itself all others: whom it tells what all should know.
@@ -63,10 +51,7 @@ extension Node {
 
     /// The others say that this host was removed.
     mutating func wasRemoved(_ since: WallTime) {
-        guard self.entrance.removed == nil else { return }
-        self.entrance.removed = since
-        self.outbox.observe(
-            .hostRemoved, host: self.settings.host, "this host was removed from the cluster")
+        self.entrance.wasRemoved(self.settings.host, since: since, &self.outbox)
     }
 
     private mutating func narrate(_ host: HostName, _ before: HostRecord?, _ now: HostRecord) {
@@ -97,7 +82,7 @@ extension Node {
             host: self.settings.host, acceptor: self.membership.acceptor)
         var configuration = ClusterConfiguration.first(
             name: name, voters: [voter], term: self.settings.lease.term, seats: 3)
-        if let longest = self.rescue.restoredLongest {
+        if let longest = self.entrance.restoredLongest {
             // R4: as after a loss, with the backup as all that is left.
             configuration.longest = max(longest, configuration.longest)
             configuration = configuration.recovered(
@@ -108,7 +93,7 @@ extension Node {
         let member = Member(
             host: voter.host, acceptor: voter.acceptor, address: self.settings.address)
         self.begin(with: configuration, [member])
-        self.entrance.entering.append(id)
+        self.entrance.answerOnceFormed(id)
         self.outbox.observe(.hostAdmitted, host: voter.host, "makes the cluster \(name)")
     }
 
@@ -118,7 +103,7 @@ extension Node {
             return self.refuse(id, .belongs(to: self.configuration?.name ?? ""))
         }
         if rows.isEmpty, longest == nil { self.forgetRows() }
-        self.rescue.restoredLongest = longest
+        self.entrance.didRestore(longest: longest)
         if let (writes, number) = self.acceptor.copy(rows) { self.write(writes, number: number) }
         self.outbox.add(.respond(id, .membership(.restored)))
     }
@@ -142,7 +127,7 @@ extension Node {
             self.forgetRows()
             self.begin(with: welcome.configuration, welcome.members)
         }
-        self.entrance.entering.append(id)
+        self.entrance.answerOnceFormed(id)
     }
 
     /// Takes over who belongs to the cluster by now: all that this host knew may have been replaced
@@ -184,7 +169,7 @@ extension Node {
     /// Lets a host in.
     mutating func admit(_ admission: Admission, _ id: RequestID) {
         if let refusal = self.objection(to: admission) { return self.refuse(id, refusal) }
-        self.entrance.admissions[id] = admission
+        self.entrance.keep(admission, for: id)
         self.submit(
             .host(
                 .admit(
@@ -264,13 +249,13 @@ extension Node {
     /// Has this many hosts vote, or exactly these.
     mutating func setSeats(_ seats: Int, _ hosts: [HostName], _ id: RequestID) {
         guard let configuration = self.configuration else { return }
-        guard self.votes.change == nil else { return self.refuse(id, .busy) }
+        guard self.votes.next == nil else { return self.refuse(id, .busy) }
         guard self.hasListened else { return self.refuse(id, .hasJustStarted) }
         guard self.quorum.isThere else {
             return self.outbox.add(.respond(id, .membership(.noQuorum)))
         }
         // Whoever could not take a seat some time ago may be well again.
-        self.votes.unfit = [:]
+        self.votes.forgive()
         let candidates = self.electoralCandidates
         if let unknown = hosts.first(where: { host in
             !candidates.contains { $0.voter.host == host }
@@ -297,7 +282,7 @@ extension Node {
 
     /// A host's record has, or has not, the change that a user asked for.
     mutating func didChangeHost(_ id: RequestID, _ outcome: ChangeOutcome) {
-        let admission = self.entrance.admissions.removeValue(forKey: id)
+        let admission = self.entrance.takeAdmission(for: id)
         guard let configuration = self.configuration else { return }
         let answer: MembershipOutcome
         switch outcome {
@@ -326,7 +311,7 @@ extension Node {
         }
         var admission = admission
         admission.replaces = nil
-        self.entrance.admissions[id] = admission
+        self.entrance.keep(admission, for: id)
         self.submit(
             .host(
                 .remove(

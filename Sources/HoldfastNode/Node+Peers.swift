@@ -164,7 +164,7 @@ extension Node {
         case .relay(let bytes): self.outbox.add(.relayed(bytes, from: host))
         case .recall(let attempt): self.diskMemory.answer(attempt, to: host, &self.outbox)
         case .recalled(let attempt): self.peerAnswered(attempt, host)
-        case .forgetful: self.votes.forgetful[host] = self.directory(of: host)
+        case .forgetful: self.votes.noteForgetful(self.directory(of: host), of: host)
         case .clock(let wall, let zones, let wantsAnswer):
             self.hear(wall, zones, wantsAnswer: wantsAnswer, from: host)
         case .whichKeys(let attempt, let last):
@@ -231,8 +231,7 @@ extension Node {
                 self.entryVoter.didAccept(record, over: before, of: register, at: self.now.moment)
             }
             if self.learner.ballot(of: register).map({ $0 < proposal.ballot }) ?? true {
-                self.stock.unlearned.set(
-                    register, due: self.outbox.deadline(after: Self.rescanDelay))
+                self.stock.read(register, due: self.outbox.deadline(after: Self.rescanDelay))
             }
         }
         // M1 °: a successor that is accepted here counts only once it is chosen.

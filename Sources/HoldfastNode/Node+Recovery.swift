@@ -3,15 +3,6 @@ import HoldfastPaxos
 import HoldfastRecords
 import HoldfastSessions
 
-/// The way on after a majority was lost, or with a backup.
-struct Rescue: Sendable {
-    var recovery: Node.Recovery?
-    /// Since when this voter waits for the leases of lost ones to end.
-    var began: Moment?
-    /// The longest lease of the cluster whose backup this host has taken; `nil`: none.
-    var restoredLongest: Duration?
-}
-
 /// The way on after a majority was lost for good (R1 to R3).
 ///
 /// One voter goes on alone with what is left, as a new cluster that names the old one. It waits until
@@ -19,14 +10,6 @@ struct Rescue: Sendable {
 extension Node {
     /// Ballots, and so tokens, go on by so much higher: the lost voters may have counted on.
     private static let leap = Limits.recoveryLeap
-
-    /// A recovery that waits for the rows of the other voters that are left.
-    struct Recovery: Sendable {
-        let lost: [ClusterConfiguration.Voter]
-        let survivors: [HostName]
-        let request: RequestID
-        let expires: Int64
-    }
 
     /// Gives up hosts without which no majority can be had.
     mutating func recover(without lost: [HostName], _ id: RequestID) {
@@ -40,12 +23,10 @@ extension Node {
         let seats = self.membership.members.filter { lost.contains($0.host) }.map {
             ClusterConfiguration.Voter(host: $0.host, acceptor: $0.acceptor)
         }
-        self.rescue.recovery = Recovery(
-            lost: seats, survivors: survivors, request: id,
-            expires: self.outbox.deadline(after: self.settings.requestTimeout))
-        self.handover.succession = Succession(version: configuration.version, isSource: true)
-        self.handover.copyingEnds = self.outbox.deadline(after: self.settings.requestTimeout)
-        self.outbox.setTimer(.recovery, after: self.settings.requestTimeout)
+        let timeout = self.settings.requestTimeout
+        self.rescue.begin(without: seats, beside: survivors, id, within: timeout, &self.outbox)
+        self.handover.beginCopying(of: configuration.version, isSource: true)
+        self.handover.copyAhead(for: timeout, self.outbox)
         self.askSources()
         self.considerRecovery()
     }
@@ -83,17 +64,16 @@ extension Node {
         else { return }
         guard !self.outbox.hasExpired(recovery.expires) else {
             let missing = recovery.survivors.first ?? self.settings.host
-            return self.endRecovery(.isSilent(missing))
+            return self.rescue.giveUp(.isSilent(missing), &self.outbox)
         }
         guard let rows = self.handover.succession?.rows(ofAll: recovery.survivors) else { return }
         // One of the lost may have come back meanwhile.
         let lost = recovery.lost.map(\.host)
         if let refusal = self.objection(toRecoveryWithout: lost, configuration) {
-            return self.endRecovery(refusal)
+            return self.rescue.giveUp(refusal, &self.outbox)
         }
-        self.rescue.recovery = nil
-        self.handover.succession = nil
-        self.outbox.timers.cancel(.recovery)
+        self.rescue.didCollect(&self.outbox)
+        self.handover.endCopying()
         let next = configuration.recovered(
             by: voter, without: recovery.lost, nonce: self.outbox.randomness.nextIdentifier())
         // One transaction: what was copied is no vote of the old cluster.
@@ -105,15 +85,8 @@ extension Node {
         self.outbox.add(.respond(recovery.request, .membership(.done(next))))
     }
 
-    /// Gives a recovery up, and says why.
-    mutating func endRecovery(_ refusal: MembershipRefusal) {
-        guard let recovery = self.rescue.recovery else { return }
-        self.rescue.recovery = nil
-        self.refuse(recovery.request, refusal)
-    }
-
-    mutating func tendRecovery() {
-        if self.rescue.recovery != nil { self.considerRecovery() } else { self.endWait() }
+    mutating func goOnRecovering() {
+        if self.rescue.isCollecting { self.considerRecovery() } else { self.endWait() }
     }
 
     // MARK: Waiting (R2)
@@ -128,24 +101,16 @@ extension Node {
     /// Ends the wait once every lease is over that a lost voter may have given.
     mutating func endWait() {
         guard let configuration = self.configuration, self.isRecovering,
-            self.handover.goingOn == nil,
-            self.diskMemory.mayVote
+            !self.handover.isGoingOn, self.diskMemory.mayVote,
+            let began = self.rescue.wait(for: configuration.longest, &self.outbox)
         else { return }
-        let began = self.rescue.began ?? self.now.moment
-        self.rescue.began = began
-        let left = configuration.longest - self.now.moment.voterElapsed(since: began)
-        // mutant r2Waits: true
-        guard left <= .zero else {
-            return self.outbox.setTimer(.recovery, after: left + .milliseconds(1))
-        }
-        // mutant r2WaitsEachTime: began
-        self.rescue.began = nil
         // mutant r1Leap: 0
         let leap = Self.leap
         let (writes, number) = self.acceptor.goOn(
             to: configuration.version, taking: [], dropping: [],
             ceiling: self.acceptor.highestCounter + leap)
-        self.handover.goingOn = GoingOn(write: number, sessions: nil, swept: [], began: began)
+        self.handover.goOn(
+            with: Handover.GoingOn(write: number, sessions: nil, swept: [], began: began))
         self.write(writes, number: number)
     }
 

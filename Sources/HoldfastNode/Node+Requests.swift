@@ -23,7 +23,7 @@ extension Node {
             // mutant p10CacheIsNoRead:
             //   if let known = self.learner.keys[key] {
             //       return self.outbox.add(.respond(id, .chosen(known.record))) }
-            if !self.hasVote { self.hearing.subscription.note(key, self.outbox) }
+            if !self.hasVote { self.subscription.note(key, self.outbox) }
             self.read(.key(key), for: .request(id), within: self.timeout)
         case .change(let key, .declare(let spec)) where spec.schedule != nil:
             self.declareScheduled(spec, key, id)

@@ -212,7 +212,7 @@ extension Node {
     }
 
     /// The voters that this host has copy ahead, to propose them next (M11).
-    package var preparedConfiguration: ClusterConfiguration? { self.votes.change?.next }
+    package var preparedConfiguration: ClusterConfiguration? { self.votes.next }
 
     /// What is known to be chosen: for lists, hints and `--stale` (P10).
     package var knowledge: Learner { self.learner }

@@ -11,17 +11,6 @@ import HoldfastPaxos
 extension Node {
     /// How many registers a page names: as many as are learned in a few milliseconds.
     private var pageCount: Int { 4 * self.settings.stepLimit }
-    /// A page that no majority has answered is asked for again after this.
-    private static let stockRetry = Duration.milliseconds(300)
-    /// After so many rounds without an answer, the other hosts are taken for a version that can't
-    /// answer.
-    private static let stockRounds = 10
-    /// The least time between two comparisons, where there are too many registers for the digests.
-    private static let stockInterval = Duration.seconds(60)
-    /// While so many wait to be read, no more are looked for.
-    private static let unlearnedLimit = 4096
-    /// A record that is missing here is given this long to come by itself.
-    private static let missingDelay = Duration.seconds(1)
     private static let repairInterval = Duration.milliseconds(500)
     private static let repairPause = Duration.milliseconds(20)
     private static let repairBatch = 32
@@ -32,33 +21,12 @@ extension Node {
     ///   users who wait, and knows most of it.
     mutating func takeStock(pause: Duration = .nanoseconds(1)) {
         // mutant c2RecordsAreScanned: return
-        self.stock.lastTaken = self.now.moment.monotonic
-        self.stock.taking = Stocktaking(
-            attempt: self.outbox.nextNumber(), last: nil, pause: pause)
-        self.askForBallots()
+        self.stock.begin(pause: pause, self.configuration, &self.outbox)
     }
 
     /// Takes stock because two hosts differ in more registers than they can tell each other.
     mutating func takeStockOfMany() {
-        guard self.stock.taking == nil, self.hasVote,
-            self.now.moment.monotonic - self.stock.lastTaken > Self.stockInterval.wholeNanoseconds
-        else { return }
-        self.takeStock()
-    }
-
-    private mutating func askForBallots() {
-        guard var stocktaking = self.stock.taking else { return }
-        stocktaking.rounds += 1
-        self.stock.taking = stocktaking
-        self.outbox.setTimer(.stocktaking, after: Self.stockRetry)
-        for voter in self.configuration?.voters ?? []
-        where stocktaking.pages[voter.host] == nil
-            && (!stocktaking.isAlone || voter.host == self.settings.host)
-        {
-            self.outbox.send(
-                .whichBallots(attempt: stocktaking.attempt, after: stocktaking.last),
-                to: voter.host)
-        }
+        if self.hasVote, self.stock.isOld(at: self.now.moment) { self.takeStock() }
     }
 
     /// Answers as a voter.
@@ -82,55 +50,31 @@ extension Node {
     mutating func ballotsTold(
         _ attempt: UInt64, _ ballots: [HeldBallot], isEnd: Bool, by host: HostName
     ) {
-        guard let configuration = self.configuration, self.stock.taking?.attempt == attempt,
-            isEnd || !ballots.isEmpty
-        else { return }
-        self.stock.taking?.pages[host] = Stocktaking.Page(ballots: ballots, isEnd: isEnd)
-        if self.hasEnoughPages(configuration) { self.compareBallots() }
-    }
-
-    private func hasEnoughPages(_ configuration: ClusterConfiguration) -> Bool {
-        guard let stocktaking = self.stock.taking else { return false }
-        return stocktaking.isAlone
-            ? stocktaking.pages[self.settings.host] != nil
-            : stocktaking.pages.count >= configuration.majority
+        guard let majority = self.configuration?.majority else { return }
+        let page = Stocktaking.Page(ballots: ballots, isEnd: isEnd)
+        if self.stock.take(page, for: attempt, of: host, majority: majority) {
+            self.compareBallots(majority: majority)
+        }
     }
 
     /// No majority has answered yet, or too much waited to be read.
     mutating func takeStockAgain() {
-        guard let stocktaking = self.stock.taking, let configuration = self.configuration else {
-            return
-        }
-        if stocktaking.rounds >= Self.stockRounds, self.quorum.isThere, self.mayVote {
-            self.stock.taking?.isAlone = true
-        }
-        if self.hasEnoughPages(configuration) {
-            self.compareBallots()
-        } else {
-            self.askForBallots()
+        guard let configuration = self.configuration else { return }
+        let mayBeAlone = self.quorum.isThere && self.mayVote
+        if self.stock.askAgain(configuration, mayBeAlone: mayBeAlone, &self.outbox) {
+            self.compareBallots(majority: configuration.majority)
         }
     }
 
-    private mutating func compareBallots() {
-        guard var stocktaking = self.stock.taking, let configuration = self.configuration else {
-            return
-        }
-        guard self.stock.unlearned.count < Self.unlearnedLimit else {
-            return self.outbox.setTimer(.stocktaking, after: Self.stockRetry)
-        }
-        let (registers, reach) = stocktaking.tally()
-        stocktaking.attempt = self.outbox.nextNumber()
-        stocktaking.last = reach
-        stocktaking.pages = [:]
-        stocktaking.rounds = 0
-        self.stock.taking = reach == nil ? nil : stocktaking
+    private mutating func compareBallots(majority: Int) {
+        guard let (registers, pause) = self.stock.turnPage(&self.outbox) else { return }
         for (register, ballots) in registers {
-            self.compare(ballots, of: register, majority: configuration.majority)
+            self.compare(ballots, of: register, majority: majority)
         }
-        guard reach != nil else { return self.outbox.timers.cancel(.stocktaking) }
+        guard let pause else { return self.outbox.timers.cancel(.stocktaking) }
         // The next page comes in a step of its own: a host that is alone answers itself within the
         // same one.
-        self.outbox.setTimer(.stocktaking, after: stocktaking.pause)
+        self.outbox.setTimer(.stocktaking, after: pause)
     }
 
     private mutating func compare(
@@ -157,12 +101,7 @@ extension Node {
     mutating func noteMissing(_ register: RegisterID) {
         guard self.hasVote else { return }
         // mutant c2RecordsAreScanned: return
-        // The record may be on its way; and where changes never end, the next one brings a newer
-        // record.
-        self.stock.missing.set(register, due: self.outbox.deadline(after: Self.missingDelay))
-        if !self.outbox.timers.isSet(.repair) {
-            self.outbox.setTimer(.repair, after: Self.missingDelay)
-        }
+        self.stock.noteMissing(register, &self.outbox)
     }
 
     /// Has what is missing here written once more, under a ballot that this voter can accept.
@@ -171,7 +110,7 @@ extension Node {
     mutating func repair() {
         var count = 0
         while count < Self.repairBatch,
-            let register = self.stock.missing.pop(at: self.now.moment.monotonic)
+            let register = self.stock.nextMissing(at: self.now.moment)
         {
             count += 1
             guard let known = self.learner.ballot(of: register),
@@ -187,7 +126,7 @@ extension Node {
                 to: self.acceptor.promisedCounter(of: register), at: register)
             self.submit(.rewrite, to: register, for: .learn, within: .seconds(2))
         }
-        guard self.stock.missing.count > 0 else { return }
+        guard self.stock.hasMissing else { return }
         self.outbox.setTimer(
             .repair, after: count < Self.repairBatch ? Self.repairInterval : Self.repairPause)
     }

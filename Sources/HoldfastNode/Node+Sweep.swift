@@ -2,38 +2,15 @@ import HoldfastCore
 import HoldfastPaxos
 import HoldfastRecords
 
-/// What was deleted, and is being forgotten.
-struct Sweeping: Sendable {
-    /// Registers that were swept, and are yet to be taken off the disk.
-    var toDrop: [RegisterID] = []
-    /// When there may be another sweep, on the monotonic clock.
-    var next: Int64?
-    /// Whether the last sweep was large: the next one takes what is left, however little that is.
-    var isUnfinished = false
-    /// Registers that no majority has, though others hand them on (X3).
-    var gone: Set<RegisterID> = []
-    /// Holdings to which values are bound, and whose records are being looked for.
-    var examined: Set<BoundKey> = []
-}
-
 /// Forgets the records of what was deleted (X1 to X3).
 ///
 /// They are forgotten by a change to the same voters: each leaves out what it knows to be chosen and
 /// empty, and no late message of the version before can bring it back.
 extension Node {
-    /// How many deleted registers one step takes off the disk.
-    private static let sweepBatch = 256
-    /// So many are forgotten with one change; the next follows soon.
-    private static let sweepLimit = 4096
-    private static let nextSweep = Duration.seconds(10)
-    private static let sweepPause = Duration.milliseconds(20)
-
     /// The change to the same voters, if there is so much to forget that it is worth one.
     var sweep: ClusterConfiguration? {
         guard let configuration = self.configuration, !configuration.voters.isEmpty,
-            self.learner.empty.count > (self.sweeping.isUnfinished ? 0 : self.settings.sweepCount),
-            self.learner.empty.count * 4 > self.learner.count,
-            self.sweeping.next.map({ self.outbox.hasExpired($0) }) ?? true
+            self.sweeping.isDue(self.learner, self.settings, self.outbox)
         else { return nil }
         return configuration.next(voters: configuration.voters, seats: configuration.seats)
     }
@@ -44,7 +21,7 @@ extension Node {
     /// - Returns: Empty records, at most so many as one step can forget.
     func swept(over rows: [Row]) -> [RegisterID] {
         let newer = Set(rows.map(\.register))
-        return self.learner.empty.keys(after: nil, limit: Self.sweepLimit).filter { register in
+        return self.learner.empty.keys(after: nil, limit: Sweeping.limit).filter { register in
             // X1 °: only a record that is known to be chosen at that very ballot.
             // mutant x1ChosenAtThatBallot:
             //   !newer.contains(register) && !self.isReferredTo(register)
@@ -65,33 +42,25 @@ extension Node {
     ///
     /// An agent that ends before has some of it once more, which does no harm.
     mutating func forgetSwept(_ registers: [RegisterID]) {
-        self.sweeping.isUnfinished = registers.count >= Self.sweepLimit / 2
+        self.sweeping.didSweep(registers, interval: self.settings.sweepInterval, self.outbox)
         guard !registers.isEmpty else { return }
-        self.sweeping.next = self.outbox.deadline(
-            after: self.sweeping.isUnfinished ? Self.nextSweep : self.settings.sweepInterval)
-        self.sweeping.toDrop += registers
         self.forget(registers)
         self.dropSwept()
     }
 
     mutating func dropSwept() {
-        let batch = self.sweeping.toDrop.suffix(Self.sweepBatch)
-        self.sweeping.toDrop.removeLast(batch.count)
+        let batch = self.sweeping.takeBatch(&self.outbox)
         // One that was written anew meanwhile stays.
         let writes = batch.filter { self.acceptor.acceptedBallot(of: $0) == nil }
             .map { DurableWrite.dropped($0) }
         if !writes.isEmpty { self.write(writes, number: self.acceptor.nextWrite()) }
-        if !self.sweeping.toDrop.isEmpty { self.outbox.setTimer(.sweep, after: Self.sweepPause) }
     }
 
     /// Forgets what is known of these, which was deleted.
     mutating func forget(_ registers: [RegisterID]) {
         let forgotten = registers.filter { self.learner.forget($0) }
         guard !forgotten.isEmpty else { return }
-        for register in forgotten {
-            self.stock.unlearned.cancel(register)
-            self.stock.missing.cancel(register)
-        }
+        for register in forgotten { self.stock.forget(register) }
         self.proposals.forget(swept: forgotten, self.localView, &self.outbox)
         self.outbox.add(.forgotten(forgotten))
     }
@@ -101,9 +70,8 @@ extension Node {
     /// A voter that slept through a sweep, or knew too little then, has such registers left.
     mutating func noteNothing(at register: RegisterID) {
         guard self.mayVote else { return }
-        self.stock.unlearned.cancel(register)
-        if self.sweeping.gone.count >= Self.sweepLimit { self.sweeping.gone = [] }
-        self.sweeping.gone.insert(register)
+        self.stock.cancelRead(of: register)
+        self.sweeping.noteGone(register)
         guard let own = self.acceptor.read(register).accepted, self.acceptor.isCopy(own),
             Self.isEmpty(register, own.value)
         else { return }

@@ -179,7 +179,7 @@ extension Node {
     private mutating func offerTicks(_ key: Key, _ record: KeyRecord) {
         guard let job = record.job, job.isWanted, self.mayOffer(key),
             // A message may be lost.
-            self.hearing.offers[key] == nil || self.outbox.randomness.next() % 8 == 0
+            !self.hearing.isOffered(key) || self.outbox.randomness.next() % 8 == 0
         else { return }
         let order = Ranking.order(
             self.candidates, for: key, placement: job.spec.placement, last: record.last)

@@ -3,46 +3,19 @@ import HoldfastPaxos
 import HoldfastRecords
 import HoldfastSessions
 
-/// The way from one configuration to the next, as far as this host has come.
-struct Handover: Sendable {
-    var succession: Succession?
-    /// When this host stops to copy ahead, on the monotonic clock.
-    var copyingEnds: Int64 = 0
-    /// What is being written down before this voter votes under the next version.
-    var goingOn: Node.GoingOn?
-    /// The voters of the newest version that are known to have gone on to it.
-    var successors: Set<HostName> = []
-}
-
 /// From one configuration to the next.
 ///
 ///     serving ──a newer one is known──▶ sealing ──on disk──▶ sealed ──rows are here──▶ serving
 ///
 /// Nobody leads the change: each voter of the next version takes over the rows by itself.
 extension Node {
-    /// How often the voters before are asked for their rows, where they don't answer.
-    private static let questionInterval = Duration.milliseconds(50)
     /// How long a host goes on to copy ahead after it was last asked to.
     private static let copyingSpan = Duration.seconds(5)
     /// Each page of a stocktaking keeps everything else waiting for some milliseconds.
     private static let stockPause = Duration.milliseconds(20)
     private static let pageBytes = 64 * 1024
-    /// Between two pages that are copied ahead: users come first.
-    private static let copyingPause = Duration.milliseconds(20)
     /// What came since the last question goes into one message, if it fits.
     private static let newsBytes = 512 * 1024
-
-    /// What a voter goes on with, once it is on disk.
-    struct GoingOn: Sendable {
-        let write: UInt64
-        /// The sessions that were taken over, where all voters are those of before (M8).
-        let sessions: [HostName: SessionRecord]?
-        let swept: [RegisterID]
-        /// Registers that others have swept while this voter was away.
-        var dropped: [RegisterID] = []
-        /// Since when this voter has answered nothing; `nil`: since it is on disk.
-        var began: Moment?
-    }
 
     /// Whether this host's acceptor answers anything (D4, M4, M5).
     var mayVote: Bool { self.diskMemory.mayVote && self.isServing }
@@ -51,7 +24,7 @@ extension Node {
     private var isServing: Bool {
         guard let configuration = self.configuration else { return false }
         // mutant m4SealedIsSilent: self.acceptor.serving.version > 0
-        return !self.membership.isSealing && self.handover.goingOn == nil
+        return !self.membership.isSealing && !self.handover.isGoingOn
             && self.acceptor.serving.version == configuration.version
             && self.isVoter(of: configuration.voters)
     }
@@ -65,8 +38,7 @@ extension Node {
     var hasSuccessors: Bool {
         guard let configuration = self.configuration else { return false }
         if configuration.before.isEmpty { return !self.isRecovering }
-        // mutant m11KeptForMajority: !self.handover.successors.isEmpty
-        if self.handover.successors.count >= configuration.majority { return true }
+        if self.handover.hasSuccessors(in: configuration) { return true }
         guard case .serving(let lease) = self.session.phase else { return false }
         return lease.renewed != nil
     }
@@ -121,12 +93,12 @@ extension Node {
             .votersChanged, host: self.settings.host,
             "version \(configuration.version): "
                 + configuration.voters.map(\.host.text).joined(separator: ", "))
-        // mutant m8CountsFromGoingOn: do { self.rescue.began = self.now.moment }
-        self.handover.successors = []
+        // mutant m8CountsFromGoingOn: do { self.rescue.beginWait(at: self.now.moment) }
+        self.handover.didSeal()
         self.closingPolls = Polls()
         self.expiryPolls = Polls()
-        self.stock.taking = nil
-        self.endRecovery(.overtaken(configuration))
+        self.stock.abandon()
+        self.rescue.giveUp(.overtaken(configuration), &self.outbox)
         self.session.goOn(with: configuration)
         self.diskMemory.beginAnew(&self.outbox)
         self.listMembers()
@@ -155,22 +127,21 @@ extension Node {
     mutating func takeOver() {
         guard let configuration = self.configuration else { return }
         guard self.isVoter(of: configuration.voters) else {
-            self.hearing.offers = [:]
-            self.hearing.subscription.begin(
-                configuration.voters.map(\.host), &self.outbox)
-            self.handover.succession = nil
+            self.hearing.withdrawOffers()
+            self.subscription.begin(configuration.voters.map(\.host), &self.outbox)
+            self.handover.endCopying()
             self.outbox.timers.cancel(.succession)
             self.voter = SessionVoter(
                 records: [:], started: self.now.moment, term: configuration.longest)
             return
         }
-        guard self.acceptor.serving.version < configuration.version, self.handover.goingOn == nil
+        guard self.acceptor.serving.version < configuration.version, !self.handover.isGoingOn
         else {
             return
         }
         guard !self.isRecovering else { return self.endWait() }
         self.beginCopying(of: configuration.version - 1)
-        self.handover.succession?.finish(voterCount: configuration.before.count)
+        self.handover.finishCopying(for: configuration)
         self.askSources()
         self.considerGoingOn()
     }
@@ -184,7 +155,7 @@ extension Node {
         let isSource =
             self.acceptor.serving.version == version
             && configuration.isSource(self.ownSeat, serving: version)
-        self.handover.succession = Succession(version: version, isSource: isSource)
+        self.handover.beginCopying(of: version, isSource: isSource)
         guard !isSource else { return }
         // mutant m5OldRowsGo: ()
         self.copy(.beginsAnew([]))
@@ -196,7 +167,7 @@ extension Node {
             self.diskMemory.mayVote, !self.isVoter(of: configuration.voters) || self.isServing
         else { return }
         self.beginCopying(of: configuration.version)
-        self.handover.copyingEnds = self.outbox.deadline(after: Self.copyingSpan)
+        self.handover.copyAhead(for: Self.copyingSpan, self.outbox)
         if !self.outbox.timers.isSet(.succession) { self.askSources() }
         // What waits for the disk would keep the next configuration waiting as well.
         let isWritten =
@@ -209,31 +180,8 @@ extension Node {
     }
 
     mutating func askSources() {
-        guard let configuration = self.configuration, let succession = self.handover.succession
-        else {
-            return
-        }
-        if !succession.isFinal, self.outbox.hasExpired(self.handover.copyingEnds) { return }
-        self.outbox.setTimer(.succession, after: Self.questionInterval)
-        self.handover.succession?.noteRound()
-        let voters = configuration.voters + (succession.isFinal ? configuration.before : [])
-        for host in Set(voters.map(\.host)).sorted()
-        where host != self.settings.host && !succession.isWaiting(for: host) {
-            self.ask(host)
-        }
-    }
-
-    mutating func ask(_ source: HostName) {
-        let number = self.outbox.nextNumber()
-        guard let question = self.handover.succession?.question(to: source, number: number) else {
-            return
-        }
-        guard self.rescue.recovery != nil,
-            case .fetch(let attempt, let life, let since, let last, _) = question
-        else { return self.outbox.send(question, to: source) }
-        self.outbox.send(
-            .fetch(attempt: attempt, life: life, since: since, after: last, isRecovery: true),
-            to: source)
+        self.handover.askSources(
+            self.configuration, isRecovery: self.rescue.isCollecting, &self.outbox)
     }
 
     /// Hands out what this acceptor holds.
@@ -248,7 +196,7 @@ extension Node {
         // R1: without a majority nobody can ask what the others have seen.
         // mutant m10ForgetfulIsNoSource: true
         guard self.diskMemory.mayVote || isRecovery && !self.diskMemory.hasForgotten,
-            self.handover.goingOn == nil, !self.membership.isSealing,
+            !self.handover.isGoingOn, !self.membership.isSealing,
             configuration.isSource(self.ownSeat, serving: serving)
         else { return }
         let isSame = life == self.settings.incarnation
@@ -281,22 +229,16 @@ extension Node {
     ) {
         guard let configuration = self.configuration else { return }
         self.backups.take(page, for: attempt, of: host, &self.outbox)
-        guard var succession = self.handover.succession, succession.awaits(attempt, of: host) else {
-            return
-        }
-        let hasGoneOn = succession.isFinal && serving == configuration.version
-        guard hasGoneOn || serving == succession.version else { return }
-        self.handover.succession = nil
-        let copying = succession.take(page, of: host, life: life, hasGoneOn: hasGoneOn) {
-            self.acceptor.acceptedBallot(of: $0)
-        }
-        self.handover.succession = succession
-        if !succession.isSource { self.copy(copying) }
+        guard self.handover.succession?.awaits(attempt, of: host) == true,
+            let copying = self.handover.take(
+                page, of: host, life: life, serving: serving, newest: configuration.version,
+                beside: self.acceptor)
+        else { return }
+        if self.handover.succession?.isSource == false { self.copy(copying) }
         self.considerGoingOn()
         self.considerRecovery()
         guard page.last != nil || copying == .beginsAnew([]) else { return }
-        guard self.handover.succession?.isFinal == false else { return self.ask(host) }
-        self.outbox.setTimer(.copying(host), after: Self.copyingPause)
+        self.handover.askForMore(host, isRecovery: self.rescue.isCollecting, &self.outbox)
     }
 
     private mutating func copy(_ copying: Succession.Copying) {
@@ -315,7 +257,7 @@ extension Node {
     /// Begins to vote under the newest version, once the rows of enough voters before are here.
     mutating func considerGoingOn() {
         // M10: who may have forgotten its votes doesn't go on.
-        guard let configuration = self.configuration, self.handover.goingOn == nil,
+        guard let configuration = self.configuration, !self.handover.isGoingOn,
             // mutant m10ForgetfulStays: true
             self.diskMemory.mayVote, !self.membership.isSealing,
             let estate = self.handover.succession?.estate(of: configuration.before)
@@ -334,11 +276,12 @@ extension Node {
         let (writes, number) = self.acceptor.goOn(
             to: configuration.version, taking: rows, dropping: dropped, sweeping: swept,
             ceiling: estate.ceiling)
-        self.handover.succession = nil
+        self.handover.endCopying()
         self.outbox.timers.cancel(.succession)
-        self.handover.goingOn = GoingOn(
-            write: number, sessions: isSame ? Self.sessions(in: rows) : nil, swept: swept,
-            dropped: dropped)
+        self.handover.goOn(
+            with: Handover.GoingOn(
+                write: number, sessions: isSame ? Self.sessions(in: rows) : nil, swept: swept,
+                dropped: dropped))
         self.write(writes, number: number)
     }
 
@@ -353,9 +296,8 @@ extension Node {
     }
 
     /// What this voter begins with is on disk: it is one that has just restarted (P5, M8).
-    mutating func didGoOn(_ goingOn: GoingOn) {
+    mutating func didGoOn(_ goingOn: Handover.GoingOn) {
         guard let configuration = self.configuration else { return }
-        self.handover.goingOn = nil
         if let sessions = goingOn.sessions {
             // mutant m6ClosingAmongTheSame: ()
             self.voter.goOn(with: sessions)
@@ -370,7 +312,6 @@ extension Node {
                 term: max(self.settings.lease.term, configuration.longest))
             self.entryVoter = EntryVoter(started: self.now.moment)
         }
-        self.sweeping.gone = []
         self.forgetSwept(goingOn.swept)
         // X3: what is known here of records that others have swept is handed on to nobody.
         self.forget(
@@ -387,7 +328,7 @@ extension Node {
         for host in self.hosts {
             self.outbox.send(self.goneOn, to: host)
         }
-        self.hearing.subscription.end(&self.outbox)
+        self.subscription.end(&self.outbox)
         // The next sweep comes within seconds, and has it begin anew.
         self.takeStock(pause: Self.stockPause * (self.sweeping.isUnfinished ? 25 : 1))
         self.checkVoters()
@@ -405,9 +346,7 @@ extension Node {
             configuration.voter(host) != nil
         else { return }
         self.proposals.passAll(base)
-        guard self.handover.successors.insert(host).inserted,
-            self.handover.successors.count == configuration.majority
-        else { return }
+        guard self.handover.wentOn(host, to: configuration) else { return }
         self.beat()
         self.askNewVoters()
         let facts = self.proposals.hurry(self.localView, &self.outbox)

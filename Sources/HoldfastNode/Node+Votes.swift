@@ -3,53 +3,26 @@ import HoldfastPaxos
 import HoldfastRecords
 import HoldfastSessions
 
-/// A change of the voters that this host sees to.
-struct Votes: Sendable {
-    var change: Node.VoteChange?
-    /// Until when hosts get no seat that could not take one, on the monotonic clock.
-    var unfit: [HostName: Int64] = [:]
-    /// Data directories that have forgotten something, by their hosts.
-    var forgetful: [HostName: AcceptorID] = [:]
-}
-
 /// Who votes: the seats follow the hosts that there are.
 ///
 /// Any voter may propose a change; the register of the successor decides (M1).
 extension Node {
     private static let interval = Duration.seconds(1)
-    private static let changeInterval = Duration.milliseconds(20)
-    /// How long the next voters may take to copy everything ahead.
-    private static let changeLimit = Duration.seconds(60)
     /// In one of so many looks another voter than the first acts.
     private static let turns: UInt64 = 10
-    private static let aheadSpan = Duration.seconds(1)
-    /// For so long a host that could not copy everything counts as down.
-    private static let unfitSpan = Duration.seconds(300)
     /// For so long a host that has joined may take until it is up.
     private static let comingSpan = Duration.seconds(60)
-
-    /// A change of the voters that this host prepares.
-    struct VoteChange: Sendable {
-        let attempt: UInt64
-        let next: ClusterConfiguration
-        /// Until when the word of a host counts that it lacks little, on the monotonic clock.
-        var ahead: [HostName: Int64] = [:]
-        let expires: Int64
-        var isProposed = false
-        /// Whoever asked for it.
-        var requests: [RequestID] = []
-    }
 
     /// Looks whether other hosts should vote.
     mutating func considerVotes() {
         self.outbox.setTimer(.votes, after: Self.interval)
-        if let change = self.votes.change, self.hasSuccessors,
-            change.next.version <= self.configuration?.version ?? 0
+        if let next = self.votes.next, self.hasSuccessors,
+            next.version <= self.configuration?.version ?? 0
         {
             self.endVoteChange()
         }
         guard let configuration = self.configuration, self.seesToVotes,
-            self.quorumHistory.isThere, self.hasListened, self.votes.change == nil
+            self.quorumHistory.isThere, self.hasListened, self.votes.next == nil
         else { return }
         let voters = Electorate.plan(
             configuration.voters, self.electoralCandidates, seats: configuration.seats)
@@ -88,8 +61,7 @@ extension Node {
 
     /// Whether this host has belonged to the cluster for long enough to know who is up.
     var hasListened: Bool {
-        guard let since = self.entrance.listensSince else { return false }
-        return self.now.moment.voterElapsed(since: since) >= self.silence
+        self.entrance.hasListened(for: self.silence, at: self.now.moment)
     }
 
     /// Whether the session of a host is open, and it is heard.
@@ -117,10 +89,10 @@ extension Node {
             var candidate = Electorate.Candidate(
                 voter: voter,
                 isUp: self.isUp(member.host) && self.hasSource(voter)
-                    && self.votes.unfit[member.host].map { self.outbox.hasExpired($0) } ?? true,
+                    && self.votes.isFit(member.host, self.outbox),
                 isComing: age < Self.comingSpan.wholeNanoseconds / 1_000_000,
                 zone: labels.first { $0.name == "zone" }?.value)
-            candidate.hasForgotten = self.votes.forgetful[member.host] == member.acceptor
+            candidate.hasForgotten = self.votes.hasForgotten(voter)
             return candidate
         }
     }
@@ -135,31 +107,24 @@ extension Node {
     mutating func beginVoteChange(
         to next: ClusterConfiguration, for request: RequestID? = nil
     ) {
-        self.votes.change = VoteChange(
-            attempt: self.outbox.nextNumber(), next: next,
-            expires: self.outbox.deadline(after: Self.changeLimit),
-            requests: [request].compactMap(\.self))
+        self.votes.begin(next, for: request, &self.outbox)
         self.pushVoteChange()
     }
 
     /// Has the next voters copy everything ahead, again and again until they lack little.
     mutating func pushVoteChange() {
-        guard let change = self.votes.change, !change.isProposed else { return }
-        guard self.hasSuccessors || self.outbox.hasExpired(change.expires) else {
-            return self.outbox.setTimer(.voteChange, after: Self.changeInterval)
-        }
-        guard !self.outbox.hasExpired(change.expires),
-            change.next.version == self.configuration.map({ $0.version + 1 }),
+        guard let next = self.votes.next, self.votes.isPreparing else { return }
+        guard !self.votes.hasExpired(self.outbox) else { return self.endVoteChange() }
+        guard self.hasSuccessors else { return self.votes.pushAgainSoon(&self.outbox) }
+        guard next.version == self.configuration.map({ $0.version + 1 }),
             // One of them may have been replaced meanwhile, under the same name.
-            change.next.voters.allSatisfy({
+            next.voters.allSatisfy({
                 self.membership.acceptor(of: $0.host) == $0.acceptor && self.hasSource($0)
             })
         else { return self.endVoteChange() }
-        self.outbox.setTimer(.voteChange, after: Self.changeInterval)
-        self.noteLeaving(change.next)
-        for voter in change.next.voters {
-            self.outbox.send(.copyAhead(attempt: change.attempt), to: voter.host)
-        }
+        self.votes.pushAgainSoon(&self.outbox)
+        self.noteLeaving(next)
+        self.votes.push(&self.outbox)
     }
 
     /// Sees to it that a host which loses its vote still belongs to the cluster.
@@ -180,26 +145,13 @@ extension Node {
     }
 
     mutating func isAhead(_ attempt: UInt64, _ isAhead: Bool, _ host: HostName) {
-        guard var change = self.votes.change, change.attempt == attempt, !change.isProposed else {
-            return
-        }
-        change.ahead[host] = isAhead ? self.outbox.deadline(after: Self.aheadSpan) : nil
-        // One that has said so may have died since.
-        change.ahead = change.ahead.filter { !self.outbox.hasExpired($0.value) }
-        self.votes.change = change
-        let next = change.next
-        guard next.voter(host)?.acceptor == self.membership.acceptor(of: host) else { return }
-        let joiners = next.voters.filter { !next.before.contains($0) }
-        let isKnown = next.before.allSatisfy {
-            next.voter($0.host) != nil || self.membership.record(of: $0.host) != nil
-        }
-        // mutant m11CopiedAhead: true
-        let isReady =
-            joiners.allSatisfy { change.ahead[$0.host] != nil }
-            && change.ahead.count >= next.majority
-        guard isKnown, isReady else { return }
-        self.votes.change?.isProposed = true
-        self.outbox.timers.cancel(.voteChange)
+        guard let next = self.votes.take(attempt, isAhead: isAhead, of: host, self.outbox),
+            next.voter(host)?.acceptor == self.membership.acceptor(of: host),
+            next.before.allSatisfy({
+                next.voter($0.host) != nil || self.membership.record(of: $0.host) != nil
+            })
+        else { return }
+        self.votes.didPropose(&self.outbox)
         self.submit(
             .succession(next), to: .successor, for: .succession,
             within: self.settings.requestTimeout)
@@ -215,34 +167,5 @@ extension Node {
     }
 
     /// Answers whoever asked for the change, which has come about or not.
-    mutating func endVoteChange() {
-        guard let change = self.votes.change else { return }
-        self.votes.change = nil
-        self.outbox.timers.cancel(.voteChange)
-        guard let configuration = self.configuration else { return }
-        let outcome: MembershipOutcome =
-            if configuration == change.next {
-                .done(configuration)
-            } else if configuration.version >= change.next.version {
-                .refused(.overtaken(configuration))
-            } else if change.isProposed {
-                .unknown
-            } else {
-                .refused(.notAhead(self.missing(in: change)))
-            }
-        if case .refused(.notAhead(let hosts)) = outcome {
-            // Another host gets the seat meanwhile.
-            for host in hosts {
-                self.votes.unfit[host] = self.outbox.deadline(after: Self.unfitSpan)
-            }
-        }
-        for request in change.requests {
-            self.outbox.add(.respond(request, .membership(outcome)))
-        }
-    }
-
-    /// The next voters that have not copied everything yet.
-    private func missing(in change: VoteChange) -> [HostName] {
-        change.next.voters.map(\.host).filter { change.ahead[$0] == nil }
-    }
+    mutating func endVoteChange() { self.votes.end(under: self.configuration, &self.outbox) }
 }

@@ -92,8 +92,10 @@ package struct Node: Sendable {
     var keyListings: KeyListings
     var learner: Learner
     /// What is not known for certain of the records that there are.
-    var stock = Stock()
-    /// Who hears of what.
+    var stock: Stock
+    /// How this host learns what is chosen as long as it has no vote.
+    var subscription = Subscription()
+    /// Whom it tells what as a voter.
     var hearing = Hearing()
     /// Keys and entries that are being looked at again.
     var tours = Tours()
@@ -112,13 +114,14 @@ package struct Node: Sendable {
     var entrance = Entrance()
     var votes = Votes()
     /// From one configuration to the next.
-    var handover = Handover()
+    var handover: Handover
     /// What was deleted, and is being forgotten.
     var sweeping = Sweeping()
     /// The way on after too many hosts were lost.
     var rescue = Rescue()
-    /// Hosts that take no jobs, and services that go to others.
-    var rest = Rest()
+    var drains: Drains
+    /// Services that go to other hosts.
+    var balancing: Balancing?
     var backups: Backups
     var snapshots = Snapshots()
     var journal = WriteJournal()
@@ -156,6 +159,9 @@ package struct Node: Sendable {
         self.locks = Locks(settings: settings)
         self.clock = ClusterClock(settings: settings)
         self.keyListings = KeyListings(host: settings.host)
+        self.stock = Stock(host: settings.host)
+        self.handover = Handover(host: settings.host)
+        self.drains = Drains(host: settings.host)
         self.backups = Backups(settings: settings)
         self.voter = SessionVoter(
             records: Self.sessions(of: self.acceptor), started: now.moment,
@@ -286,11 +292,12 @@ package struct Node: Sendable {
         case .subscription: self.subscribeAgain()
         case .repair: self.repair()
         case .succession: self.askSources()
-        case .copying(let host): self.ask(host)
+        case .copying(let host):
+            self.handover.ask(host, isRecovery: self.rescue.isCollecting, &self.outbox)
         case .votes: self.considerVotes()
         case .voteChange: self.pushVoteChange()
         case .sweep: self.dropSwept()
-        case .recovery: self.tendRecovery()
+        case .recovery: self.goOnRecovering()
         case .backup(let id): self.backups.goOn(id, self.configuration, &self.outbox)
         case .snapshot(let number): self.snapshots.end(number, &self.outbox)
         case .drain: self.noteDrains()
@@ -334,11 +341,11 @@ package struct Node: Sendable {
     private mutating func didWrite(through number: UInt64) {
         self.acceptor.didWrite(through: number)
         // Before a newer configuration counts, which was always written later.
-        if let goingOn = self.handover.goingOn, goingOn.write <= number { self.didGoOn(goingOn) }
+        if let goingOn = self.handover.didWrite(through: number) { self.didGoOn(goingOn) }
         let wasFormed = self.configuration != nil
         let isNewer = self.membership.didWrite(through: number, &self.outbox)
         // First: with the newest configuration the way on begins again.
-        if let goingOn = self.handover.goingOn, goingOn.write <= number { self.didGoOn(goingOn) }
+        if let goingOn = self.handover.didWrite(through: number) { self.didGoOn(goingOn) }
         if isNewer {
             if wasFormed { self.didSeal() } else { self.didForm() }
         }

@@ -1,17 +1,6 @@
 import HoldfastCore
 import HoldfastPaxos
 
-/// What this host doesn't know for certain of the records that there are.
-struct Stock: Sendable {
-    /// Registers whose accepted record isn't known to be chosen, by when to read them.
-    var unlearned = TimerQueue<RegisterID>()
-    /// Registers whose chosen record is newer than the accepted one, by when to repair them (P11).
-    var missing = TimerQueue<RegisterID>()
-    var taking: Stocktaking?
-    /// When the last stocktaking began, on the monotonic clock.
-    var lastTaken: Int64 = 0
-}
-
 /// Asks all voters what they have accepted, a page after another (P8).
 struct Stocktaking: Sendable {
     /// What one voter has accepted after `last`.

@@ -24,6 +24,8 @@ struct Subscription: Sendable {
     private(set) var source: HostName?
     /// Whether all records have come.
     private var isWhole = false
+    /// Whether a page is being taken in, whose records are no news to anybody.
+    private(set) var isCatchingUp = false
     private var expires: Int64 = 0
     private var requests: [(id: RequestID, expires: Int64)] = []
     /// Keys that users have asked for, until when they are remembered.
@@ -106,13 +108,17 @@ struct Subscription: Sendable {
         if self.fetch == nil || voters.isEmpty { outbox.setTimer(.subscription, after: Self.retry) }
     }
 
-    /// Whether this is a page that was asked for.
-    func awaits(_ attempt: UInt64, of host: HostName) -> Bool {
-        self.fetch.map { $0.attempt == attempt && $0.voter == host } ?? false
+    /// Begins to take a page in.
+    ///
+    /// - Returns: Whether it is one that was asked for.
+    mutating func beginPage(_ attempt: UInt64, of host: HostName) -> Bool {
+        self.isCatchingUp = self.fetch.map { $0.attempt == attempt && $0.voter == host } ?? false
+        return self.isCatchingUp
     }
 
     /// A page was taken in.
     mutating func took(pageBefore next: LearnerPlace?, _ outbox: inout Outbox) {
+        self.isCatchingUp = false
         guard var fetch = self.fetch else { return }
         guard let next else {
             self.fetch = nil

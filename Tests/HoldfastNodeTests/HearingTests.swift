@@ -101,7 +101,7 @@ struct HearingTests {
         #expect(cluster.known(key("new"), on: self.e)?.holder != nil)
 
         // Whoever told it is gone: the next question is answered by another.
-        let source = try #require(cluster.hosts[self.e]?.node?.hearing.subscription.source)
+        let source = try #require(cluster.hosts[self.e]?.node?.subscription.source)
         cluster.crashMachine(source)
         cluster.run(for: .seconds(5))
         let other = try #require(Cluster.names.first { $0 != source })
