@@ -2,21 +2,21 @@ import HoldfastCore
 import HoldfastGuardCore
 import HoldfastLinux
 
-/// What the loop knows of one live run or entry.
+/// What the loop knows of one live run or attachment.
 struct Child {
     let name: RunName
     /// Tells this child's events from late ones of an earlier child in the same slot.
     let generation: UInt32
-    /// The place of the run; a placeholder for an entry without a control group.
+    /// The place of the run; a placeholder for an attachment without a control group.
     var cgroup: ChildCgroup
     let processID: Int32
     let process: OwnedDescriptor
     let stopSignal: Int32
-    /// Set for an entry, which the guard did not start.
-    var entry: Entry?
-    /// Whether an entry leads its process group, so that the whole group belongs to it.
+    /// Set for an attachment, which the guard did not start.
+    var attachment: Attachment?
+    /// Whether an attachment leads its process group, so that the whole group belongs to it.
     var isGroupLeader = false
-    /// The heir that the agent was told of, once an entry's own process has ended; 0 for none.
+    /// The heir that the agent was told of, once an attachment's own process has ended; 0 for none.
     var heir: Int32 = 0
     /// Whether the main process has ended, and was reaped if it is that of a run.
     var hasEnded = false
@@ -39,7 +39,7 @@ struct Child {
         let ranOutOfMemory: Bool
     }
 
-    struct Entry {
+    struct Attachment {
         let nonce: Nonce
         let hold: AttachmentHold
         /// Whether it was granted its lock, so that the sentinel knows of it.
@@ -47,7 +47,7 @@ struct Child {
     }
 
     /// Whether it is held without a control group, apart from the guard's own tree.
-    var isEnteredAlone: Bool { self.entry != nil && self.cgroup.group == nil }
+    var isEnteredAlone: Bool { self.attachment != nil && self.cgroup.group == nil }
 }
 
 /// A place that is made for one launch and never used again.

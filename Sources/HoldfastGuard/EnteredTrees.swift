@@ -2,7 +2,7 @@ import HoldfastCore
 import HoldfastGuardCore
 import HoldfastLinux
 
-/// Holds entries without a control group: the process by its descriptor, and its tree by what a
+/// Holds attachments without a control group: the process by its descriptor, and its tree by what a
 /// look through /proc finds.
 ///
 /// A child that outlives its parent is not found any more (G9 says so: class `group`).
@@ -11,7 +11,7 @@ final class EnteredTrees {
     private static let resume: Int32 = 18
     private static let end: Int32 = 9
 
-    /// The table of all processes, made with the first entry that needs it.
+    /// The table of all processes, made with the first attachment that needs it.
     private var table: ProcessTable?
     private var isFresh = false
 
@@ -26,7 +26,7 @@ final class EnteredTrees {
 
     func signal(_ child: Child, _ number: Int32) {
         if !child.hasEnded { ChildReaper.signal(child.process, number) }
-        guard child.entry?.hold != .processAlone, let table = self.look() else { return }
+        guard child.attachment?.hold != .processAlone, let table = self.look() else { return }
         for index in 0..<table.count where self.isOf(child, index, table) {
             table.signal(index, number)
         }
@@ -43,7 +43,8 @@ final class EnteredTrees {
     /// The state of the tree; `nil` if not all processes can be seen.
     func state(_ child: Child) -> ControlGroup.State? {
         // For a process that only waits for its lock, its tree does not matter.
-        guard let entry = child.entry, entry.isHeld, entry.hold != .processAlone else {
+        guard let attachment = child.attachment, attachment.isHeld, attachment.hold != .processAlone
+        else {
             guard !child.hasEnded else { return [] }
             return ProcessFacts.isQuiet(child.processID) ? [.populated, .frozen] : .populated
         }
@@ -63,7 +64,7 @@ final class EnteredTrees {
         return table
     }
 
-    /// Whether a process is the entry's own, descends from that, or is in the group that it leads.
+    /// Whether a process is the attachment's own, descends from that, or is in the group that it leads.
     private func isOf(_ child: Child, _ start: Int, _ table: ProcessTable) -> Bool {
         let main = child.processID
         if child.isGroupLeader, table[start].group == main { return true }

@@ -27,7 +27,7 @@ extension GuardLoop {
                     self.kernelTimer.disarm()
                 }
             case .end: self.hasEnded = true
-            case .entry(let effect): self.perform(effect)
+            case .attachment(let effect): self.perform(effect)
             }
         }
     }
@@ -41,7 +41,7 @@ extension GuardLoop {
         switch report {
         case .launched(let name, _), .exited(let name, _): self.pipes[name]
         case .hello, .adopted, .renewed, .refused, .launchFailed, .revoked, .retired, .fenced,
-            .ending, .entry:
+            .ending, .attachment:
             nil
         }
     }
@@ -229,7 +229,7 @@ extension GuardLoop {
         self.children[slot] = nil
         self.poller.remove(child.cgroup.group?.events ?? -1)
         if let number = child.process.number { self.poller.remove(number) }
-        if child.entry != nil {
+        if child.attachment != nil {
             self.endWatch(child)
             // Nobody else would thaw the process, which goes on without its lock.
             if child.isPaused { self.setFrozen(child, false) }
@@ -246,7 +246,7 @@ extension GuardLoop {
     }
 
     private func reap(_ slot: Int) {
-        guard self.child(slot)?.entry == nil else { return self.noteEntryEnd(slot) }
+        guard self.child(slot)?.attachment == nil else { return self.noteAttachmentEnd(slot) }
         guard let child = self.child(slot), !child.hasEnded,
             let status = ChildReaper.reap(child.process)
         else { return }
@@ -338,7 +338,7 @@ extension GuardLoop {
         self.areEscapesDue = false
         self.tree.beginRound()
         for slot in self.children.indices {
-            guard let child = self.child(slot), child.isPaused, child.entry == nil,
+            guard let child = self.child(slot), child.isPaused, child.attachment == nil,
                 self.tree.hasEscaped(child)
             else { continue }
             self.children[slot]?.hasEscaped = true
@@ -377,7 +377,7 @@ extension GuardLoop {
     private var slotsOfMains: [Int32: Int] {
         var slots: [Int32: Int] = [:]
         for (slot, child) in self.children.enumerated() {
-            if let child, child.entry == nil, !child.hasEnded { slots[child.processID] = slot }
+            if let child, child.attachment == nil, !child.hasEnded { slots[child.processID] = slot }
         }
         return slots
     }
@@ -401,7 +401,7 @@ extension GuardLoop {
         else { return }
         let isEmpty = !state.contains(.populated)
         if isEmpty, child.hasEnded {
-            guard child.entry != nil else { return self.awaitProof(slot) }
+            guard child.attachment != nil else { return self.awaitProof(slot) }
             self.perform(self.machine.receive(.emptied(slot: slot), at: Clocks.read()))
         } else if isEmpty || child.awaitsFrozen, self.hasStrayed(child) {
             self.tellStrayed(slot)

@@ -5,7 +5,7 @@ import HoldfastLinux
 /// Heirs: once the first process of a tree that holds a lock has ended, the agent is told of
 /// another one that lives, so that people can find the holder.
 ///
-/// Only entries with a control group have heirs, because the group lists its processes.
+/// Only attachments with a control group have heirs, because the group lists its processes.
 extension GuardLoop {
     /// How often heirs are checked for being alive.
     static let heirPeriod = Duration.seconds(1)
@@ -32,7 +32,7 @@ extension GuardLoop {
         let count = self.children.count
         for step in 0..<count {
             let slot = (self.nextHeir + step) % count
-            guard let child = self.child(slot), child.hasEnded, child.entry?.isHeld == true,
+            guard let child = self.child(slot), child.hasEnded, child.attachment?.isHeld == true,
                 let group = child.cgroup.group
             else { continue }
             self.heirsSeenAt = start
@@ -52,6 +52,6 @@ extension GuardLoop {
         self.children[slot]?.heir = heir
         self.perform(
             self.machine.receive(
-                .entry(.inherited(slot: slot, processID: heir)), at: Clocks.read()))
+                .attachment(.inherited(slot: slot, processID: heir)), at: Clocks.read()))
     }
 }

@@ -89,17 +89,17 @@ extension GuardLoop {
             try self.poller.add(sentinel.socket, Source.data(.sentinel))
         }
         for (child, live) in zip(saved.children, self.machine.liveRuns) {
-            let inherited = try Child(inheriting: child, live.run, live.entry)
+            let inherited = try Child(inheriting: child, live.run, live.attachment)
             while self.children.count <= child.slot { self.children.append(nil) }
             self.children[child.slot] = inherited
-            if inherited.entry == nil { self.tree.admit(inherited) }
+            if inherited.attachment == nil { self.tree.admit(inherited) }
             if inherited.isEnteredAlone { try self.entered.prepare() }
             try self.watch(inherited, in: child.slot)
-            guard inherited.entry != nil, inherited.hasEnded else { continue }
+            guard inherited.attachment != nil, inherited.hasEnded else { continue }
             self.heirsSeenAt = Clocks.read()
             // The last image may have been replaced before it told its machine.
             let ended = AttachmentEvent.mainEnded(slot: child.slot, isEmpty: false)
-            self.perform(self.machine.receive(.entry(ended), at: Clocks.read()))
+            self.perform(self.machine.receive(.attachment(ended), at: Clocks.read()))
         }
         for pipe in saved.pipes {
             self.pipes[pipe.name] = try InheritedDescriptor.adoptPipe(pipe.descriptor)
@@ -117,15 +117,15 @@ extension Child {
             origin: self.cgroup.origin, process: self.process.number ?? -1,
             stopSignal: self.stopSignal, hasEnded: self.hasEnded, isKilled: self.isKilled,
             awaitsFrozen: self.awaitsFrozen, isPaused: self.isPaused,
-            isGroupLeader: self.isGroupLeader, hold: self.entry?.hold)
+            isGroupLeader: self.isGroupLeader, hold: self.attachment?.hold)
     }
 
     init(
-        inheriting saved: SavedGuard.Child, _ run: LiveRun, _ entry: Nonce?
+        inheriting saved: SavedGuard.Child, _ run: LiveRun, _ attachment: Nonce?
     ) throws(SystemCallFailure) {
-        // The process of an entry may be a child of the guard or of anybody else.
+        // The process of an attachment may be a child of the guard or of anybody else.
         let process = try InheritedDescriptor.adoptProcess(
-            saved.process, isChild: entry == nil ? !saved.hasEnded : nil)
+            saved.process, isChild: attachment == nil ? !saved.hasEnded : nil)
         var group: ControlGroup?
         if let directory = saved.group { group = try ControlGroup.inherit(directory) }
         self.init(
@@ -135,9 +135,9 @@ extension Child {
             processID: run.processID, process: process, stopSignal: saved.stopSignal,
             hasEnded: saved.hasEnded, isKilled: saved.isKilled, awaitsFrozen: saved.awaitsFrozen,
             isPaused: saved.isPaused)
-        guard let entry else { return }
+        guard let attachment else { return }
         self.isGroupLeader = saved.isGroupLeader
-        self.entry = Entry(
-            nonce: entry, hold: saved.hold ?? .processAlone, isHeld: run.name.token > 0)
+        self.attachment = Attachment(
+            nonce: attachment, hold: saved.hold ?? .processAlone, isHeld: run.name.token > 0)
     }
 }

@@ -30,7 +30,7 @@ final class GuardLoop {
     private static let mostPollingPause = Duration.seconds(1)
 
     let tree: any ChildTree
-    /// Entries that are held without a control group.
+    /// Attachments that are held without a control group.
     let entered = EnteredTrees()
     /// The process that ends holders of locks if the guard dies (G4); started with the first of
     /// them.
@@ -45,7 +45,7 @@ final class GuardLoop {
     let listener: PacketListener
     var kernelTimer: KernelTimer
     var machine: GuardMachine
-    /// Live runs and entries, by the machine's slots.
+    /// Live runs and attachments, by the machine's slots.
     var children: [Child?] = []
     /// Reading ends of the output of live runs and kept exits.
     ///

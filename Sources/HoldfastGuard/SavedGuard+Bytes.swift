@@ -87,10 +87,10 @@ extension SavedGuard {
     private func check() throws(SavedGuardError) {
         let live = self.machine.liveRuns
         guard self.children.map(\.slot) == live.map(\.slot) else { throw .inconsistent(.children) }
-        let areEntries = zip(self.children, live).allSatisfy { child, live in
-            (child.hold != nil) == (live.entry != nil)
+        let areAttachments = zip(self.children, live).allSatisfy { child, live in
+            (child.hold != nil) == (live.attachment != nil)
         }
-        guard areEntries else { throw .inconsistent(.children) }
+        guard areAttachments else { throw .inconsistent(.children) }
         let names = self.machine.launchedRunNames + self.machine.keptExitNames
         guard self.pipes.map(\.name) == names.sorted() else { throw .inconsistent(.pipes) }
         guard self.machine.needsKernelTimer == (self.kernelDeadline != nil),
@@ -104,7 +104,7 @@ extension SavedGuard {
             }
         guard isOfTree,
             self.children.allSatisfy({ child in
-                // An entry may be held without a group.
+                // An attachment may be held without a group.
                 (child.group != nil) == hasGroups || child.group == nil && child.hold != nil
             })
         else { throw .inconsistent(.containment) }

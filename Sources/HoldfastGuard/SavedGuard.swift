@@ -12,7 +12,7 @@ package struct SavedGuard: Equatable, Sendable {
         case processes
     }
 
-    /// What the loop knows of a live run or entry, beside the machine.
+    /// What the loop knows of a live run or attachment, beside the machine.
     package struct Child: Equatable, Sendable {
         package var slot: Int
         package var generation: UInt32
@@ -29,7 +29,7 @@ package struct SavedGuard: Equatable, Sendable {
         package var awaitsFrozen: Bool
         package var isPaused: Bool
         package var isGroupLeader: Bool
-        /// Set for an entry only.
+        /// Set for an attachment only.
         package var hold: AttachmentHold?
 
         package init(

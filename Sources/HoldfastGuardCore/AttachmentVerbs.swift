@@ -1,45 +1,45 @@
 package import HoldfastCore
 
-/// What an agent asks about entries: processes that the guard did not start and is to hold.
+/// What an agent asks about attachments: processes that the guard did not start and is to hold.
 ///
-/// An entry has a nonce of its own and comes in once. The guard hardly minds it while it waits for
+/// An attachment has a nonce of its own and comes in once. The guard hardly minds it while it waits for
 /// its key. Once the key is granted, it is under the deadline like any child. After it has left,
 /// nothing can be granted to it: that revokes its token (C8).
 package enum AttachmentRequest: Hashable, Sendable {
     /// Answered by `entered` or `refused`.
     case enter(AttachmentOrder)
-    /// The entry holds its key under this token from now on. Answered by `granted`, or by `denied`
+    /// The attachment holds its key under this token from now on. Answered by `granted`, or by `denied`
     /// where a launch would be refused now (G5).
     case grant(Nonce, epoch: Epoch, Token)
-    /// Nothing is granted to the entry any more. If it waits, it goes free, and without `kills`
+    /// Nothing is granted to the attachment any more. If it waits, it goes free, and without `kills`
     /// also if it holds: it gives back, or was never told that it holds. Otherwise all of it is
-    /// killed first. Answered by `left` once that is done, also where there is no such entry.
+    /// killed first. Answered by `left` once that is done, also where there is no such attachment.
     case leave(Nonce, kills: Bool)
 }
 
-/// What the guard reports of entries.
+/// What the guard reports of attachments.
 package enum AttachmentReport: Hashable, Sendable {
-    /// One entry of the list that follows a hello.
+    /// One attachment of the list that follows a hello.
     ///
-    /// It is also reported when the first process of an entry that holds has ended and its tree
+    /// It is also reported when the first process of an attachment that holds has ended and its tree
     /// holds on, then with the number of another process of that tree.
     case present(PresentAttachment)
     /// The list that follows a hello is complete.
     case listed
     case entered(Nonce, Containment)
-    /// The entry did not come in: its process is inside of one that holds the key, under this
+    /// The attachment did not come in: its process is inside of one that holds the key, under this
     /// token.
     case inside(Nonce, Token)
-    /// The entry did not come in.
+    /// The attachment did not come in.
     case refused(Nonce, AttachmentRefusal)
     case granted(Nonce, Containment)
-    /// The grant is refused, and the entry goes on waiting.
+    /// The grant is refused, and the attachment goes on waiting.
     case denied(Nonce, RefusalReason)
-    /// Nothing of the entry executes under this guard, and nothing will (C8).
+    /// Nothing of the attachment executes under this guard, and nothing will (C8).
     case left(Nonce, AttachmentEnd)
 }
 
-/// How an entry is held.
+/// How an attachment is held.
 package enum AttachmentHold: UInt8, Hashable, Sendable, CaseIterable {
     /// The process and what it starts, in a control group of their own from the beginning. Before
     /// the grant, the process executes nothing of the user's.
@@ -51,7 +51,7 @@ package enum AttachmentHold: UInt8, Hashable, Sendable, CaseIterable {
 }
 
 package struct AttachmentOrder: Hashable, Sendable {
-    package var entry: Nonce
+    package var attachment: Nonce
     package var key: String
     package var processID: Int32
     /// When the process began, in ticks since boot (proc(5), field 22); unique together with its
@@ -63,10 +63,10 @@ package struct AttachmentOrder: Hashable, Sendable {
     package var onDeadline: DeadlineAction
 
     package init(
-        entry: Nonce, key: String, processID: Int32, started: UInt64, hold: AttachmentHold,
+        attachment: Nonce, key: String, processID: Int32, started: UInt64, hold: AttachmentHold,
         stopSignal: Int32 = 15, stopGrace: Duration = .seconds(10), onDeadline: DeadlineAction
     ) {
-        self.entry = entry
+        self.attachment = attachment
         self.key = key
         self.processID = processID
         self.started = started
@@ -78,7 +78,7 @@ package struct AttachmentOrder: Hashable, Sendable {
 }
 
 package struct PresentAttachment: Hashable, Sendable {
-    package var entry: Nonce
+    package var attachment: Nonce
     package var key: String
     /// `nil` as long as it waits.
     package var token: Token?
@@ -87,10 +87,10 @@ package struct PresentAttachment: Hashable, Sendable {
     package var containment: Containment
 
     package init(
-        entry: Nonce, key: String, token: Token?, processID: Int32, hold: AttachmentHold,
+        attachment: Nonce, key: String, token: Token?, processID: Int32, hold: AttachmentHold,
         containment: Containment
     ) {
-        self.entry = entry
+        self.attachment = attachment
         self.key = key
         self.token = token
         self.processID = processID
@@ -109,7 +109,7 @@ package enum AttachmentRefusal: UInt8, Hashable, Sendable, CaseIterable {
     case ending = 4
 }
 
-/// Why an entry left.
+/// Why an attachment left.
 package enum AttachmentEnd: UInt8, Hashable, Sendable, CaseIterable {
     /// Everything of it has ended by itself.
     case itself = 1
@@ -118,11 +118,11 @@ package enum AttachmentEnd: UInt8, Hashable, Sendable, CaseIterable {
     /// The deadline.
     case fenced = 3
     case guardEnding = 4
-    /// There is no such entry.
+    /// There is no such attachment.
     case unknown = 5
 }
 
-/// What happened to an entry, in its slot.
+/// What happened to an attachment, in its slot.
 package enum AttachmentEvent: Hashable, Sendable {
     /// Answers `AttachmentEffect.enter`.
     case entered(slot: Int, Containment)
@@ -131,16 +131,16 @@ package enum AttachmentEvent: Hashable, Sendable {
     /// Answers `AttachmentEffect.grant`.
     case granted(slot: Int, Containment)
     case notGranted(slot: Int, RefusalReason)
-    /// The first process of the entry has ended; `isEmpty`: nothing else is left of its tree.
+    /// The first process of the attachment has ended; `isEmpty`: nothing else is left of its tree.
     case mainEnded(slot: Int, isEmpty: Bool)
     /// After `mainEnded`: this process of its tree lives on.
     case inherited(slot: Int, processID: Int32)
 }
 
-/// What the guard's driver must do about entries; each is answered before anything else.
+/// What the guard's driver must do about attachments; each is answered before anything else.
 package enum AttachmentEffect: Hashable, Sendable {
     case enter(AttachmentOrder, slot: Int)
-    /// Hold the entry as its order says, tell the sentinel of it (G4), and then answer; nothing may
+    /// Hold the attachment as its order says, tell the sentinel of it (G4), and then answer; nothing may
     /// be granted at or after `before`.
     case grant(slot: Int, before: Moment)
 }

@@ -33,7 +33,7 @@ package enum GuardEvent: Hashable, Sendable {
     case machineCopied
     /// SIGTERM.
     case terminated
-    case entry(AttachmentEvent)
+    case attachment(AttachmentEvent)
 }
 
 /// What the guard's driver must do, in this order.
@@ -61,7 +61,7 @@ package enum GuardEffect: Hashable, Sendable {
     case disarmKernelTimer
     /// End the process, with success.
     case end
-    case entry(AttachmentEffect)
+    case attachment(AttachmentEffect)
 }
 
 /// What the deadline path asks of its driver: no payload, so that nothing is allocated.

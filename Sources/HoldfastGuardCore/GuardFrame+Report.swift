@@ -15,7 +15,7 @@ enum ReportVerb: UInt8 {
     case ending = 11
     /// More runs of a hello that does not fit one frame.
     case helloRuns = 12
-    case entry = 13
+    case attachment = 13
     /// An exit with left-overs; only for agents that sent `GuardFrame.greeting`.
     case exitedLeaving = 14
 }
@@ -56,9 +56,9 @@ extension GuardFrame {
         case .retired(let epoch): return [try Self.frame(.retired, epoch)]
         case .fenced(let epoch): return [try Self.frame(.fenced, epoch)]
         case .ending: return [try Self.begin(ReportVerb.ending.rawValue).finished()]
-        case .entry(let report):
-            var writer = Self.begin(ReportVerb.entry.rawValue)
-            try writer.entry(report)
+        case .attachment(let report):
+            var writer = Self.begin(ReportVerb.attachment.rawValue)
+            try writer.attachment(report)
             return [try writer.finished()]
         }
     }

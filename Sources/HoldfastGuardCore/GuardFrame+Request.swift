@@ -10,7 +10,7 @@ extension GuardFrame {
         case revoke = 5
         case acknowledge = 6
         case retire = 7
-        case entry = 8
+        case attachment = 8
         /// A launch whose left-overs are waited for; only for guards that answered `greeting`.
         case launchAwaiting = 9
         /// A launch with attributes; only for guards that answered `attributeGreeting`.
@@ -58,9 +58,9 @@ extension GuardFrame {
             var writer = Self.begin(Verb.retire.rawValue)
             writer.integer(epoch)
             return try writer.finished()
-        case .entry(let request):
-            var writer = Self.begin(Verb.entry.rawValue)
-            try writer.entry(request)
+        case .attachment(let request):
+            var writer = Self.begin(Verb.attachment.rawValue)
+            try writer.attachment(request)
             return try writer.finished()
         }
     }
@@ -89,7 +89,7 @@ extension GuardFrame {
         case .revoke: request = .revoke(try reader.runName())
         case .acknowledge: request = .acknowledge(try reader.runName())
         case .retire: request = .retire(epoch: try reader.integer())
-        case .entry: request = .entry(try reader.entryRequest())
+        case .attachment: request = .attachment(try reader.attachmentRequest())
         }
         try reader.finish()
         return request

@@ -96,7 +96,7 @@ extension GuardRun {
     fileprivate mutating func due(
         _ passed: PassedDeadline, isEnding: Bool, at now: Moment
     ) -> DeadlineAct? {
-        guard self.stop != .killed, !self.isWaitingEntry else { return nil }
+        guard self.stop != .killed, !self.isWaitingAttachment else { return nil }
         switch passed {
         case .hard: return self.passHard(isEnding: isEnding, at: now)
         case .soft(let hard):

@@ -44,10 +44,10 @@ extension GuardMachine {
     /// left the tree.
     mutating func emptied(_ slot: Int, at now: Moment) -> [GuardEffect] {
         guard let run = self.run(in: slot) else { return [] }
-        if run.entry != nil {
+        if run.attachment != nil {
             // mutant g6MainProcess: true
             guard run.hasMainEnded else { return [] }
-            return self.letGo(slot, run.entryEnd) + self.settleState(at: now)
+            return self.letGo(slot, run.attachmentEnd) + self.settleState(at: now)
         }
         guard let end = run.end else { return [] }
         self.vacate(slot)
@@ -88,7 +88,7 @@ extension GuardMachine {
         var effects: [GuardEffect] = [.report(.ending)]
         for slot in self.runs.indices {
             effects +=
-                self.runs[slot]?.isWaitingEntry == true
+                self.runs[slot]?.isWaitingAttachment == true
                 ? self.letGo(slot, .guardEnding) : self.beginStop(slot, .guardEnding, at: now)
         }
         return effects + self.settleState(at: now)
@@ -112,7 +112,7 @@ extension GuardMachine {
         // mutant s11CopyVouchesForNothing: return self.distrustClock(at: now)
         self.isCopy = true
         var effects = [.disconnectAgent] + self.distrustClock(at: now)
-        for slot in self.runs.indices where self.runs[slot]?.isWaitingEntry != true {
+        for slot in self.runs.indices where self.runs[slot]?.isWaitingAttachment != true {
             effects += self.kill(slot, .fenced)
         }
         return effects + self.settleState(at: now)

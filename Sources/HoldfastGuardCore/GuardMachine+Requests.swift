@@ -12,7 +12,7 @@ extension GuardMachine {
         case .revoke(let name): self.revoke(name)
         case .acknowledge(let name): self.acknowledge(name, at: now)
         case .retire(let epoch): self.retire(through: epoch, at: now)
-        case .entry(let request): self.receive(request, at: now)
+        case .attachment(let request): self.receive(request, at: now)
         }
     }
 
@@ -205,7 +205,7 @@ extension GuardMachine {
         }
         self.retiring = max(self.retiring ?? 0, epoch)
         var effects: [GuardEffect] = []
-        for slot in self.runs.indices where self.runs[slot]?.isWaitingEntry != true {
+        for slot in self.runs.indices where self.runs[slot]?.isWaitingAttachment != true {
             effects += self.kill(slot, .fenced)
         }
         return effects + self.settleState(at: now)

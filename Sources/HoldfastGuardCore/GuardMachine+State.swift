@@ -54,16 +54,16 @@ extension GuardMachine {
         try self.checkInvariants()
     }
 
-    /// Indexes the runs by their keys, and the entries by their nonces.
+    /// Indexes the runs by their keys, and the attachments by their nonces.
     private mutating func index() throws(GuardFrameError) {
         for (slot, run) in self.runs.enumerated() {
             guard let run else { continue }
-            if let entry = run.entry {
-                guard self.slotOfEntry.updateValue(slot, forKey: entry.nonce) == nil,
+            if let attachment = run.attachment {
+                guard self.slotOfAttachment.updateValue(slot, forKey: attachment.nonce) == nil,
                     // What was begun is answered before anything is saved.
-                    entry.stage == .waiting || entry.stage == .held
+                    attachment.stage == .waiting || attachment.stage == .held
                 else { throw .invalid(.runs) }
-                if entry.stage == .held { self.heldCount += 1 }
+                if attachment.stage == .held { self.heldCount += 1 }
                 continue
             }
             guard self.slotOfKey.updateValue(slot, forKey: ExactText(run.name.key)) == nil
@@ -76,13 +76,14 @@ extension GuardMachine {
     /// The numbers are those of the machine's invariants.
     private func checkInvariants() throws(GuardFrameError) {
         let live = self.runs.compactMap { run in run }
-        // 1: everything but entries that wait belongs to the session that is served.
+        // 1: everything but attachments that wait belongs to the session that is served.
         guard let served = self.served else {
-            guard live.allSatisfy(\.isWaitingEntry) else { throw .invalid(.runs) }
+            guard live.allSatisfy(\.isWaitingAttachment) else { throw .invalid(.runs) }
             return
         }
         // 2: what was launched can't be launched again.
-        guard live.allSatisfy({ run in run.entry != nil || self.tokens.isUsed(run.name) }) else {
+        guard live.allSatisfy({ run in run.attachment != nil || self.tokens.isUsed(run.name) })
+        else {
             throw .invalid(.token)
         }
         // 3: the kernel's timer is armed as long as anything may execute.
@@ -100,22 +101,22 @@ extension GuardMachine {
         guard isOver else { throw .invalid(.runs) }
     }
 
-    /// The live runs and entries by their places, for the driver, which keeps descriptors for each.
-    package var liveRuns: [(slot: Int, run: LiveRun, entry: Nonce?)] {
+    /// The live runs and attachments by their places, for the driver, which keeps descriptors for each.
+    package var liveRuns: [(slot: Int, run: LiveRun, attachment: Nonce?)] {
         self.runs.enumerated().compactMap { slot, run in
             run.map { run in
-                (slot, LiveRun(name: run.name, processID: run.processID), run.entry?.nonce)
+                (slot, LiveRun(name: run.name, processID: run.processID), run.attachment?.nonce)
             }
         }
     }
 
     /// The live runs that the guard launched: each has a pipe for its output.
     package var launchedRunNames: [RunName] {
-        self.runs.compactMap { run in run?.entry == nil ? run?.name : nil }
+        self.runs.compactMap { run in run?.attachment == nil ? run?.name : nil }
     }
 
     /// The runs whose exits are kept, in their order.
-    package var keptExitNames: [RunName] { self.exits.entries.map { entry in entry.name } }
+    package var keptExitNames: [RunName] { self.exits.entries.map { exit in exit.name } }
 
     /// Whether the kernel is to stand behind the guard now (G4).
     package var needsKernelTimer: Bool { self.isKernelTimerArmed }

@@ -82,8 +82,8 @@ package struct GuardMachine: Hashable, Sendable {
     /// Fixed places, so that the driver keeps descriptors under the same number.
     var runs: [GuardRun?] = []
     var slotOfKey: [ExactText: Int] = [:]
-    var slotOfEntry: [Nonce: Int] = [:]
-    /// Entries that hold something, or are about to.
+    var slotOfAttachment: [Nonce: Int] = [:]
+    /// Attachments that hold something, or are about to.
     var heldCount = 0
     var exits = KeptExits()
     package internal(set) var agentNumber: UInt64 = 0
@@ -99,11 +99,11 @@ package struct GuardMachine: Hashable, Sendable {
         self.settings = settings
     }
 
-    /// Runs and entries that a deadline is for.
+    /// Runs and attachments that a deadline is for.
     package var liveCount: Int { self.slotOfKey.count + self.heldCount }
     /// Everything that takes up a place.
     var placeCount: Int {
-        self.slotOfKey.count + self.slotOfEntry.count + self.exits.entries.count
+        self.slotOfKey.count + self.slotOfAttachment.count + self.exits.entries.count
     }
     package var containment: Containment { self.settings.containment }
     package var incarnation: UInt64 { self.settings.incarnation }
@@ -141,7 +141,7 @@ package struct GuardMachine: Hashable, Sendable {
         case .clockDisrupted: self.distrustClock(at: now)
         case .machineCopied: self.renounce(at: now)
         case .terminated: self.terminate(at: now)
-        case .entry(let event): self.receive(event, at: now)
+        case .attachment(let event): self.receive(event, at: now)
         }
     }
 
@@ -149,7 +149,7 @@ package struct GuardMachine: Hashable, Sendable {
     private mutating func greet() -> [GuardEffect] {
         self.agentNumber += 1
         guard !self.isCopy else { return [.disconnectAgent] }
-        let live = self.runs.compactMap { run in run?.entry == nil ? run : nil }
+        let live = self.runs.compactMap { run in run?.attachment == nil ? run : nil }
             .map { run in LiveRun(name: run.name, processID: run.processID) }
             .sorted { left, right in left.name < right.name }
         let hello = GuardHello(
@@ -164,7 +164,7 @@ package struct GuardMachine: Hashable, Sendable {
         for exit in self.exits.entries {
             effects.append(.report(.exited(exit.name, exit.end)))
         }
-        return effects + self.entryReports
+        return effects + self.attachmentReports
     }
 
     /// The first free place; the array grows when there is none.
@@ -176,10 +176,10 @@ package struct GuardMachine: Hashable, Sendable {
         return slot
     }
 
-    /// Indexes a run by its key, of which it is the only one, and an entry by its nonce.
+    /// Indexes a run by its key, of which it is the only one, and an attachment by its nonce.
     private mutating func find(_ run: GuardRun, in slot: Int) {
-        if let entry = run.entry {
-            self.slotOfEntry[entry.nonce] = slot
+        if let attachment = run.attachment {
+            self.slotOfAttachment[attachment.nonce] = slot
         } else {
             self.slotOfKey[ExactText(run.name.key)] = slot
         }
@@ -189,12 +189,12 @@ package struct GuardMachine: Hashable, Sendable {
     mutating func vacate(_ slot: Int) {
         guard let run = self.run(in: slot) else { return }
         self.runs[slot] = nil
-        guard let entry = run.entry else {
+        guard let attachment = run.attachment else {
             self.slotOfKey[ExactText(run.name.key)] = nil
             return
         }
-        self.slotOfEntry[entry.nonce] = nil
-        if !entry.stage.isWaiting { self.heldCount -= 1 }
+        self.slotOfAttachment[attachment.nonce] = nil
+        if !attachment.stage.isWaiting { self.heldCount -= 1 }
     }
 
     /// The live run in `slot`; `nil` for a late event about one that is gone.

@@ -42,7 +42,7 @@ package struct GuardReportDecoder: Equatable, Sendable {
         case .retired: report = .retired(epoch: try reader.integer())
         case .fenced: report = .fenced(epoch: try reader.integer())
         case .ending: report = .ending
-        case .entry: report = .entry(try reader.entryReport())
+        case .attachment: report = .attachment(try reader.attachmentReport())
         }
         try reader.finish()
         return report

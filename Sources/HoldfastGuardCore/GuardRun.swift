@@ -1,6 +1,6 @@
 import HoldfastCore
 
-/// One live run or entry, from the order to launch or hold it until its whole tree is gone.
+/// One live run or attachment, from the order to launch or hold it until its whole tree is gone.
 struct GuardRun: Hashable, Sendable {
     /// How far the stop sequence has come.
     enum Stop: Hashable, Sendable {
@@ -33,7 +33,7 @@ struct GuardRun: Hashable, Sendable {
         var leftOverCount: UInt32 = 0
     }
 
-    /// An entry has the token 0 as long as it waits.
+    /// An attachment has the token 0 as long as it waits.
     var name: RunName
     let stopGrace: Duration
     let onDeadline: DeadlineAction
@@ -48,14 +48,14 @@ struct GuardRun: Hashable, Sendable {
     ///
     /// That is not saved: the next image of the program searches anew.
     var hasStrayed = false
-    /// How the main process of a launched run has ended; entries have none.
+    /// How the main process of a launched run has ended; attachments have none.
     var mainEnd: MainEnd?
     /// The first thing that the guard did to end it.
     var cause = RunEnd.Cause.itself
     /// Tokens whose revocation is answered when this run is gone, rising (C8).
     var waitingRevocations: [Token] = []
-    /// What is known of an entry; `nil` for what the guard launched.
-    var entry: AttachmentFacts?
+    /// What is known of an attachment; `nil` for what the guard launched.
+    var attachment: AttachmentFacts?
 
     init(_ order: LaunchOrder, at now: Moment) {
         self.init(
@@ -87,14 +87,14 @@ struct GuardRun: Hashable, Sendable {
         return due
     }
 
-    /// Whether it was read back as frozen, or is an entry that only waits (G3).
+    /// Whether it was read back as frozen, or is an attachment that only waits (G3).
     var isQuiet: Bool {
-        guard !self.isWaitingEntry else { return true }
+        guard !self.isWaitingAttachment else { return true }
         guard case .frozen = self.pause else { return false }
         return true
     }
 
-    var hasMainEnded: Bool { self.entry?.hasEnded ?? (self.mainEnd != nil) }
+    var hasMainEnded: Bool { self.attachment?.hasEnded ?? (self.mainEnd != nil) }
 
     /// Notes why it is being ended, unless there is a reason already.
     ///

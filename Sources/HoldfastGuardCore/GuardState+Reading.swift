@@ -69,7 +69,7 @@ extension FrameReader {
         run.cause = try self.value(.cause)
         guard end?.0.cause ?? run.cause == run.cause else { throw .invalid(.cause) }
         run.waitingRevocations = try self.revocations()
-        if try self.flag() { run.entry = try self.entryFacts(version) }
+        if try self.flag() { run.attachment = try self.attachmentFacts(version) }
         // A run with both is over, and would have no place any more.
         guard !wasEmpty || end == nil else { throw .invalid(.runs) }
         return run
@@ -81,7 +81,9 @@ extension FrameReader {
         return end
     }
 
-    private mutating func entryFacts(_ version: UInt8) throws(GuardFrameError) -> AttachmentFacts {
+    private mutating func attachmentFacts(_ version: UInt8) throws(GuardFrameError)
+        -> AttachmentFacts
+    {
         AttachmentFacts(
             nonce: try self.nonce(), hold: try self.value(.action),
             // In version 3 only the driver knew this.

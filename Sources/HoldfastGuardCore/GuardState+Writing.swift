@@ -67,13 +67,13 @@ extension FrameWriter {
         self.integer(run.cause.rawValue)
         self.integer(UInt8(run.waitingRevocations.count))
         for token in run.waitingRevocations { self.integer(token) }
-        self.flag(run.entry != nil)
-        guard let entry = run.entry else { return }
-        self.nonce(entry.nonce)
-        self.integer(entry.hold.rawValue)
-        self.flag(entry.hasEnded)
-        self.integer(entry.stage.rawValue)
-        self.integer(entry.containment.rawValue)
+        self.flag(run.attachment != nil)
+        guard let attachment = run.attachment else { return }
+        self.nonce(attachment.nonce)
+        self.integer(attachment.hold.rawValue)
+        self.flag(attachment.hasEnded)
+        self.integer(attachment.stage.rawValue)
+        self.integer(attachment.containment.rawValue)
     }
 
     private mutating func pause(_ pause: GuardRun.Pause) throws(GuardFrameError) {

@@ -21,7 +21,7 @@ package enum GuardRequest: Hashable, Sendable {
     /// Nothing of this epoch may run again: kill what does, then answer `.retired` (S10).
     case retire(epoch: Epoch)
     /// About a process that the guard did not start.
-    case entry(AttachmentRequest)
+    case attachment(AttachmentRequest)
 }
 
 /// What the guard reports, one frame each.
@@ -50,7 +50,7 @@ package enum GuardReport: Hashable, Sendable {
     /// The guard was told to end (SIGTERM): children get their stop sequence, their exits are
     /// reported, then the present epoch is retired.
     case ending
-    case entry(AttachmentReport)
+    case attachment(AttachmentReport)
 }
 
 /// One attempt to run a key: the key and the token it was launched under.

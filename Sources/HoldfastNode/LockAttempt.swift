@@ -12,7 +12,7 @@ import HoldfastSessions
 /// once. Its place in the record is given back only after it is gone at the guard (C8).
 struct LockAttempt: Equatable, Sendable {
     /// Its place at the guard.
-    enum Entry: Equatable, Sendable {
+    enum Attachment: Equatable, Sendable {
         case absent
         case asked
         case waiting
@@ -57,7 +57,7 @@ struct LockAttempt: Equatable, Sendable {
     /// Who is told; `nil`: nobody.
     var asker: LockID?
     var wish = Wish.lock
-    var entry = Entry.absent
+    var attachment = Attachment.absent
     var place = Place.none
     var containment = Containment.group
     /// The session that has its place in the record, or asks for one.
@@ -80,11 +80,11 @@ struct LockAttempt: Equatable, Sendable {
 
     /// The token under which it holds.
     var token: Token? {
-        if case .held(let token) = self.entry { token } else { nil }
+        if case .held(let token) = self.attachment { token } else { nil }
     }
 
     var isGone: Bool {
-        if case .gone = self.entry { true } else { false }
+        if case .gone = self.attachment { true } else { false }
     }
 
     var isAskedFor: Bool {
@@ -92,11 +92,11 @@ struct LockAttempt: Equatable, Sendable {
     }
 
     /// Whether it waits at the guard, and still wants the lock.
-    var isWaiting: Bool { self.entry == .waiting && self.wish == .lock }
+    var isWaiting: Bool { self.attachment == .waiting && self.wish == .lock }
 
     /// Whether it can go on only with an answer of its guard.
     var awaitsGuard: Bool {
-        switch self.entry {
+        switch self.attachment {
         case .asked, .waiting, .granting: self.wish == .lock
         case .absent, .held, .leaving, .gone: false
         }
@@ -104,7 +104,7 @@ struct LockAttempt: Equatable, Sendable {
 
     /// The token under which it holds, or will once the guard has answered.
     var tokenAtGuard: Token? {
-        if case .granting(let token) = self.entry { token } else { self.token }
+        if case .granting(let token) = self.attachment { token } else { self.token }
     }
 
     /// Whether it holds on without its asker: a tree holds as long as it lives.
@@ -162,16 +162,17 @@ struct LockAttempt: Equatable, Sendable {
 extension LockAttempt {
     /// What an earlier agent had asked for, and the guard still holds (G7).
     init(
-        adopting entry: PresentAttachment, of key: Key, under token: Token, at hello: GuardHello?,
+        adopting attachment: PresentAttachment, of key: Key, under token: Token,
+        at hello: GuardHello?,
         host: HostName
     ) {
         self.init(
             request: LockRequest(
-                key: key, processID: entry.processID, started: 0, hold: entry.hold),
+                key: key, processID: attachment.processID, started: 0, hold: attachment.hold),
             deadline: 0)
-        self.entry = .held(token)
+        self.attachment = .held(token)
         self.place = .named
-        self.containment = entry.containment
+        self.containment = attachment.containment
         self.guardIncarnation = hello?.incarnation
         self.session = hello?.session.map { SessionID(host: host, epoch: $0.epoch) }
     }
@@ -182,7 +183,7 @@ extension LockAttempt {
         _ outcome: ChangeOutcome, isNamed: Bool, hasQuorum: Bool, isLate: Bool
     ) -> Answer {
         let isHeld =
-            switch self.entry {
+            switch self.attachment {
             case .granting, .held: true
             case .absent, .asked, .waiting, .leaving, .gone: false
             }
@@ -215,14 +216,14 @@ extension LockAttempt {
 
 extension LockRequest {
     /// Whether the guard holds the process of this request, for the same key.
-    func isFor(_ entry: PresentAttachment) -> Bool {
-        self.key.text == entry.key && self.processID == entry.processID
+    func isFor(_ attachment: PresentAttachment) -> Bool {
+        self.key.text == attachment.key && self.processID == attachment.processID
     }
 
     /// What the guard is asked for.
     func order(as nonce: Nonce) -> AttachmentOrder {
         AttachmentOrder(
-            entry: nonce, key: self.key.text, processID: self.processID, started: self.started,
+            attachment: nonce, key: self.key.text, processID: self.processID, started: self.started,
             hold: self.hold, stopSignal: self.stopSignal, onDeadline: self.onDeadline)
     }
 }

@@ -14,7 +14,7 @@ extension Locks {
     /// Whether something of this host holds a lock without a control group of its own.
     var hasLooseHolders: Bool {
         self.attempts.contains { attempt in
-            switch attempt.entry {
+            switch attempt.attachment {
             case .granting, .held, .leaving: attempt.isLoose
             case .absent, .asked, .waiting, .gone: false
             }
@@ -40,7 +40,7 @@ extension Locks {
         for nonce in self.attempts.of(key) {
             // The guard takes in what follows a grant after the grant.
             guard let token = self.attempts[nonce]?.tokenAtGuard, isToEnd(token) else { continue }
-            outbox.add(.askGuard(.entry(.leave(nonce, kills: true))))
+            outbox.add(.askGuard(.attachment(.leave(nonce, kills: true))))
         }
     }
 

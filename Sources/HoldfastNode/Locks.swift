@@ -25,7 +25,7 @@ struct Locks: Sendable {
     /// What the guard has listed so far, until its list is complete.
     private var present: [PresentAttachment] = []
     /// Whether the guard has told everything that it holds.
-    private(set) var knowsEntries = false
+    private(set) var knowsAttachments = false
     /// Holdings that are to end with their process, and that the guard has yet to list.
     private var endingWithProcess: Set<Nonce> = []
     /// Places that a record names and no attempt here knows, until they are given back (C2).
@@ -51,9 +51,7 @@ struct Locks: Sendable {
 
     // MARK: Who wants what
 
-    mutating func receive(
-        _ event: LockEvent, _ view: View, _ outbox: inout Outbox
-    ) -> [Fact] {
+    mutating func receive(_ event: LockEvent, _ view: View, _ outbox: inout Outbox) -> [Fact] {
         switch event {
         case .asked(let id, let request): return self.take(request, for: id, view, &outbox)
         case .abandoned(let id):
@@ -73,9 +71,7 @@ struct Locks: Sendable {
         }
     }
 
-    private mutating func giveUp(
-        _ nonce: Nonce, _ view: View, _ outbox: inout Outbox
-    ) -> [Fact] {
+    private mutating func giveUp(_ nonce: Nonce, _ view: View, _ outbox: inout Outbox) -> [Fact] {
         guard self.attempts[nonce]?.holdsByItself == false else { return [] }
         return self.withdraw(nonce, view, &outbox)
     }
@@ -140,9 +136,9 @@ struct Locks: Sendable {
     private mutating func enter(
         _ nonce: Nonce, _ view: View, _ outbox: inout Outbox
     ) -> [Fact] {
-        guard var attempt = self.attempts[nonce], attempt.entry == .absent else { return [] }
-        if self.knowsEntries, self.takeUpEarlier(nonce, &outbox) { return [] }
-        guard let own = view.session, let hello = view.guardHello, self.knowsEntries else {
+        guard var attempt = self.attempts[nonce], attempt.attachment == .absent else { return [] }
+        if self.knowsAttachments, self.takeUpEarlier(nonce, &outbox) { return [] }
+        guard let own = view.session, let hello = view.guardHello, self.knowsAttachments else {
             guard !outbox.hasExpired(attempt.deadline) else {
                 let refusal: LockRefusal = view.guardHello == nil ? .guardAway : .noQuorum
                 return self.refuse(nonce, refusal, view, &outbox)
@@ -153,12 +149,12 @@ struct Locks: Sendable {
         if self.isKeptOut(attempt, view) { return self.refuse(nonce, .drained, view, &outbox) }
         attempt.session = own
         attempt.guardIncarnation = hello.incarnation
-        attempt.entry = .asked
+        attempt.attachment = .asked
         self.attempts[nonce] = attempt
         // A guard that is stopped answers nothing, though its connection lasts.
         outbox.timers.set(.lockAttempt(nonce), due: attempt.deadline)
         let request = attempt.request
-        outbox.add(.askGuard(.entry(.enter(request.order(as: nonce)))))
+        outbox.add(.askGuard(.attachment(.enter(request.order(as: nonce)))))
         // A process that holds alone can't be inside of another holding, so it needs a place in the
         // record whatever the guard says. Nothing is granted before it is in both.
         guard request.hold == .processAlone, !request.needsGroup else { return [] }
@@ -218,13 +214,13 @@ struct Locks: Sendable {
         guard var attempt = self.attempts[nonce] else { return [] }
         if attempt.wish == .lock { attempt.wish = .nothing }
         outbox.timers.cancel(.lockAttempt(nonce))
-        switch attempt.entry {
-        case .absent: attempt.entry = .gone(isProven: true)
+        switch attempt.attachment {
+        case .absent: attempt.attachment = .gone(isProven: true)
         case .asked, .waiting, .granting, .held:
             // Without a guard, this is done when the next one has listed what it holds.
             guard view.guardHello != nil else { break }
-            attempt.entry = .leaving
-            outbox.add(.askGuard(.entry(.leave(nonce, kills: false))))
+            attempt.attachment = .leaving
+            outbox.add(.askGuard(.attachment(.leave(nonce, kills: false))))
         case .leaving, .gone: break
         }
         self.attempts[nonce] = attempt
@@ -245,7 +241,7 @@ struct Locks: Sendable {
         // Other hosts free what a closed session had (C1).
         let now = outbox.now
         let isOver = attempt.session.map { view.known.isOver($0, at: now.moment) } ?? true
-        guard isOver || attempt.entry != .gone(isProven: false) else {
+        guard isOver || attempt.attachment != .gone(isProven: false) else {
             outbox.setTimer(.lockAttempt(nonce), after: Self.retry)
             return []
         }
@@ -303,7 +299,7 @@ struct Locks: Sendable {
         if view.guardHello == nil, attempt.awaitsGuard {
             return self.waitForGuard(nonce, view, &outbox)
         }
-        switch attempt.entry {
+        switch attempt.attachment {
         case .absent: return self.enter(nonce, view, &outbox)
         case .gone: return self.giveBack(nonce, view, &outbox)
         case .asked:
@@ -325,8 +321,8 @@ struct Locks: Sendable {
         case .held where attempt.asker == nil && attempt.request.hold == .processAlone:
             // The process did not come back to this agent, so that nobody could give the lock back.
             self.attempts[nonce]?.wish = .end
-            self.attempts[nonce]?.entry = .leaving
-            outbox.add(.askGuard(.entry(.leave(nonce, kills: true))))
+            self.attempts[nonce]?.attachment = .leaving
+            outbox.add(.askGuard(.attachment(.leave(nonce, kills: true))))
             return []
         case .waiting, .granting, .held, .leaving: return [.changed(attempt.request.key)]
         }
@@ -338,7 +334,7 @@ struct Locks: Sendable {
     mutating func reconcile(
         _ key: Key, _ record: KeyRecord, _ view: View, _ outbox: inout Outbox
     ) -> [Fact] {
-        guard let own = view.session, self.knowsEntries else { return [] }
+        guard let own = view.session, self.knowsAttachments else { return [] }
         let lock = record.lock
         var facts = self.sendAway(key, view, &outbox)
         for holder in lock?.holders ?? [] where holder.place.session == own {
@@ -392,9 +388,9 @@ struct Locks: Sendable {
             outbox.setTimer(.lockAttempt(nonce), within: Self.retry)
             return []
         }
-        self.attempts[nonce]?.entry = .granting(holder.token)
+        self.attempts[nonce]?.attachment = .granting(holder.token)
         outbox.add(
-            .askGuard(.entry(.grant(nonce, epoch: holder.place.session.epoch, holder.token))))
+            .askGuard(.attachment(.grant(nonce, epoch: holder.place.session.epoch, holder.token))))
         return []
     }
 
@@ -422,7 +418,7 @@ struct Locks: Sendable {
         // mutant c2UnknownIsVacated: false
         guard self.revoking[place.nonce] == nil else { return }
         self.revoking[place.nonce] = (key, place.session)
-        outbox.add(.askGuard(.entry(.leave(place.nonce, kills: true))))
+        outbox.add(.askGuard(.attachment(.leave(place.nonce, kills: true))))
     }
 
     // MARK: Trees that outlive their process
@@ -431,7 +427,7 @@ struct Locks: Sendable {
     private mutating func endWithProcess(
         _ nonce: Nonce, _ view: View, _ outbox: inout Outbox
     ) -> [Fact] {
-        guard self.attempts[nonce] != nil || self.knowsEntries else {
+        guard self.attempts[nonce] != nil || self.knowsAttachments else {
             // An earlier agent had it, and the guard has yet to list it.
             guard self.endingWithProcess.count < Limits.runCount else { return [] }
             self.endingWithProcess.insert(nonce)
@@ -472,25 +468,25 @@ struct Locks: Sendable {
         _ report: AttachmentReport, _ view: View, _ outbox: inout Outbox
     ) -> [Fact] {
         switch report {
-        case .present(let entry):
-            if self.knowsEntries {
-                return self.inherit(entry.entry, entry.processID, view, &outbox)
+        case .present(let attachment):
+            if self.knowsAttachments {
+                return self.inherit(attachment.attachment, attachment.processID, view, &outbox)
             }
-            self.present.append(entry)
-        case .listed: return self.reconcileEntries(view, &outbox)
+            self.present.append(attachment)
+        case .listed: return self.reconcileAttachments(view, &outbox)
         case .entered(let nonce, let containment):
             return self.didEnter(nonce, containment, view, &outbox)
         case .inside(let nonce, let token):
-            self.attempts[nonce]?.entry = .gone(isProven: true)
+            self.attempts[nonce]?.attachment = .gone(isProven: true)
             self.tellLast(nonce, .inside(token), &outbox)
             return self.withdraw(nonce, view, &outbox)
         case .refused(let nonce, let refusal):
-            self.attempts[nonce]?.entry = .gone(isProven: true)
+            self.attempts[nonce]?.attachment = .gone(isProven: true)
             return self.refuse(nonce, LockRefusal(refusal), view, &outbox)
         case .granted(let nonce, let containment): self.didGrant(nonce, containment, &outbox)
         case .denied(let nonce, let reason):
-            guard case .granting = self.attempts[nonce]?.entry else { return [] }
-            self.attempts[nonce]?.entry = .waiting
+            guard case .granting = self.attempts[nonce]?.attachment else { return [] }
+            self.attempts[nonce]?.attachment = .waiting
             if reason == .ending { return self.refuse(nonce, .ending, view, &outbox) }
             outbox.setTimer(.lockAttempt(nonce), after: Self.retry)
         case .left(let nonce, let end): return self.didLeave(nonce, end, view, &outbox)
@@ -501,8 +497,8 @@ struct Locks: Sendable {
     private mutating func didEnter(
         _ nonce: Nonce, _ containment: Containment, _ view: View, _ outbox: inout Outbox
     ) -> [Fact] {
-        guard let attempt = self.attempts[nonce], attempt.entry == .asked else { return [] }
-        self.attempts[nonce]?.entry = .waiting
+        guard let attempt = self.attempts[nonce], attempt.attachment == .asked else { return [] }
+        self.attempts[nonce]?.attachment = .waiting
         self.attempts[nonce]?.containment = containment
         guard !attempt.request.needsGroup || containment == .cgroup else {
             return self.refuse(nonce, .notContained, view, &outbox)
@@ -517,9 +513,9 @@ struct Locks: Sendable {
     private mutating func didGrant(
         _ nonce: Nonce, _ containment: Containment, _ outbox: inout Outbox
     ) {
-        guard let attempt = self.attempts[nonce], case .granting(let token) = attempt.entry
+        guard let attempt = self.attempts[nonce], case .granting(let token) = attempt.attachment
         else { return }
-        self.attempts[nonce]?.entry = .held(token)
+        self.attempts[nonce]?.attachment = .held(token)
         self.attempts[nonce]?.containment = containment
         self.tell(attempt.asker, .held(nonce, token, containment), &outbox)
     }
@@ -538,7 +534,7 @@ struct Locks: Sendable {
             ]
         }
         guard let attempt = self.attempts[nonce] else { return [] }
-        self.attempts[nonce]?.entry = .gone(isProven: isProven)
+        self.attempts[nonce]?.attachment = .gone(isProven: isProven)
         if attempt.wish == .lock {
             self.attempts[nonce]?.wish = .nothing
             if attempt.token == nil {
@@ -556,7 +552,7 @@ struct Locks: Sendable {
     /// A guard has said hello: it tells what it holds.
     mutating func beginListing() {
         self.present = []
-        self.knowsEntries = false
+        self.knowsAttachments = false
     }
 
     /// Has attempts that depend on the guard wait for the next one, until a new deadline.
@@ -592,15 +588,15 @@ struct Locks: Sendable {
     }
 
     /// Compares the complete list of what the guard holds with the attempts here.
-    private mutating func reconcileEntries(_ view: View, _ outbox: inout Outbox) -> [Fact] {
+    private mutating func reconcileAttachments(_ view: View, _ outbox: inout Outbox) -> [Fact] {
         guard view.guardHello != nil else { return [] }
-        let entries = self.present
+        let attachments = self.present
         self.present = []
-        self.knowsEntries = true
+        self.knowsAttachments = true
         self.revoking = [:]
         var facts: [Fact] = []
-        for entry in entries { facts += self.reconcile(entry, view, &outbox) }
-        let present = Set(entries.map(\.entry))
+        for attachment in attachments { facts += self.reconcile(attachment, view, &outbox) }
+        let present = Set(attachments.map(\.attachment))
         for nonce in self.attempts.nonces where !present.contains(nonce) {
             facts += self.missAtGuard(nonce, view, &outbox)
         }
@@ -609,47 +605,50 @@ struct Locks: Sendable {
     }
 
     private mutating func reconcile(
-        _ entry: PresentAttachment, _ view: View, _ outbox: inout Outbox
+        _ attachment: PresentAttachment, _ view: View, _ outbox: inout Outbox
     ) -> [Fact] {
-        let nonce = entry.entry
-        guard let attempt = self.attempts[nonce] else { return self.adopt(entry, view, &outbox) }
-        guard attempt.entry != .absent || attempt.request.isFor(entry) else {
+        let nonce = attachment.attachment
+        guard let attempt = self.attempts[nonce] else {
+            return self.adopt(attachment, view, &outbox)
+        }
+        guard attempt.attachment != .absent || attempt.request.isFor(attachment) else {
             // A client has chosen the nonce of what an earlier agent had.
             return self.refuse(nonce, .busy(nil), view, &outbox)
-                + self.adopt(entry, view, &outbox)
+                + self.adopt(attachment, view, &outbox)
         }
         guard attempt.wish == .lock else {
-            self.attempts[nonce]?.entry = .leaving
-            outbox.add(.askGuard(.entry(.leave(nonce, kills: attempt.wish == .end))))
+            self.attempts[nonce]?.attachment = .leaving
+            outbox.add(.askGuard(.attachment(.leave(nonce, kills: attempt.wish == .end))))
             return []
         }
-        guard let token = entry.token else {
-            self.attempts[nonce]?.entry = .waiting
-            return attempt.entry == .asked ? self.acquire(nonce, view, outbox.now) : []
+        guard let token = attachment.token else {
+            self.attempts[nonce]?.attachment = .waiting
+            return attempt.attachment == .asked ? self.acquire(nonce, view, outbox.now) : []
         }
         guard attempt.token == nil else {
-            self.attempts[nonce]?.entry = .held(token)
+            self.attempts[nonce]?.attachment = .held(token)
             return []
         }
-        self.attempts[nonce]?.entry = .granting(token)
-        self.didGrant(nonce, entry.containment, &outbox)
+        self.attempts[nonce]?.attachment = .granting(token)
+        self.didGrant(nonce, attachment.containment, &outbox)
         return []
     }
 
     /// Takes over what an earlier agent had (G7); a process that only waited asks again.
     private mutating func adopt(
-        _ entry: PresentAttachment, _ view: View, _ outbox: inout Outbox
+        _ attachment: PresentAttachment, _ view: View, _ outbox: inout Outbox
     ) -> [Fact] {
-        let nonce = entry.entry
-        guard let token = entry.token, let key = try? Key(entry.key) else {
-            outbox.add(.askGuard(.entry(.leave(nonce, kills: false))))
+        let nonce = attachment.attachment
+        guard let token = attachment.token, let key = try? Key(attachment.key) else {
+            outbox.add(.askGuard(.attachment(.leave(nonce, kills: false))))
             return []
         }
         var attempt = LockAttempt(
-            adopting: entry, of: key, under: token, at: view.guardHello, host: self.settings.host)
+            adopting: attachment, of: key, under: token, at: view.guardHello,
+            host: self.settings.host)
         attempt.endsWithProcess = self.endingWithProcess.contains(nonce)
         self.attempts[nonce] = attempt
-        if entry.hold == .processAlone {
+        if attachment.hold == .processAlone {
             outbox.setTimer(.lockAttempt(nonce), after: Self.resumeTimeout)
         }
         return [.adopted(key)]
@@ -660,7 +659,7 @@ struct Locks: Sendable {
         _ nonce: Nonce, _ view: View, _ outbox: inout Outbox
     ) -> [Fact] {
         guard let attempt = self.attempts[nonce] else { return [] }
-        switch attempt.entry {
+        switch attempt.attachment {
         case .absent, .gone: return []
         case .asked, .waiting:
             // It was never granted the lock, so that it may come in once more.
@@ -668,7 +667,7 @@ struct Locks: Sendable {
                 return self.didLeave(nonce, .unknown, view, &outbox)
             }
             let deadline = self.newDeadline(outbox)
-            self.attempts[nonce]?.entry = .absent
+            self.attempts[nonce]?.attachment = .absent
             self.attempts[nonce]?.deadline = deadline
             outbox.setTimer(.lockAttempt(nonce), after: .zero)
             return []
@@ -686,7 +685,7 @@ struct Locks: Sendable {
         let deadline = self.newDeadline(outbox)
         var facts: [Fact] = []
         for nonce in self.attempts.nonces {
-            guard let attempt = self.attempts[nonce], attempt.entry == .waiting,
+            guard let attempt = self.attempts[nonce], attempt.attachment == .waiting,
                 attempt.session != view.session
             else { continue }
             self.attempts[nonce]?.toldAhead = nil

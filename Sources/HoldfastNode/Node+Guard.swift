@@ -32,7 +32,7 @@ extension Node {
             self.route(facts)
         case .fenced(let epoch): self.didFence(epoch)
         case .ending: self.session.guardEnds(&self.outbox)
-        case .entry(let report): self.receive(report)
+        case .attachment(let report): self.receive(report)
         }
     }
 
@@ -48,7 +48,7 @@ extension Node {
         if isDead { self.locks.loseHolders(&self.outbox) }
         // S10: nobody can read back that a process without a control group is gone.
         // mutant s10LooseIsUnproven: true
-        let isProvable = !self.locks.hasLooseHolders && self.locks.knowsEntries
+        let isProvable = !self.locks.hasLooseHolders && self.locks.knowsAttachments
         guard self.session.loseGuard(isDead: isDead, isProvable: isProvable, &self.outbox) else {
             return
         }

@@ -87,7 +87,7 @@ extension Node {
 
     /// Compares what is chosen with what is so here, and acts on the difference.
     mutating func reconcileLock(_ key: Key, _ record: KeyRecord) {
-        guard self.ownSession != nil, self.locks.knowsEntries else { return }
+        guard self.ownSession != nil, self.locks.knowsAttachments else { return }
         let facts = self.locks.reconcile(key, record, self.lockView, &self.outbox)
         self.considerAdvancing(key, record.lock)
         self.route(facts)

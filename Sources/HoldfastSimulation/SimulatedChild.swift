@@ -13,7 +13,7 @@ struct SimulatedChild: Sendable {
     /// Whether a process of its tree outlives the main process, until it is signalled (G6).
     let lingers: Bool
     /// Whether it is an attached process, which holds a lock.
-    var isEntry = false
+    var isAttachment = false
     var place: Nonce?
     var hasMainEnded = false
     /// How much longer it will live, while it does not execute; `nil`: it never ends by itself.

@@ -56,9 +56,9 @@ struct SimulatedHost: Sendable {
     /// The run in each slot of the guard.
     var slots: [Int: RunName] = [:]
     /// The process numbers of attached processes, by slot.
-    var entrySlots: [Int: Int32] = [:]
+    var attachmentSlots: [Int: Int32] = [:]
     /// The places in lock queues of attached processes, by slot.
-    var entryPlaces: [Int: Nonce] = [:]
+    var attachmentPlaces: [Int: Nonce] = [:]
     /// The newest record of each session that its acceptor has taken in, durable or not.
     var sessionsTakenIn: [RegisterID: Accepted] = [:]
 

@@ -114,8 +114,8 @@ extension World {
         let event: GuardEvent =
             if child.hasMainEnded {
                 .emptied(slot: child.slot)
-            } else if child.isEntry {
-                .entry(.mainEnded(slot: child.slot, isEmpty: isEmpty))
+            } else if child.isAttachment {
+                .attachment(.mainEnded(slot: child.slot, isEmpty: isEmpty))
             } else {
                 .mainEnded(slot: child.slot, child.status, ranOutOfMemory: false, isEmpty: isEmpty)
             }
@@ -226,7 +226,7 @@ extension GuardRequest {
         case .revoke(let name): "revoke \(name)"
         case .acknowledge(let name): "acknowledge \(name)"
         case .retire(let epoch): "retire \(epoch)"
-        case .entry(let request): "\(request)"
+        case .attachment(let request): "\(request)"
         }
     }
 }
@@ -248,7 +248,7 @@ extension GuardReport {
         case .retired(let epoch): "retired \(epoch)"
         case .fenced(let epoch): "fenced \(epoch)"
         case .ending: "ending"
-        case .entry(let report): "\(report)"
+        case .attachment(let report): "\(report)"
         }
     }
 }

@@ -15,7 +15,7 @@ extension World {
             GuardMachine.Settings(
                 incarnation: self.random.next(), containment: .cgroup, allowedUsers: .any))
         self.hosts[host].slots = [:]
-        self.hosts[host].entrySlots = [:]
+        self.hosts[host].attachmentSlots = [:]
         self.hosts[host].seenMarker = self.hosts[host].vmMarker
         self.hosts[host].seenGeneration = self.hosts[host].generation
         self.note(host, "guard", "starts")
@@ -54,7 +54,7 @@ extension World {
     /// Those processes execute for another second, and no guard sees them.
     package mutating func killGuardAndSentinel(_ host: Int) {
         for (name, child) in self.hosts[host].children.sorted(by: { $0.key < $1.key })
-        where child.isEntry {
+        where child.isAttachment {
             self.hosts[host].children[name]?.isBeyondReach = true
             self.hosts[host].children[name]?.lifeLeft = .seconds(1)
             self.planEnd(host, name)
@@ -64,7 +64,7 @@ extension World {
 
     private mutating func endGuard(_ host: Int) {
         self.hosts[host].guardProcess = nil
-        self.hosts[host].entrySlots = [:]
+        self.hosts[host].attachmentSlots = [:]
         self.hosts[host].guardLife += 1
         self.hosts[host].guardStoppedUntil = nil
         self.hosts[host].guardInbox = []
@@ -283,7 +283,7 @@ extension World {
             self.note(host, "guard", "reports \(report.summary)")
             guard let connection = self.hosts[host].guardConnection else { return }
             let event = WorldEvent.reportArrives(host, report, connection: connection)
-            if case .entry(.listed) = report {
+            if case .attachment(.listed) = report {
                 // The list is written together with the hello, and read with it.
                 self.queue.add(event, at: max(self.hosts[host].lastReportArrival, self.now))
             } else {
@@ -302,9 +302,9 @@ extension World {
             if let name = self.hosts[host].slots[slot] { self.doom(host, name) }
         case .thaw(let slot, let before): self.thaw(host, slot, before)
         case .release(let slot):
-            self.releaseEntry(host, slot)
+            self.releaseAttachment(host, slot)
             self.hosts[host].slots[slot] = nil
-        case .entry(let effect): self.carryOut(effect, host)
+        case .attachment(let effect): self.carryOut(effect, host)
         case .forget: break
         case .armKernelTimer(let moment): self.armKernelTimer(host, moment)
         case .disarmKernelTimer:

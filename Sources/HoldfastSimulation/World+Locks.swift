@@ -158,9 +158,9 @@ extension World {
             if let name = self.hosts[host].slots[slot] {
                 self.endHolder(host, name)
             } else {
-                self.hosts[host].entrySlots[slot] = nil
+                self.hosts[host].attachmentSlots[slot] = nil
                 self.tellGuard(
-                    host, .happened(.entry(.mainEnded(slot: slot, isEmpty: true))))
+                    host, .happened(.attachment(.mainEnded(slot: slot, isEmpty: true))))
             }
         }
         guard locker.agentLife == self.hosts[host].agentLife else { return }
@@ -168,7 +168,7 @@ extension World {
     }
 
     private func slot(of locker: SimulatedLocker) -> Int? {
-        self.hosts[locker.host].entrySlots.filter { $0.value == locker.request.processID }
+        self.hosts[locker.host].attachmentSlots.filter { $0.value == locker.request.processID }
             .keys.min()
     }
 
@@ -239,12 +239,12 @@ extension World {
                 $0.host == host && $0.request.processID == order.processID
             }
             if isThere {
-                self.hosts[host].entrySlots[slot] = order.processID
-                self.hosts[host].entryPlaces[slot] = order.entry
+                self.hosts[host].attachmentSlots[slot] = order.processID
+                self.hosts[host].attachmentPlaces[slot] = order.attachment
             }
             self.step(
                 host,
-                .entry(
+                .attachment(
                     isThere
                         ? .entered(slot: slot, .cgroup) : .notEntered(slot: slot, .gone)))
         case .grant(let slot, let before): self.grant(host, slot, before)
@@ -256,10 +256,10 @@ extension World {
         guard let live = self.hosts[host].guardProcess?.liveRuns.first(where: { $0.slot == slot }),
             // mutant g5RecheckedBeforeExec: true
             !now.hasReached(before)
-        else { return self.step(host, .entry(.notGranted(slot: slot, .fenced))) }
-        guard self.hosts[host].entrySlots[slot] != nil else {
+        else { return self.step(host, .attachment(.notGranted(slot: slot, .fenced))) }
+        guard self.hosts[host].attachmentSlots[slot] != nil else {
             // The process has ended, and the guard has yet to take that in.
-            return self.step(host, .entry(.granted(slot: slot, .cgroup)))
+            return self.step(host, .attachment(.granted(slot: slot, .cgroup)))
         }
         let name = live.run.name
         self.hosts[host].slots[slot] = name
@@ -270,7 +270,7 @@ extension World {
         self.hosts[host].children[name] = SimulatedChild(
             name: name, slot: slot, guardLife: self.hosts[host].guardLife, epoch: epoch,
             ignoresStop: self.random.chance(self.plan.stubbornness), exitCode: 0, lingers: false,
-            isEntry: true, place: self.hosts[host].entryPlaces[slot],
+            isAttachment: true, place: self.hosts[host].attachmentPlaces[slot],
             lifeLeft: self.random.upTo(life), status: .exited(code: 0))
         self.note(host, "child", "\(name) holds")
         let execution = Checker.Execution(host: host, name: name, epoch: epoch)
@@ -280,12 +280,12 @@ extension World {
             self.checker.began(execution, isLaunch: true)
         }
         self.planEnd(host, name)
-        self.step(host, .entry(.granted(slot: slot, .cgroup)))
+        self.step(host, .attachment(.granted(slot: slot, .cgroup)))
     }
 
     /// Frees a slot: its process goes on without the lock.
-    mutating func releaseEntry(_ host: Int, _ slot: Int) {
-        guard self.hosts[host].entrySlots.removeValue(forKey: slot) != nil,
+    mutating func releaseAttachment(_ host: Int, _ slot: Int) {
+        guard self.hosts[host].attachmentSlots.removeValue(forKey: slot) != nil,
             let name = self.hosts[host].slots[slot]
         else { return }
         self.removeChild(host, name)

@@ -352,7 +352,7 @@ struct GuardMachineTests {
             hello.incarnation = 1
             hello.isFenced = false
             hello.retiredThrough = 0
-            let told = [.hello(hello), exited, .entry(.listed)].compactMap { each in each }
+            let told = [.hello(hello), exited, .attachment(.listed)].compactMap { each in each }
             #expect(simulated.take() == told)
         }
         simulated.request(.acknowledge(Samples.name))

@@ -97,7 +97,7 @@ struct GuardStateTests {
         simulated.launch()
         let bytes = Self.withoutLeftOvers(try simulated.machine.encoded())
         #expect(try GuardMachine(decoding: [4] + bytes.dropFirst()) == simulated.machine)
-        // Behind the flag of the main process's end: cause, no revokes, no entry, no exits follow.
+        // Behind the flag of the main process's end: cause, no revokes, no attachment, no exits follow.
         let tail = [UInt8](bytes.suffix(Self.behindMainEnd))
         let old = [3] + bytes.dropFirst().dropLast(tail.count) + [1] + tail
         #expect(try GuardMachine(decoding: old) == simulated.machine)
@@ -114,7 +114,7 @@ struct GuardStateTests {
         return bytes
     }
 
-    /// Cause, revokes, entry; the number of exits, of the agent, the ending, and three flags.
+    /// Cause, revokes, attachment; the number of exits, of the agent, the ending, and three flags.
     private static let behindMainEnd = 3 + 4 + 8 + 1 + 3
 
     @Test("decides afterwards what it would have decided", arguments: cases)

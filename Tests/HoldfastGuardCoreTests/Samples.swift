@@ -53,21 +53,21 @@ enum Samples {
         .revoke(name),
         .acknowledge(name),
         .retire(epoch: .max),
-        .entry(.enter(entry())),
-        .entry(.enter(entry(hold: .processAlone, onDeadline: .kill))),
-        .entry(.grant(nonce, epoch: 7, .max)),
-        .entry(.leave(nonce, kills: true)),
-        .entry(.leave(nonce, kills: false)),
+        .attachment(.enter(attachment())),
+        .attachment(.enter(attachment(hold: .processAlone, onDeadline: .kill))),
+        .attachment(.grant(nonce, epoch: 7, .max)),
+        .attachment(.leave(nonce, kills: true)),
+        .attachment(.leave(nonce, kills: false)),
     ]
 
     static let nonce = Nonce(high: 0xAB, low: .max)
 
-    static func entry(
+    static func attachment(
         _ nonce: Nonce = nonce, key: String = "shop/billing", hold: AttachmentHold = .treeAtOnce,
         onDeadline: DeadlineAction = .freeze
     ) -> AttachmentOrder {
         AttachmentOrder(
-            entry: nonce, key: key, processID: 4711, started: .max, hold: hold, stopSignal: 10,
+            attachment: nonce, key: key, processID: 4711, started: .max, hold: hold, stopSignal: 10,
             stopGrace: .seconds(3), onDeadline: onDeadline)
     }
 
@@ -95,18 +95,18 @@ enum Samples {
         .retired(epoch: 7),
         .fenced(epoch: 7),
         .ending,
-        .entry(
+        .attachment(
             .present(
                 PresentAttachment(
-                    entry: nonce, key: "k", token: nil, processID: 2, hold: .treeOnceGranted,
+                    attachment: nonce, key: "k", token: nil, processID: 2, hold: .treeOnceGranted,
                     containment: .group))),
-        .entry(
+        .attachment(
             .present(
                 PresentAttachment(
-                    entry: nonce, key: "ü", token: 9, processID: .max, hold: .processAlone,
+                    attachment: nonce, key: "ü", token: 9, processID: .max, hold: .processAlone,
                     containment: .cgroup))),
-        .entry(.listed), .entry(.entered(nonce, .cgroup)), .entry(.inside(nonce, 3)),
-        .entry(.refused(nonce, .notPermitted)), .entry(.granted(nonce, .group)),
-        .entry(.denied(nonce, .fenced)), .entry(.left(nonce, .unknown)),
+        .attachment(.listed), .attachment(.entered(nonce, .cgroup)), .attachment(.inside(nonce, 3)),
+        .attachment(.refused(nonce, .notPermitted)), .attachment(.granted(nonce, .group)),
+        .attachment(.denied(nonce, .fenced)), .attachment(.left(nonce, .unknown)),
     ]
 }

@@ -62,8 +62,8 @@ struct SimulatedGuard {
                     hard: self.now.advanced(by: .milliseconds(hard)))))
     }
 
-    /// What the next entry comes to, where it isn't what it should.
-    var nextEntry: AttachmentEvent?
+    /// What the next attachment comes to, where it isn't what it should.
+    var nextAttachment: AttachmentEvent?
 
     mutating func launch(_ order: LaunchOrder = Samples.order()) {
         self.request(.launch(order))
@@ -143,15 +143,15 @@ struct SimulatedGuard {
         case .armKernelTimer(let moment): self.kernelTimer = moment
         case .disarmKernelTimer: self.kernelTimer = nil
         case .end: self.hasEnded = true
-        case .entry(let effect):
+        case .attachment(let effect):
             let event: AttachmentEvent
             switch effect {
             case .enter(let order, let slot):
                 self.children[slot] = Child(name: RunName(key: order.key, token: 0))
-                event = self.nextEntry ?? .entered(slot: slot, .cgroup)
-            case .grant(let slot, _): event = self.nextEntry ?? .granted(slot: slot, .cgroup)
+                event = self.nextAttachment ?? .entered(slot: slot, .cgroup)
+            case .grant(let slot, _): event = self.nextAttachment ?? .granted(slot: slot, .cgroup)
             }
-            for effect in self.machine.receive(.entry(event), at: self.now) {
+            for effect in self.machine.receive(.attachment(event), at: self.now) {
                 self.perform(effect)
             }
         }

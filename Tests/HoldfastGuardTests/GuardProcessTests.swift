@@ -310,7 +310,7 @@ struct GuardProcessTests {
             let second = try harness.connect()
             defer { second.close() }
             #expect(try second.end(of: order.name) == end)
-            try second.wait { report in report == .entry(.listed) }
+            try second.wait { report in report == .attachment(.listed) }
         }
     }
 

@@ -130,22 +130,23 @@ struct GuardReplacementTests {
 
     @Test(
         "a run whose own main process waits for a lock goes on, and waits on", arguments: classes)
-    func entryOfChild(_ containment: Containment) throws {
+    func attachmentOfChild(_ containment: Containment) throws {
         try self.withGuard(containment) { harness, first in
             try first.begin()
             let order = Orders.shell("a", "exec sleep 100")
             try first.send(.launch(order))
             let processID = try first.processID(of: order.name)
-            let entry = Nonce(high: 8, low: 5)
+            let attachment = Nonce(high: 8, low: 5)
             let started = try #require(ProcessFacts.of(processID)).started
             try first.send(
-                .entry(
+                .attachment(
                     .enter(
                         AttachmentOrder(
-                            entry: entry, key: "lock", processID: processID, started: started,
+                            attachment: attachment, key: "lock", processID: processID,
+                            started: started,
                             hold: .processAlone, onDeadline: .kill))))
             try first.wait { report in
-                if case .entry(.entered(entry, _)) = report { true } else { false }
+                if case .attachment(.entered(attachment, _)) = report { true } else { false }
             }
             try harness.replace()
             let second = try harness.connect()
@@ -153,9 +154,9 @@ struct GuardReplacementTests {
             #expect(
                 try second.hello().runs == [LiveRun(name: order.name, processID: processID)])
             let present = try second.find { report in
-                if case .entry(.present(let present)) = report { present } else { nil }
+                if case .attachment(.present(let present)) = report { present } else { nil }
             }
-            #expect(present.entry == entry && present.processID == processID)
+            #expect(present.attachment == attachment && present.processID == processID)
         }
     }
 
@@ -195,7 +196,7 @@ struct GuardReplacementTests {
                 _ = try last.end(of: run.name)
             }
             // The other ends are told before this.
-            try last.wait { report in report == .entry(.listed) }
+            try last.wait { report in report == .attachment(.listed) }
             // A launch that the exec overtook never was: the agent would have asked again.
             for round in 1...100 { last.settleIfEnded(RunName(key: "brief-\(round)", token: 1)) }
             #expect(
@@ -406,11 +407,11 @@ struct GuardReplacementTests {
             try agent.begin()
             let holder = try Holder.start()
             defer { holder.end() }
-            let entry = Nonce(high: 8, low: 4)
-            try holder.enter(holder.order("k", as: entry), agent)
-            try agent.send(.entry(.grant(entry, epoch: 1, 1)))
+            let attachment = Nonce(high: 8, low: 4)
+            try holder.enter(holder.order("k", as: attachment), agent)
+            try agent.send(.attachment(.grant(attachment, epoch: 1, 1)))
             try agent.wait { report in
-                if case .entry(.granted(entry, _)) = report { true } else { false }
+                if case .attachment(.granted(attachment, _)) = report { true } else { false }
             }
             try Self.replaceFile(program, by: Self.perl(Self.spoilers[0].0))
             harness.signal(SIGHUP)

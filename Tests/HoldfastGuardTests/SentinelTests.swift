@@ -24,17 +24,17 @@ struct SentinelTests {
         for number in 1...count {
             let nonce = Nonce(high: 9, low: UInt64(number))
             try agent.send(
-                .entry(
+                .attachment(
                     .enter(
                         AttachmentOrder(
-                            entry: nonce, key: "key \(number)", processID: processID,
+                            attachment: nonce, key: "key \(number)", processID: processID,
                             started: started, hold: .processAlone, onDeadline: .kill))))
             try agent.wait { report in
-                if case .entry(.entered(nonce, _)) = report { true } else { false }
+                if case .attachment(.entered(nonce, _)) = report { true } else { false }
             }
-            try agent.send(.entry(.grant(nonce, epoch: 1, 1)))
+            try agent.send(.attachment(.grant(nonce, epoch: 1, 1)))
             try agent.wait { report in
-                if case .entry(.granted(nonce, _)) = report { true } else { false }
+                if case .attachment(.granted(nonce, _)) = report { true } else { false }
             }
         }
     }
@@ -60,7 +60,7 @@ struct SentinelTests {
         #expect(Processes.isGone(first))
         usleep(300_000)
         #expect(Processes.exists(holder.processIdentifier))
-        #expect(agent.count { if case .entry(.left) = $0 { true } else { false } } == 0)
+        #expect(agent.count { if case .attachment(.left) = $0 { true } else { false } } == 0)
         #expect(!guardian.log.contains("nothing stands behind"), "\(guardian.log)")
         let next = try #require(Self.sentinel(of: guardian))
         #expect(next != first)

@@ -104,7 +104,7 @@ struct LockGuardTests {
         cluster.run(for: .seconds(2))
         #expect(Self.news(1, cluster).last == .released)
         #expect(cluster.hosts[Self.host]?.guardProcess?.killed.isEmpty == true)
-        #expect(cluster.hosts[Self.host]?.guardProcess?.entries.isEmpty == true)
+        #expect(cluster.hosts[Self.host]?.guardProcess?.attachments.isEmpty == true)
     }
 
     @Test("what ends by itself while its guard replaces its program was not lost")
@@ -115,8 +115,8 @@ struct LockGuardTests {
             #expect(Self.holds(1, cluster))
             cluster.deliver(.guardLost(isDead: false), to: Self.host, after: .zero)
             cluster.run(for: .milliseconds(10))
-            let held = try #require(cluster.hosts[Self.host]?.guardProcess?.entries.keys.first)
-            _ = cluster.hosts[Self.host]?.guardProcess?.endEntry(held)
+            let held = try #require(cluster.hosts[Self.host]?.guardProcess?.attachments.keys.first)
+            _ = cluster.hosts[Self.host]?.guardProcess?.endAttachment(held)
             cluster.hosts[Self.host]?.guardProcess?.isFenced = isFenced
             cluster.reconnectGuard(Self.host, after: .zero)
             cluster.run(for: .seconds(2))
@@ -130,17 +130,18 @@ struct LockGuardTests {
             var cluster = try Cluster.serving()
             Self.ask(&cluster, 1, at: Self.host, hold: .treeAtOnce)
             Self.ask(&cluster, 2, at: Self.other, hold: .treeAtOnce)
-            let entries = cluster.hosts[Self.host]?.guardProcess?.entries
-            var present = try #require(entries?.values.first)
+            let attachments = cluster.hosts[Self.host]?.guardProcess?.attachments
+            var present = try #require(attachments?.values.first)
             if isLeft {
                 cluster.deliver(
-                    .lock(.endsWithProcess(present.entry)), to: Self.host, after: .zero)
+                    .lock(.endsWithProcess(present.attachment)), to: Self.host, after: .zero)
             }
             present.processID = 4711
             cluster.deliver(
-                .guardReported(.entry(.present(present))), to: Self.host, after: .milliseconds(1))
+                .guardReported(.attachment(.present(present))), to: Self.host,
+                after: .milliseconds(1))
             cluster.run(for: .seconds(1))
-            let said = LockNews.heldOn(present.entry, processID: 4711)
+            let said = LockNews.heldOn(present.attachment, processID: 4711)
             #expect(Self.news(1, cluster).last == (isLeft ? .released : said))
             #expect(Self.holds(2, cluster) == isLeft)
             #expect(cluster.hosts[Self.host]?.guardProcess?.killed.isEmpty == true)
@@ -154,14 +155,15 @@ struct LockGuardTests {
         var cluster = try Cluster.serving()
         Self.ask(&cluster, 1, at: Self.host, hold: .treeAtOnce)
         Self.ask(&cluster, 2, at: Self.other, hold: .treeAtOnce)
-        let entries = cluster.hosts[Self.host]?.guardProcess?.entries
-        var present = try #require(entries?.values.first)
+        let attachments = cluster.hosts[Self.host]?.guardProcess?.attachments
+        var present = try #require(attachments?.values.first)
         cluster.crashAgent(Self.host)
         cluster.start(Self.host)
-        cluster.deliver(.lock(.endsWithProcess(present.entry)), to: Self.host, after: .zero)
+        cluster.deliver(.lock(.endsWithProcess(present.attachment)), to: Self.host, after: .zero)
         present.processID = 4711
         cluster.deliver(
-            .guardReported(.entry(.present(present))), to: Self.host, after: .milliseconds(500))
+            .guardReported(.attachment(.present(present))), to: Self.host, after: .milliseconds(500)
+        )
         cluster.run(for: .seconds(3))
         #expect(Self.holds(2, cluster))
     }
@@ -171,8 +173,9 @@ struct LockGuardTests {
         var cluster = try Cluster.serving()
         Self.ask(&cluster, 1, at: Self.host, hold: .treeAtOnce)
         Self.ask(&cluster, 2, at: Self.other, hold: .treeAtOnce)
-        let entry = try #require(cluster.hosts[Self.host]?.guardProcess?.entries.values.first)
-        let token = try #require(entry.token)
+        let attachment = try #require(
+            cluster.hosts[Self.host]?.guardProcess?.attachments.values.first)
+        let token = try #require(attachment.token)
         for wrong in [token + 1, token - 1] {
             cluster.deliver(.lock(.broken(Self.lock, wrong)), to: Self.other, after: .zero)
         }
@@ -180,7 +183,7 @@ struct LockGuardTests {
         #expect(cluster.hosts[Self.host]?.guardProcess?.killed == [])
         cluster.deliver(.lock(.broken(Self.lock, token)), to: Self.other, after: .zero)
         cluster.run(for: .seconds(1))
-        #expect(cluster.hosts[Self.host]?.guardProcess?.killed == [entry.entry])
+        #expect(cluster.hosts[Self.host]?.guardProcess?.killed == [attachment.attachment])
         #expect(Self.news(1, cluster).last == .lost(.asked))
         #expect(Self.holds(2, cluster))
     }
@@ -192,15 +195,16 @@ struct LockGuardTests {
         cluster.deliver(.lock(.asked(1, request)), to: Self.host, after: .zero)
         let isGranted = cluster.run(
             until: { cluster in
-                let entries = cluster.hosts[Self.host]?.guardProcess?.entries
-                return entries?.values.first?.token != nil
+                let attachments = cluster.hosts[Self.host]?.guardProcess?.attachments
+                return attachments?.values.first?.token != nil
             }, within: .seconds(1))
         #expect(isGranted && !Self.holds(1, cluster))
-        let entry = try #require(cluster.hosts[Self.host]?.guardProcess?.entries.values.first)
-        let token = try #require(entry.token)
+        let attachment = try #require(
+            cluster.hosts[Self.host]?.guardProcess?.attachments.values.first)
+        let token = try #require(attachment.token)
         cluster.deliver(.lock(.broken(Self.lock, token)), to: Self.host, after: .zero)
         cluster.run(for: .seconds(1))
-        #expect(cluster.hosts[Self.host]?.guardProcess?.killed == [entry.entry])
+        #expect(cluster.hosts[Self.host]?.guardProcess?.killed == [attachment.attachment])
         #expect(Self.news(1, cluster).last == .lost(.asked))
     }
 
@@ -255,7 +259,7 @@ struct LockGuardTests {
             request.nonce = Self.nonce
             cluster.deliver(.lock(.asked(1, request)), to: Self.host, after: .zero)
             let isGranted = cluster.run(
-                until: { $0.hosts[Self.host]?.guardProcess?.entries[Self.nonce]?.token != nil },
+                until: { $0.hosts[Self.host]?.guardProcess?.attachments[Self.nonce]?.token != nil },
                 within: .seconds(1))
             #expect(isGranted)
             #expect(!Self.holds(1, cluster))
@@ -273,7 +277,7 @@ struct LockGuardTests {
             cluster.deliver(.lock(.givenBack(2)), to: Self.host, after: .zero)
             cluster.run(for: .seconds(1))
             #expect(Self.news(2, cluster).last == .released)
-            #expect(cluster.hosts[Self.host]?.guardProcess?.entries.isEmpty == true)
+            #expect(cluster.hosts[Self.host]?.guardProcess?.attachments.isEmpty == true)
         }
     }
 

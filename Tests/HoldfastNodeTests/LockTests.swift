@@ -42,7 +42,7 @@ struct LockTests {
     private static func end(_ id: LockID, at host: Int, _ cluster: inout Cluster) {
         let name = Cluster.names[host]
         guard let nonce = Self.nonce(id, cluster) else { return }
-        for report in cluster.hosts[name]?.guardProcess?.endEntry(nonce) ?? [] {
+        for report in cluster.hosts[name]?.guardProcess?.endAttachment(nonce) ?? [] {
             cluster.deliver(.guardReported(report), to: name, after: .milliseconds(1))
         }
     }
@@ -207,7 +207,7 @@ struct LockTests {
         cluster.run(for: .milliseconds(50))
         #expect(!Self.isTold(2, cluster))
         #expect(Self.isTold(3, cluster))
-        #expect(cluster.hosts[Cluster.names[1]]?.guardProcess?.entries.isEmpty == true)
+        #expect(cluster.hosts[Cluster.names[1]]?.guardProcess?.attachments.isEmpty == true)
     }
 
     @Test("C2: what an earlier agent asked for and nobody knows of is given back")
@@ -281,7 +281,7 @@ struct LockTests {
             }
             cluster.run(for: .seconds(12))
             #expect(Self.isTold(7, cluster) == comesBack)
-            let isHeld = cluster.hosts[host]?.guardProcess?.entries[nonce] != nil
+            let isHeld = cluster.hosts[host]?.guardProcess?.attachments[nonce] != nil
             #expect(isHeld == comesBack)
         }
     }
@@ -290,7 +290,7 @@ struct LockTests {
     func refusedAtTheGuard() throws {
         var cluster = try Cluster.serving()
         let host = Cluster.names[0]
-        cluster.hosts[host]?.guardProcess?.refusesEntries = true
+        cluster.hosts[host]?.guardProcess?.refusesAttachments = true
         Self.ask(&cluster, 1, at: 0, hold: .processAlone)
         cluster.run(for: .milliseconds(50))
         #expect(cluster.lockNews.contains { $0.id == 1 && $0.news == .refused(.processGone) })
@@ -328,8 +328,8 @@ struct LockTests {
             if id == 2, case .refused(.busy) = news { true } else { false }
         }
         #expect(isRefused)
-        let entries = cluster.hosts[Cluster.names[0]]?.guardProcess?.entries
-        #expect(entries?[Self.chosenNonce]?.token != nil)
+        let attachments = cluster.hosts[Cluster.names[0]]?.guardProcess?.attachments
+        #expect(attachments?[Self.chosenNonce]?.token != nil)
         Self.end(1, at: 0, &cluster)
         cluster.run(for: .milliseconds(50))
         #expect((1...3).filter { Self.isTold($0, cluster) } == [1, 3])
@@ -346,7 +346,7 @@ struct LockTests {
         Self.ask(&cluster, 2, at: 0, under: Self.chosenNonce)
         cluster.run(for: .seconds(3))
         #expect(cluster.lockNews.last?.news == .refused(.busy(nil)))
-        #expect(cluster.hosts[host]?.guardProcess?.entries[Self.chosenNonce]?.processID == 101)
+        #expect(cluster.hosts[host]?.guardProcess?.attachments[Self.chosenNonce]?.processID == 101)
         Self.ask(&cluster, 3, at: 1)
         cluster.run(for: .seconds(1))
         #expect(!Self.isTold(3, cluster))
@@ -387,7 +387,7 @@ struct LockTests {
         let nonce = try #require(record?.lock?.holders.first?.place.nonce)
         #expect(!Self.isTold(1, cluster))
         cluster.deliver(
-            .guardReported(.entry(.entered(nonce, .group))), to: host, after: .zero)
+            .guardReported(.attachment(.entered(nonce, .group))), to: host, after: .zero)
         cluster.run(for: .milliseconds(50))
         // It was never taken in, so the guard says that it is not there.
         #expect(!Self.isTold(1, cluster))

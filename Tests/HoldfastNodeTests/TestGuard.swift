@@ -9,16 +9,16 @@ struct TestGuard {
     private(set) var live: [RunName: Int32] = [:]
     private(set) var kept: [RunName: RunEnd] = [:]
     private(set) var launched: [RunName] = []
-    private(set) var entries: [Nonce: PresentAttachment] = [:]
+    private(set) var attachments: [Nonce: PresentAttachment] = [:]
     /// Whether nobody comes in.
-    var refusesEntries = false
+    var refusesAttachments = false
     /// Whether it is too slow for whoever waits to come in.
     var letsNobodyIn = false
     /// Whether it says that its deadline has passed.
     var isFenced = false
     /// Which guard it is: another after its death.
     var incarnation: UInt64 = 1
-    /// Entries that were killed because the agent asked for it.
+    /// Attachments that were killed because the agent asked for it.
     private(set) var killed: [Nonce] = []
     /// What it holds everything in.
     var containment = Containment.cgroup
@@ -44,8 +44,10 @@ struct TestGuard {
             runs: self.live.sorted { $0.key < $1.key }.map {
                 LiveRun(name: $0.key, processID: $0.value)
             })
-        let entries = self.entries.values.sorted { $0.entry < $1.entry }
-        return [.hello(hello)] + entries.map { .entry(.present($0)) } + [.entry(.listed)]
+        let attachments = self.attachments.values.sorted { $0.attachment < $1.attachment }
+        return [.hello(hello)] + attachments.map { .attachment(.present($0)) } + [
+            .attachment(.listed)
+        ]
             + self.kept.keys.sorted().map { .exited($0, self.kept[$0]!) }
     }
 
@@ -81,47 +83,52 @@ struct TestGuard {
             self.kept[name] = nil
             return []
         case .retire(let epoch): return self.retire(epoch)
-        case .entry(let request): return self.receive(request, at: now).map { .entry($0) }
+        case .attachment(let request): return self.receive(request, at: now).map { .attachment($0) }
         }
     }
 
-    // MARK: Entries
+    // MARK: Attachments
 
     private mutating func receive(_ request: AttachmentRequest, at now: Moment)
         -> [AttachmentReport]
     {
         switch request {
         case .enter(let order):
-            guard !self.refusesEntries else { return [.refused(order.entry, .gone)] }
+            guard !self.refusesAttachments else { return [.refused(order.attachment, .gone)] }
             guard !self.letsNobodyIn else { return [] }
-            self.entries[order.entry] = PresentAttachment(
-                entry: order.entry, key: order.key, token: nil, processID: order.processID,
+            self.attachments[order.attachment] = PresentAttachment(
+                attachment: order.attachment, key: order.key, token: nil,
+                processID: order.processID,
                 hold: order.hold, containment: self.containment)
-            return [.entered(order.entry, self.containment)]
-        case .grant(let entry, let epoch, let token):
-            guard self.entries[entry] != nil else { return [.left(entry, .unknown)] }
+            return [.entered(order.attachment, self.containment)]
+        case .grant(let attachment, let epoch, let token):
+            guard self.attachments[attachment] != nil else { return [.left(attachment, .unknown)] }
             guard self.session?.epoch == epoch, let deadlines = self.deadlines,
                 !now.hasReached(deadlines.soft)
-            else { return [.denied(entry, .fenced)] }
-            self.entries[entry]?.token = token
-            return [.granted(entry, self.containment)]
-        case .leave(let entry, let kills):
-            if kills, self.entries[entry]?.token != nil { self.killed.append(entry) }
+            else { return [.denied(attachment, .fenced)] }
+            self.attachments[attachment]?.token = token
+            return [.granted(attachment, self.containment)]
+        case .leave(let attachment, let kills):
+            if kills, self.attachments[attachment]?.token != nil { self.killed.append(attachment) }
             return [
-                .left(entry, self.entries.removeValue(forKey: entry) == nil ? .unknown : .asked)
+                .left(
+                    attachment,
+                    self.attachments.removeValue(forKey: attachment) == nil ? .unknown : .asked)
             ]
         }
     }
 
-    /// Everything of an entry has ended.
-    mutating func endEntry(_ entry: Nonce, _ end: AttachmentEnd = .itself) -> [GuardReport] {
-        guard self.entries.removeValue(forKey: entry) != nil else { return [] }
-        return [.entry(.left(entry, end))]
+    /// Everything of an attachment has ended.
+    mutating func endAttachment(_ attachment: Nonce, _ end: AttachmentEnd = .itself)
+        -> [GuardReport]
+    {
+        guard self.attachments.removeValue(forKey: attachment) != nil else { return [] }
+        return [.attachment(.left(attachment, end))]
     }
 
     private mutating func endHolders() -> [GuardReport] {
-        self.entries.values.filter { $0.token != nil }.map(\.entry).sorted()
-            .flatMap { self.endEntry($0, .fenced) }
+        self.attachments.values.filter { $0.token != nil }.map(\.attachment).sorted()
+            .flatMap { self.endAttachment($0, .fenced) }
     }
 
     private mutating func retire(_ epoch: Epoch) -> [GuardReport] {

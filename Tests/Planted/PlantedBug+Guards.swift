@@ -200,14 +200,14 @@ extension PlantedBug {
                 .g6MainProcess, "who left its control group and lives on holds on", .onePerKey
             ) {
                 var machine = Self.machine(running: false)
-                let entry = Self.nonce(3)
+                let attachment = Self.nonce(3)
                 let order = AttachmentOrder(
-                    entry: entry, key: "k", processID: 100, started: 1, hold: .treeAtOnce,
+                    attachment: attachment, key: "k", processID: 100, started: 1, hold: .treeAtOnce,
                     onDeadline: .kill)
                 let events: [GuardEvent] = [
-                    .request(.entry(.enter(order))), .entry(.entered(slot: 0, .cgroup)),
-                    .request(.entry(.grant(entry, epoch: 7, 5))),
-                    .entry(.granted(slot: 0, .cgroup)),
+                    .request(.attachment(.enter(order))), .attachment(.entered(slot: 0, .cgroup)),
+                    .request(.attachment(.grant(attachment, epoch: 7, 5))),
+                    .attachment(.granted(slot: 0, .cgroup)),
                 ]
                 for event in events { _ = machine.receive(event, at: Self.moment(1)) }
                 return machine.receive(.emptied(slot: 0), at: Self.moment(2)).isEmpty

@@ -256,7 +256,7 @@ extension PlantedBug {
             ) {
                 var (node, _) = Self.serving()
                 // Of a guard that has not told who holds, nothing is taken for gone in any case.
-                _ = node.receive(.guardReported(.entry(.listed)), at: Self.now(1))
+                _ = node.receive(.guardReported(.attachment(.listed)), at: Self.now(1))
                 _ = node.receive(.guardLost(isDead: false), at: Self.now(2))
                 let effects = node.receive(
                     .guardReported(.hello(Self.hello(nil))), at: Self.now(3))

@@ -421,7 +421,7 @@ int holdfast_held_wait(const struct holdfast_held *held, struct holdfast_exit *e
  */
 pid_t holdfast_held_heir(const struct holdfast_held *held);
 
-/* ---- what ends entries when this process ends: sentinel.c --------------------------------- */
+/* ---- what ends attachments when this process ends: sentinel.c ----------------------------- */
 
 /*
  * Starts a child that, when this process ends in whatever way, kills what it was told of.

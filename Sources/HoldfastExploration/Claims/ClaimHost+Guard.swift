@@ -102,7 +102,7 @@ extension ClaimHost {
                 }
             case .armKernelTimer(let moment): self.kernelTimer = moment
             case .disarmKernelTimer: self.kernelTimer = nil
-            case .signal, .release, .forget, .disconnectAgent, .end, .entry: break
+            case .signal, .release, .forget, .disconnectAgent, .end, .attachment: break
             }
         }
     }
@@ -110,7 +110,7 @@ extension ClaimHost {
     /// Queues a report, unless the agent would only take note of it.
     private mutating func report(_ report: GuardReport) {
         switch report {
-        case .adopted, .renewed, .fenced, .ending, .entry: break
+        case .adopted, .renewed, .fenced, .ending, .attachment: break
         case .hello, .launched, .refused, .launchFailed, .exited, .revoked, .retired:
             self.toAgent.append(report)
         }

@@ -1,6 +1,6 @@
 import HoldfastCore
 
-/// Entries: processes that the guard did not start, and that hold a key once it is granted.
+/// Attachments: processes that the guard did not start, and that hold a key once it is granted.
 ///
 ///     entering ──entered──▶ waiting ──grant──▶ granting ──granted──▶ held ──ended, empty──▶ gone
 ///         │                    │  ▲                │                   │
@@ -12,109 +12,110 @@ extension GuardMachine {
     mutating func receive(_ request: AttachmentRequest, at now: Moment) -> [GuardEffect] {
         switch request {
         case .enter(let order): self.enter(order, at: now)
-        case .grant(let entry, let epoch, let token):
-            self.grant(entry, epoch, token, at: now)
-        case .leave(let entry, let kills): self.leave(entry, kills: kills, at: now)
+        case .grant(let attachment, let epoch, let token):
+            self.grant(attachment, epoch, token, at: now)
+        case .leave(let attachment, let kills): self.leave(attachment, kills: kills, at: now)
         }
     }
 
     mutating func receive(_ event: AttachmentEvent, at now: Moment) -> [GuardEffect] {
         switch event {
         case .entered(let slot, let containment):
-            guard let facts = self.run(in: slot)?.entry, facts.stage == .entering else {
+            guard let facts = self.run(in: slot)?.attachment, facts.stage == .entering else {
                 return []
             }
-            self.runs[slot]?.entry?.stage = .waiting
-            self.runs[slot]?.entry?.containment = containment
-            return [.report(.entry(.entered(facts.nonce, containment)))]
+            self.runs[slot]?.attachment?.stage = .waiting
+            self.runs[slot]?.attachment?.containment = containment
+            return [.report(.attachment(.entered(facts.nonce, containment)))]
         case .notEntered(let slot, let refusal):
-            guard let facts = self.run(in: slot)?.entry else { return [] }
+            guard let facts = self.run(in: slot)?.attachment else { return [] }
             self.vacate(slot)
-            return [.report(.entry(.refused(facts.nonce, refusal)))]
+            return [.report(.attachment(.refused(facts.nonce, refusal)))]
         case .isInside(let slot, let holder):
-            guard let facts = self.run(in: slot)?.entry, let outer = self.run(in: holder) else {
+            guard let facts = self.run(in: slot)?.attachment, let outer = self.run(in: holder)
+            else {
                 return []
             }
             self.vacate(slot)
-            return [.report(.entry(.inside(facts.nonce, outer.name.token)))]
+            return [.report(.attachment(.inside(facts.nonce, outer.name.token)))]
         case .granted(let slot, let containment):
-            guard let facts = self.run(in: slot)?.entry, facts.stage == .granting else {
+            guard let facts = self.run(in: slot)?.attachment, facts.stage == .granting else {
                 return []
             }
-            self.runs[slot]?.entry?.stage = .held
-            self.runs[slot]?.entry?.containment = containment
-            return [.report(.entry(.granted(facts.nonce, containment)))]
+            self.runs[slot]?.attachment?.stage = .held
+            self.runs[slot]?.attachment?.containment = containment
+            return [.report(.attachment(.granted(facts.nonce, containment)))]
         case .notGranted(let slot, let reason):
-            guard let facts = self.run(in: slot)?.entry, facts.stage == .granting else {
+            guard let facts = self.run(in: slot)?.attachment, facts.stage == .granting else {
                 return []
             }
             self.release(slot)
-            return [.report(.entry(.denied(facts.nonce, reason)))] + self.settleState(at: now)
+            return [.report(.attachment(.denied(facts.nonce, reason)))] + self.settleState(at: now)
         case .mainEnded(let slot, let isEmpty):
-            guard self.run(in: slot)?.entry != nil else { return [] }
-            self.runs[slot]?.entry?.hasEnded = true
+            guard self.run(in: slot)?.attachment != nil else { return [] }
+            self.runs[slot]?.attachment?.hasEnded = true
             return isEmpty ? self.emptied(slot, at: now) : []
         case .inherited(let slot, let processID):
             guard let run = self.run(in: slot), var present = Self.present(run),
                 present.token != nil
             else { return [] }
             present.processID = processID
-            return [.report(.entry(.present(present)))]
+            return [.report(.attachment(.present(present)))]
         }
     }
 
-    /// Has an entry wait again.
+    /// Has an attachment wait again.
     private mutating func release(_ slot: Int) {
-        self.runs[slot]?.entry?.stage = .waiting
+        self.runs[slot]?.attachment?.stage = .waiting
         self.runs[slot]?.name.token = 0
         self.heldCount -= 1
     }
 
     private mutating func enter(_ order: AttachmentOrder, at now: Moment) -> [GuardEffect] {
-        if let slot = self.slotOfEntry[order.entry], let run = self.run(in: slot),
-            let facts = run.entry
+        if let slot = self.slotOfAttachment[order.attachment], let run = self.run(in: slot),
+            let facts = run.attachment
         {
             // A client may have chosen the nonce of another one.
             guard run.processID == order.processID, run.name.key == order.key else {
-                return [.report(.entry(.refused(order.entry, .notPermitted)))]
+                return [.report(.attachment(.refused(order.attachment, .notPermitted)))]
             }
-            return [.report(.entry(.entered(order.entry, facts.containment)))]
+            return [.report(.attachment(.entered(order.attachment, facts.containment)))]
         }
         guard self.ending == .notAsked else {
-            return [.report(.entry(.refused(order.entry, .ending)))]
+            return [.report(.attachment(.refused(order.attachment, .ending)))]
         }
         guard self.placeCount < self.settings.runLimit else {
-            return [.report(.entry(.refused(order.entry, .tooMany)))]
+            return [.report(.attachment(.refused(order.attachment, .tooMany)))]
         }
         let slot = self.place(GuardRun(order, at: now))
-        return [.entry(.enter(order, slot: slot))]
+        return [.attachment(.enter(order, slot: slot))]
     }
 
     private mutating func grant(
-        _ entry: Nonce, _ epoch: Epoch, _ token: Token, at now: Moment
+        _ attachment: Nonce, _ epoch: Epoch, _ token: Token, at now: Moment
     ) -> [GuardEffect] {
-        guard let slot = self.slotOfEntry[entry], let run = self.run(in: slot),
-            let facts = run.entry
-        else { return [.report(.entry(.left(entry, .unknown)))] }
+        guard let slot = self.slotOfAttachment[attachment], let run = self.run(in: slot),
+            let facts = run.attachment
+        else { return [.report(.attachment(.left(attachment, .unknown)))] }
         if facts.stage == .held {
-            // A repetition. Another token would be another holding, and an entry has only one.
+            // A repetition. Another token would be another holding, and an attachment has only one.
             return run.name.token == token
-                ? [.report(.entry(.granted(entry, facts.containment)))]
-                : [.report(.entry(.denied(entry, .staleToken)))]
+                ? [.report(.attachment(.granted(attachment, facts.containment)))]
+                : [.report(.attachment(.denied(attachment, .staleToken)))]
         }
         if let refusal = self.refusal(ofGrant: epoch, at: now) {
-            return [.report(.entry(.denied(entry, refusal)))]
+            return [.report(.attachment(.denied(attachment, refusal)))]
         }
         guard case .valid(let deadlines, _)? = self.served?.lease, facts.stage == .waiting else {
-            return [.report(.entry(.denied(entry, .fenced)))]
+            return [.report(.attachment(.denied(attachment, .fenced)))]
         }
-        self.runs[slot]?.entry?.stage = .granting
+        self.runs[slot]?.attachment?.stage = .granting
         self.runs[slot]?.name.token = token
         self.runs[slot]?.launchedAt = now
         self.heldCount += 1
         return [
             self.kernelTimer(behind: deadlines),
-            .entry(.grant(slot: slot, before: deadlines.soft)),
+            .attachment(.grant(slot: slot, before: deadlines.soft)),
         ]
     }
 
@@ -134,10 +135,12 @@ extension GuardMachine {
     }
 
     private mutating func leave(
-        _ entry: Nonce, kills: Bool, at now: Moment
+        _ attachment: Nonce, kills: Bool, at now: Moment
     ) -> [GuardEffect] {
-        guard let slot = self.slotOfEntry[entry], let facts = self.run(in: slot)?.entry else {
-            return [.report(.entry(.left(entry, .unknown)))]
+        guard let slot = self.slotOfAttachment[attachment],
+            let facts = self.run(in: slot)?.attachment
+        else {
+            return [.report(.attachment(.left(attachment, .unknown)))]
         }
         guard facts.stage.isWaiting || !kills else { return self.kill(slot, .stopped) }
         // G4: without a holder, renewals do not move the kernel's timer any more, so it is
@@ -145,30 +148,32 @@ extension GuardMachine {
         return self.letGo(slot, .asked) + self.settleState(at: now)
     }
 
-    /// Frees the place of an entry; its process, if it lives, goes on by itself.
+    /// Frees the place of an attachment; its process, if it lives, goes on by itself.
     mutating func letGo(_ slot: Int, _ end: AttachmentEnd) -> [GuardEffect] {
-        guard let facts = self.run(in: slot)?.entry else { return [] }
+        guard let facts = self.run(in: slot)?.attachment else { return [] }
         self.vacate(slot)
-        return [.release(slot: slot), .report(.entry(.left(facts.nonce, end)))]
+        return [.release(slot: slot), .report(.attachment(.left(facts.nonce, end)))]
     }
 
     /// What is told to an agent after its hello.
-    var entryReports: [GuardEffect] {
+    var attachmentReports: [GuardEffect] {
         let present = self.runs.compactMap { run in run.flatMap(Self.present) }
-        return present.sorted { $0.entry < $1.entry }.map { .report(.entry(.present($0))) }
-            + [.report(.entry(.listed))]
+        return present.sorted { $0.attachment < $1.attachment }.map {
+            .report(.attachment(.present($0)))
+        }
+            + [.report(.attachment(.listed))]
     }
 
     private static func present(_ run: GuardRun) -> PresentAttachment? {
-        guard let facts = run.entry, facts.stage != .entering else { return nil }
+        guard let facts = run.attachment, facts.stage != .entering else { return nil }
         return PresentAttachment(
-            entry: facts.nonce, key: run.name.key,
+            attachment: facts.nonce, key: run.name.key,
             token: facts.stage.isWaiting ? nil : run.name.token, processID: run.processID,
             hold: facts.hold, containment: facts.containment)
     }
 }
 
-/// What the guard knows of an entry, beside what it knows of any run.
+/// What the guard knows of an attachment, beside what it knows of any run.
 struct AttachmentFacts: Hashable, Sendable {
     enum Stage: UInt8, Hashable, Sendable, CaseIterable {
         /// The driver has not answered yet.
@@ -200,14 +205,14 @@ extension GuardRun {
             name: RunName(key: order.key, token: 0), stopGrace: order.stopGrace,
             onDeadline: order.onDeadline, freezeLimit: nil, launchedAt: now)
         self.processID = order.processID
-        self.entry = AttachmentFacts(nonce: order.entry, hold: order.hold)
+        self.attachment = AttachmentFacts(nonce: order.attachment, hold: order.hold)
     }
 
-    /// Whether it is an entry that only waits, which no deadline concerns.
-    var isWaitingEntry: Bool { self.entry?.stage.isWaiting ?? false }
+    /// Whether it is an attachment that only waits, which no deadline concerns.
+    var isWaitingAttachment: Bool { self.attachment?.stage.isWaiting ?? false }
 
     /// Why it left, once it has.
-    var entryEnd: AttachmentEnd {
+    var attachmentEnd: AttachmentEnd {
         switch self.cause {
         case .itself, .outOfMemory: .itself
         case .stopped: .asked

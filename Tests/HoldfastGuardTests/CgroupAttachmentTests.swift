@@ -8,7 +8,7 @@ import Testing
 @Suite(
     "Processes that are moved into a cgroup", .serialized,
     .enabled(if: GuardHarness.canWriteGroups))
-struct CgroupEntryTests {
+struct CgroupAttachmentTests {
     private static let nonce = Nonce(high: 8, low: 1)
 
     @Test(
@@ -30,8 +30,8 @@ struct CgroupEntryTests {
         try holder.hold(holder.order("k", as: Self.nonce, hold), agent)
         #expect(ControlGroupPlace.find(processID: number) != place)
         let last = isReplaced ? try Self.replace(guardian) : agent
-        try last.send(.entry(.leave(Self.nonce, kills: false)))
-        try last.wait { if case .entry(.left(Self.nonce, _)) = $0 { true } else { false } }
+        try last.send(.attachment(.leave(Self.nonce, kills: false)))
+        try last.wait { if case .attachment(.left(Self.nonce, _)) = $0 { true } else { false } }
         #expect(ControlGroupPlace.find(processID: number) == place)
         guardian.signal(SIGKILL)
         _ = guardian.waitForEnd()
@@ -62,7 +62,7 @@ struct CgroupEntryTests {
         try holder.enter(holder.order("k", as: Self.nonce), agent)
         #expect(ControlGroupPlace.find(processID: holder.processID) != place)
         let next = try Self.replace(guardian)
-        try next.send(.entry(.leave(Self.nonce, kills: false)))
+        try next.send(.attachment(.leave(Self.nonce, kills: false)))
         #expect(try next.find { Self.left($0) } == .asked)
         #expect(ControlGroupPlace.find(processID: holder.processID) == place)
     }
@@ -79,7 +79,7 @@ struct CgroupEntryTests {
         let holder = try Holder.start("while :; do sleep 0.01; done")
         defer { holder.end() }
         try holder.enter(holder.order("k", as: Self.nonce, hold, onDeadline: .freeze), agent)
-        try agent.send(.entry(.grant(Self.nonce, epoch: 1, 1)))
+        try agent.send(.attachment(.grant(Self.nonce, epoch: 1, 1)))
         try agent.renew(sequence: 2, hard: .milliseconds(400))
         try agent.wait { report in report == .fenced(epoch: 1) }
         // Stopped it counts as before it gives the processor away for it.
@@ -88,7 +88,7 @@ struct CgroupEntryTests {
         usleep(100_000)
         #expect(Processes.switches(of: holder.processID) == before)
         let last = isReplaced ? try Self.replace(guardian) : agent
-        try last.send(.entry(.leave(Self.nonce, kills: false)))
+        try last.send(.attachment(.leave(Self.nonce, kills: false)))
         #expect(try last.find { Self.left($0) } == .asked)
         #expect(comesTrue { Processes.switches(of: holder.processID) != before })
     }
@@ -119,7 +119,7 @@ struct CgroupEntryTests {
     }
 
     private static func left(_ report: GuardReport) -> AttachmentEnd? {
-        if case .entry(.left(Self.nonce, let end)) = report { end } else { nil }
+        if case .attachment(.left(Self.nonce, let end)) = report { end } else { nil }
     }
 
     @Test(
@@ -136,7 +136,7 @@ struct CgroupEntryTests {
             usleep(300_000)
             #expect(agent.count { Self.left($0) != nil } == 0)
             #expect(Processes.exists(holder.processID))
-            try agent.send(.entry(.leave(Self.nonce, kills: true)))
+            try agent.send(.attachment(.leave(Self.nonce, kills: true)))
             #expect(try agent.find { Self.left($0) } == .asked)
             #expect(!Processes.exists(holder.processID))
         }
@@ -240,8 +240,8 @@ struct CgroupEntryTests {
         let other = Nonce(high: 8, low: 2)
         try holder.enter(holder.order("l\u{E9}", as: other), agent)
         let same = Nonce(high: 8, low: 3)
-        try agent.send(.entry(.enter(holder.order("le\u{301}", as: same))))
-        try agent.wait { report in report == .entry(.inside(same, 1)) }
+        try agent.send(.attachment(.enter(holder.order("le\u{301}", as: same))))
+        try agent.wait { report in report == .attachment(.inside(same, 1)) }
     }
 }
 
@@ -268,24 +268,29 @@ struct Holder {
         onDeadline: DeadlineAction = .kill
     ) -> AttachmentOrder {
         AttachmentOrder(
-            entry: nonce, key: key, processID: self.processID, started: self.started, hold: hold,
+            attachment: nonce, key: key, processID: self.processID, started: self.started,
+            hold: hold,
             onDeadline: onDeadline)
     }
 
     /// Enters, and returns once that is answered.
     func enter(_ order: AttachmentOrder, _ agent: Agent) throws {
-        try agent.send(.entry(.enter(order)))
+        try agent.send(.attachment(.enter(order)))
         try agent.wait { report in
-            if case .entry(.entered(order.entry, _)) = report { true } else { false }
+            if case .attachment(.entered(order.attachment, _)) = report { true } else { false }
         }
     }
 
     /// Enters and is granted the key under token 1, in a control group.
     func hold(_ order: AttachmentOrder, _ agent: Agent) throws {
         try self.enter(order, agent)
-        try agent.send(.entry(.grant(order.entry, epoch: 1, 1)))
+        try agent.send(.attachment(.grant(order.attachment, epoch: 1, 1)))
         try agent.wait { report in
-            if case .entry(.granted(order.entry, .cgroup)) = report { true } else { false }
+            if case .attachment(.granted(order.attachment, .cgroup)) = report {
+                true
+            } else {
+                false
+            }
         }
     }
 

@@ -2,7 +2,7 @@ import HoldfastCore
 import HoldfastGuardCore
 import HoldfastLinux
 
-/// Entries: processes that the guard did not start and that it takes in for a lock.
+/// Attachments: processes that the guard did not start and that it takes in for a lock.
 extension GuardLoop {
     func perform(_ effect: AttachmentEffect) {
         let event =
@@ -10,7 +10,7 @@ extension GuardLoop {
             case .enter(let order, let slot): self.enter(order, slot)
             case .grant(let slot, let deadline): self.grant(slot, before: deadline)
             }
-        self.perform(self.machine.receive(.entry(event), at: Clocks.read()))
+        self.perform(self.machine.receive(.attachment(event), at: Clocks.read()))
     }
 
     // MARK: - Coming in
@@ -28,7 +28,7 @@ extension GuardLoop {
                 name: RunName(key: order.key, token: 0), generation: self.launchCount,
                 cgroup: cgroup ?? ChildCgroup(name: "entry", number: 0, group: nil),
                 processID: order.processID, process: process, stopSignal: order.stopSignal,
-                entry: Child.Entry(nonce: order.entry, hold: order.hold))
+                attachment: Child.Attachment(nonce: order.attachment, hold: order.hold))
             child.isGroupLeader = ThisProcess.leadsGroup(order.processID)
             if cgroup == nil, order.hold != .processAlone { try self.entered.prepare() }
             while self.children.count <= slot { self.children.append(nil) }
@@ -52,8 +52,10 @@ extension GuardLoop {
     private func holder(_ key: String, around order: AttachmentOrder) -> Int? {
         let exact = ExactText(key)
         let holders = self.children.indices.filter { slot in
-            guard let child = self.children[slot], let entry = child.entry else { return false }
-            return entry.isHeld && entry.hold != .processAlone
+            guard let child = self.children[slot], let attachment = child.attachment else {
+                return false
+            }
+            return attachment.isHeld && attachment.hold != .processAlone
                 && ExactText(child.name.key) == exact
         }
         guard !holders.isEmpty else { return nil }
@@ -75,7 +77,8 @@ extension GuardLoop {
     private func containment(of child: Child) -> Containment {
         if child.cgroup.group != nil { return .cgroup }
         // The control group is made when the lock is granted.
-        let isToCome = child.entry?.hold == .treeOnceGranted && self.tree.containment == .cgroup
+        let isToCome =
+            child.attachment?.hold == .treeOnceGranted && self.tree.containment == .cgroup
         return isToCome ? .cgroup : .group
     }
 
@@ -103,11 +106,11 @@ extension GuardLoop {
     // MARK: - Being granted
 
     private func grant(_ slot: Int, before deadline: Moment) -> AttachmentEvent {
-        guard var child = self.child(slot), let entry = child.entry else {
+        guard var child = self.child(slot), let attachment = child.attachment else {
             return .notGranted(slot: slot, .staleToken)
         }
         do throws(SystemCallFailure) {
-            if entry.hold == .treeOnceGranted, child.cgroup.group == nil {
+            if attachment.hold == .treeOnceGranted, child.cgroup.group == nil {
                 self.launchCount += 1
                 if let cgroup = self.moveIntoCgroup(child.processID, child.name.key, child.process)
                 {
@@ -127,7 +130,7 @@ extension GuardLoop {
             self.endWatch(child)
             return .notGranted(slot: slot, .fenced)
         }
-        self.children[slot]?.entry?.isHeld = true
+        self.children[slot]?.attachment?.isHeld = true
         let isInCgroup = child.cgroup.group != nil
         return .granted(slot: slot, isInCgroup ? .cgroup : .group)
     }
@@ -184,7 +187,7 @@ extension GuardLoop {
     private func beginSentinel(with child: Child?) throws(SystemCallFailure) {
         let next = try Sentinel()
         do throws(SystemCallFailure) {
-            for held in self.children.compactMap({ $0 }) where held.entry?.isHeld == true {
+            for held in self.children.compactMap({ $0 }) where held.attachment?.isHeld == true {
                 try self.tell(next, of: held)
             }
             if let child { try self.tell(next, of: child) }
@@ -208,7 +211,7 @@ extension GuardLoop {
     /// Replaces the sentinel, whose socket has ended because somebody killed it.
     func replaceSentinel() {
         self.dropSentinel()
-        guard self.children.contains(where: { $0?.entry?.isHeld == true }) else { return }
+        guard self.children.contains(where: { $0?.attachment?.isHeld == true }) else { return }
         Notice.write("the sentinel was killed; another takes its place")
         do {
             try self.beginSentinel(with: nil)
@@ -235,7 +238,7 @@ extension GuardLoop {
 
     /// Tells the sentinel to forget a child that goes on without its lock.
     func endWatch(_ child: Child) {
-        guard let sentinel = self.sentinel, child.entry != nil else { return }
+        guard let sentinel = self.sentinel, child.attachment != nil else { return }
         do {
             try self.tell { timeout throws(SystemCallFailure) in
                 try sentinel.forget(child.generation, timeout: timeout)
@@ -247,8 +250,8 @@ extension GuardLoop {
 
     // MARK: - Ending
 
-    /// Takes in that the process of an entry has ended; its own parent reaps it.
-    func noteEntryEnd(_ slot: Int) {
+    /// Takes in that the process of an attachment has ended; its own parent reaps it.
+    func noteAttachmentEnd(_ slot: Int) {
         guard let child = self.child(slot), ProcessFacts.hasEnded(child.process) else { return }
         if let number = child.process.number { self.poller.remove(number) }
         self.children[slot]?.hasEnded = true
@@ -257,15 +260,16 @@ extension GuardLoop {
         let isEmpty = self.children[slot].map(self.isEmpty) ?? true
         self.perform(
             self.machine.receive(
-                .entry(.mainEnded(slot: slot, isEmpty: isEmpty)), at: Clocks.read()))
+                .attachment(.mainEnded(slot: slot, isEmpty: isEmpty)), at: Clocks.read()))
         if !isEmpty { self.nameHeirs() }
         // What is left of a tree without a group must be looked for.
         if self.isLoose(slot) { self.beginPolling() }
     }
 
-    /// Whether an entry without a group has changes to come that no event reports.
+    /// Whether an attachment without a group has changes to come that no event reports.
     func isLoose(_ slot: Int) -> Bool {
-        guard let child = self.child(slot), child.entry != nil, child.cgroup.group == nil else {
+        guard let child = self.child(slot), child.attachment != nil, child.cgroup.group == nil
+        else {
             return false
         }
         return child.hasEnded || child.awaitsFrozen || child.isKilled

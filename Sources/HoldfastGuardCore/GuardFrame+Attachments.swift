@@ -1,11 +1,11 @@
 import HoldfastCore
 
 extension FrameWriter {
-    mutating func entry(_ request: AttachmentRequest) throws(GuardFrameError) {
+    mutating func attachment(_ request: AttachmentRequest) throws(GuardFrameError) {
         switch request {
         case .enter(let order):
             self.integer(UInt8(1))
-            self.nonce(order.entry)
+            self.nonce(order.attachment)
             try self.key(order.key)
             self.integer(order.processID)
             self.integer(order.started)
@@ -14,23 +14,23 @@ extension FrameWriter {
             self.integer(order.stopSignal)
             try self.span(order.stopGrace)
             self.integer(order.onDeadline.rawValue)
-        case .grant(let entry, let epoch, let token):
+        case .grant(let attachment, let epoch, let token):
             self.integer(UInt8(2))
-            self.nonce(entry)
+            self.nonce(attachment)
             self.integer(epoch)
             self.integer(token)
-        case .leave(let entry, let kills):
+        case .leave(let attachment, let kills):
             self.integer(UInt8(3))
-            self.nonce(entry)
+            self.nonce(attachment)
             self.flag(kills)
         }
     }
 
-    mutating func entry(_ report: AttachmentReport) throws(GuardFrameError) {
+    mutating func attachment(_ report: AttachmentReport) throws(GuardFrameError) {
         switch report {
         case .present(let present):
             self.integer(UInt8(1))
-            self.nonce(present.entry)
+            self.nonce(present.attachment)
             try self.key(present.key)
             self.flag(present.token != nil)
             if let token = present.token { self.integer(token) }
@@ -38,29 +38,29 @@ extension FrameWriter {
             self.integer(present.hold.rawValue)
             self.integer(present.containment.rawValue)
         case .listed: self.integer(UInt8(2))
-        case .entered(let entry, let containment):
+        case .entered(let attachment, let containment):
             self.integer(UInt8(3))
-            self.nonce(entry)
+            self.nonce(attachment)
             self.integer(containment.rawValue)
-        case .refused(let entry, let refusal):
+        case .refused(let attachment, let refusal):
             self.integer(UInt8(4))
-            self.nonce(entry)
+            self.nonce(attachment)
             self.integer(refusal.rawValue)
-        case .granted(let entry, let containment):
+        case .granted(let attachment, let containment):
             self.integer(UInt8(5))
-            self.nonce(entry)
+            self.nonce(attachment)
             self.integer(containment.rawValue)
-        case .denied(let entry, let reason):
+        case .denied(let attachment, let reason):
             self.integer(UInt8(6))
-            self.nonce(entry)
+            self.nonce(attachment)
             self.integer(reason.rawValue)
-        case .left(let entry, let end):
+        case .left(let attachment, let end):
             self.integer(UInt8(7))
-            self.nonce(entry)
+            self.nonce(attachment)
             self.integer(end.rawValue)
-        case .inside(let entry, let token):
+        case .inside(let attachment, let token):
             self.integer(UInt8(8))
-            self.nonce(entry)
+            self.nonce(attachment)
             self.integer(token)
         }
     }
@@ -72,18 +72,18 @@ extension FrameWriter {
 }
 
 extension FrameReader {
-    mutating func entryRequest() throws(GuardFrameError) -> AttachmentRequest {
+    mutating func attachmentRequest() throws(GuardFrameError) -> AttachmentRequest {
         switch try self.byte() {
-        case 1: .enter(try self.entryOrder())
+        case 1: .enter(try self.attachmentOrder())
         case 2: .grant(try self.nonce(), epoch: try self.integer(), try self.integer())
         case 3: .leave(try self.nonce(), kills: try self.flag())
         case let number: throw .unknownVerb(number)
         }
     }
 
-    private mutating func entryOrder() throws(GuardFrameError) -> AttachmentOrder {
+    private mutating func attachmentOrder() throws(GuardFrameError) -> AttachmentOrder {
         let order = AttachmentOrder(
-            entry: try self.nonce(), key: try self.key(), processID: try self.processID(),
+            attachment: try self.nonce(), key: try self.key(), processID: try self.processID(),
             started: try self.integer(), hold: try self.value(.action),
             stopSignal: try self.integer(), stopGrace: try self.span(),
             onDeadline: try self.value(.action))
@@ -91,12 +91,12 @@ extension FrameReader {
         return order
     }
 
-    mutating func entryReport() throws(GuardFrameError) -> AttachmentReport {
+    mutating func attachmentReport() throws(GuardFrameError) -> AttachmentReport {
         switch try self.byte() {
         case 1:
             .present(
                 PresentAttachment(
-                    entry: try self.nonce(), key: try self.key(),
+                    attachment: try self.nonce(), key: try self.key(),
                     token: try self.flag() ? try self.integer() : nil,
                     processID: try self.processID(), hold: try self.value(.action),
                     containment: try self.value(.containment)))

@@ -2,15 +2,16 @@ import HoldfastCore
 import HoldfastGuardCore
 import Testing
 
-@Suite("Entries at the guard")
-struct GuardEntryTests {
+@Suite("Attachments at the guard")
+struct GuardAttachmentTests {
     private static let nonce = Samples.nonce
 
     private static func begun(
         _ hold: AttachmentHold = .treeAtOnce, onDeadline: DeadlineAction = .kill
     ) -> SimulatedGuard {
         var simulated = SimulatedGuard.leased()
-        simulated.request(.entry(.enter(Samples.entry(hold: hold, onDeadline: onDeadline))))
+        simulated.request(
+            .attachment(.enter(Samples.attachment(hold: hold, onDeadline: onDeadline))))
         return simulated
     }
 
@@ -18,7 +19,7 @@ struct GuardEntryTests {
         _ hold: AttachmentHold = .treeAtOnce, onDeadline: DeadlineAction = .kill
     ) -> SimulatedGuard {
         var simulated = Self.begun(hold, onDeadline: onDeadline)
-        simulated.request(.entry(.grant(Self.nonce, epoch: 7, 41)))
+        simulated.request(.attachment(.grant(Self.nonce, epoch: 7, 41)))
         _ = simulated.take()
         return simulated
     }
@@ -41,9 +42,9 @@ struct GuardEntryTests {
         simulated.pass(.seconds(60))
         #expect(simulated.children[0]?.isKilled == true)
         #expect(!simulated.take().contains(.fenced(epoch: 7)))
-        simulated.receive(.entry(.mainEnded(slot: 0, isEmpty: true)))
+        simulated.receive(.attachment(.mainEnded(slot: 0, isEmpty: true)))
         #expect(
-            simulated.take() == [.entry(.left(Self.nonce, .fenced)), .fenced(epoch: 7)])
+            simulated.take() == [.attachment(.left(Self.nonce, .fenced)), .fenced(epoch: 7)])
         #expect(simulated.kernelTimer == nil)
     }
 
@@ -65,49 +66,49 @@ struct GuardEntryTests {
         var late = Self.begun()
         _ = late.take()
         late.pass(.milliseconds(3700))
-        late.request(.entry(.grant(Self.nonce, epoch: 7, 41)))
-        #expect(late.take().contains(.entry(.denied(Self.nonce, .fenced))))
+        late.request(.attachment(.grant(Self.nonce, epoch: 7, 41)))
+        #expect(late.take().contains(.attachment(.denied(Self.nonce, .fenced))))
         var foreign = Self.begun()
         _ = foreign.take()
-        foreign.request(.entry(.grant(Self.nonce, epoch: 6, 41)))
-        #expect(foreign.take() == [.entry(.denied(Self.nonce, .wrongEpoch))])
+        foreign.request(.attachment(.grant(Self.nonce, epoch: 6, 41)))
+        #expect(foreign.take() == [.attachment(.denied(Self.nonce, .wrongEpoch))])
     }
 
     @Test("C8: what has left can't be granted anything, nor under a second token")
     func once() {
         var simulated = Self.held()
-        simulated.request(.entry(.grant(Self.nonce, epoch: 7, 42)))
-        #expect(simulated.take() == [.entry(.denied(Self.nonce, .staleToken))])
-        simulated.request(.entry(.grant(Self.nonce, epoch: 7, 41)))
-        #expect(simulated.take() == [.entry(.granted(Self.nonce, .cgroup))])
-        simulated.receive(.entry(.mainEnded(slot: 0, isEmpty: true)))
-        #expect(simulated.take() == [.entry(.left(Self.nonce, .itself))])
-        simulated.request(.entry(.grant(Self.nonce, epoch: 7, 43)))
-        #expect(simulated.take() == [.entry(.left(Self.nonce, .unknown))])
+        simulated.request(.attachment(.grant(Self.nonce, epoch: 7, 42)))
+        #expect(simulated.take() == [.attachment(.denied(Self.nonce, .staleToken))])
+        simulated.request(.attachment(.grant(Self.nonce, epoch: 7, 41)))
+        #expect(simulated.take() == [.attachment(.granted(Self.nonce, .cgroup))])
+        simulated.receive(.attachment(.mainEnded(slot: 0, isEmpty: true)))
+        #expect(simulated.take() == [.attachment(.left(Self.nonce, .itself))])
+        simulated.request(.attachment(.grant(Self.nonce, epoch: 7, 43)))
+        #expect(simulated.take() == [.attachment(.left(Self.nonce, .unknown))])
     }
 
     @Test("C8: who comes in under the nonce of another one is not taken for it")
     func foreignNonce() {
         var simulated = Self.held()
-        var order = Samples.entry()
-        simulated.request(.entry(.enter(order)))
-        #expect(simulated.take() == [.entry(.entered(Self.nonce, .cgroup))])
+        var order = Samples.attachment()
+        simulated.request(.attachment(.enter(order)))
+        #expect(simulated.take() == [.attachment(.entered(Self.nonce, .cgroup))])
         order.processID += 1
-        simulated.request(.entry(.enter(order)))
-        #expect(simulated.take() == [.entry(.refused(Self.nonce, .notPermitted))])
+        simulated.request(.attachment(.enter(order)))
+        #expect(simulated.take() == [.attachment(.refused(Self.nonce, .notPermitted))])
     }
 
     @Test("C8: who holds leaves only when all of it is gone, unless it gives back")
     func leaving() {
         var revoked = Self.held()
-        revoked.request(.entry(.leave(Self.nonce, kills: true)))
+        revoked.request(.attachment(.leave(Self.nonce, kills: true)))
         #expect(revoked.take() == [])
         #expect(revoked.children[0]?.isKilled == true)
-        revoked.receive(.entry(.mainEnded(slot: 0, isEmpty: true)))
-        #expect(revoked.take() == [.entry(.left(Self.nonce, .asked))])
+        revoked.receive(.attachment(.mainEnded(slot: 0, isEmpty: true)))
+        #expect(revoked.take() == [.attachment(.left(Self.nonce, .asked))])
         var alone = Self.held(.processAlone)
-        alone.request(.entry(.leave(Self.nonce, kills: false)))
-        #expect(alone.take() == [.entry(.left(Self.nonce, .asked))])
+        alone.request(.attachment(.leave(Self.nonce, kills: false)))
+        #expect(alone.take() == [.attachment(.left(Self.nonce, .asked))])
         #expect(alone.children[0] == nil)
     }
 
@@ -117,19 +118,19 @@ struct GuardEntryTests {
         simulated.receive(.emptied(slot: 0))
         #expect(simulated.take() == [])
         #expect(simulated.kernelTimer != nil)
-        simulated.receive(.entry(.mainEnded(slot: 0, isEmpty: true)))
-        #expect(simulated.take() == [.entry(.left(Self.nonce, .itself))])
+        simulated.receive(.attachment(.mainEnded(slot: 0, isEmpty: true)))
+        #expect(simulated.take() == [.attachment(.left(Self.nonce, .itself))])
         #expect(simulated.kernelTimer == nil)
     }
 
     @Test("G6: what a holder started holds on when it has ended itself")
     func outlives() {
         var simulated = Self.held()
-        simulated.receive(.entry(.mainEnded(slot: 0, isEmpty: false)))
+        simulated.receive(.attachment(.mainEnded(slot: 0, isEmpty: false)))
         #expect(simulated.take() == [])
         #expect(simulated.children[0]?.isKilled == false)
         simulated.receive(.emptied(slot: 0))
-        #expect(simulated.take() == [.entry(.left(Self.nonce, .itself))])
+        #expect(simulated.take() == [.attachment(.left(Self.nonce, .itself))])
     }
 
     @Test("G3: who is outside of its group at the deadline is killed, and not fenced before")
@@ -144,8 +145,8 @@ struct GuardEntryTests {
         #expect(simulated.children[0]?.isKilled == true)
         #expect(simulated.take() == [])
         #expect(simulated.kernelTimer != nil)
-        simulated.receive(.entry(.mainEnded(slot: 0, isEmpty: true)))
-        #expect(simulated.take() == [.entry(.left(Self.nonce, .fenced)), .fenced(epoch: 7)])
+        simulated.receive(.attachment(.mainEnded(slot: 0, isEmpty: true)))
+        #expect(simulated.take() == [.attachment(.left(Self.nonce, .fenced)), .fenced(epoch: 7)])
         #expect(simulated.kernelTimer == nil)
     }
 
@@ -153,7 +154,7 @@ struct GuardEntryTests {
     func givingBack() {
         var simulated = Self.held(.processAlone)
         #expect(simulated.kernelTimer != nil)
-        simulated.request(.entry(.leave(Self.nonce, kills: false)))
+        simulated.request(.attachment(.leave(Self.nonce, kills: false)))
         #expect(simulated.kernelTimer == nil)
     }
 
@@ -168,22 +169,22 @@ struct GuardEntryTests {
         holding.request(.retire(epoch: 7))
         #expect(holding.take() == [])
         #expect(holding.children[0]?.isKilled == true)
-        holding.receive(.entry(.mainEnded(slot: 0, isEmpty: true)))
-        #expect(holding.take() == [.entry(.left(Self.nonce, .fenced)), .retired(epoch: 7)])
+        holding.receive(.attachment(.mainEnded(slot: 0, isEmpty: true)))
+        #expect(holding.take() == [.attachment(.left(Self.nonce, .fenced)), .retired(epoch: 7)])
     }
 
-    @Test("G7: the next agent is told of every entry, and that those were all")
+    @Test("G7: the next agent is told of every attachment, and that those were all")
     func greeting() {
         var simulated = Self.held()
         simulated.receive(.agentConnected)
         let reports = simulated.take()
         #expect(
             reports.suffix(2) == [
-                .entry(
+                .attachment(
                     .present(
                         PresentAttachment(
-                            entry: Self.nonce, key: "shop/billing", token: 41, processID: 4711,
-                            hold: .treeAtOnce, containment: .cgroup))), .entry(.listed),
+                            attachment: Self.nonce, key: "shop/billing", token: 41, processID: 4711,
+                            hold: .treeAtOnce, containment: .cgroup))), .attachment(.listed),
             ])
         guard case .hello(let hello) = reports.first else {
             Issue.record("a hello comes first")
@@ -197,7 +198,7 @@ struct GuardEntryTests {
         var waiting = Self.begun()
         _ = waiting.take()
         waiting.receive(.terminated)
-        #expect(waiting.take().contains(.entry(.left(Self.nonce, .guardEnding))))
+        #expect(waiting.take().contains(.attachment(.left(Self.nonce, .guardEnding))))
         #expect(waiting.children[0] == nil)
         var holding = Self.held()
         holding.receive(.terminated)
@@ -209,19 +210,19 @@ struct GuardEntryTests {
     func notGranted() {
         var simulated = Self.begun()
         _ = simulated.take()
-        simulated.nextEntry = .notGranted(slot: 0, .tooManyRuns)
-        simulated.request(.entry(.grant(Self.nonce, epoch: 7, 41)))
-        #expect(simulated.take() == [.entry(.denied(Self.nonce, .tooManyRuns))])
+        simulated.nextAttachment = .notGranted(slot: 0, .tooManyRuns)
+        simulated.request(.attachment(.grant(Self.nonce, epoch: 7, 41)))
+        #expect(simulated.take() == [.attachment(.denied(Self.nonce, .tooManyRuns))])
         #expect(simulated.kernelTimer == nil)
-        simulated.nextEntry = nil
-        simulated.request(.entry(.grant(Self.nonce, epoch: 7, 44)))
-        #expect(simulated.take() == [.entry(.granted(Self.nonce, .cgroup))])
+        simulated.nextAttachment = nil
+        simulated.request(.attachment(.grant(Self.nonce, epoch: 7, 44)))
+        #expect(simulated.take() == [.attachment(.granted(Self.nonce, .cgroup))])
     }
 
-    @Test("G7: the machine as bytes comes back equal, entries and all")
+    @Test("G7: the machine as bytes comes back equal, attachments and all")
     func bytes() throws {
         var ended = Self.held()
-        ended.receive(.entry(.mainEnded(slot: 0, isEmpty: false)))
+        ended.receive(.attachment(.mainEnded(slot: 0, isEmpty: false)))
         for simulated in [Self.begun(), Self.held(.processAlone, onDeadline: .stop), ended] {
             let bytes = try simulated.machine.encoded()
             #expect(try GuardMachine(decoding: bytes) == simulated.machine)
