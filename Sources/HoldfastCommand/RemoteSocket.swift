@@ -47,7 +47,7 @@ struct RemoteAddress: Equatable {
 enum RemoteSocket {
     private static let interval: useconds_t = 10_000
     /// Somebody may have to type a password.
-    private static let patience = Duration.seconds(120)
+    private static let timeout = Duration.seconds(120)
 
     /// Begins to forward the socket, until this process ends.
     ///
@@ -70,7 +70,7 @@ enum RemoteSocket {
         while !SocketPlace.answers(path) {
             var status: CInt = 0
             let hasEnded = waitpid(process, &status, WNOHANG) != 0
-            guard !hasEnded, start.duration(to: .now) < Self.patience else {
+            guard !hasEnded, start.duration(to: .now) < Self.timeout else {
                 throw CommandFailure(
                     what: "cannot reach the agent at \(address.destination)",
                     why: hasEnded

@@ -366,7 +366,7 @@ private final class HostAPI {
         let relay = LogRelay(
             loop: port.loop, logs: port.logs, host: configuration.name
         ) { bytes, host in port.tell(.relay(bytes, to: host)) }
-        let processes = BoundProcesses(port: port, logger: logger)
+        let processes = BoundProcessWatch(port: port, logger: logger)
         let service = HostService(
             port: port, facts: facts, relay: relay, sequences: sequences, processes: processes,
             restart: OwnRestart(directory: configuration.dataDirectory) { [loop = port.loop] in

@@ -23,7 +23,7 @@ final class BackupRun {
 
     private static let what = "cannot make a backup"
     /// How long a majority may be away in the middle.
-    private static let patience = TimeAmount.seconds(60)
+    private static let timeout = TimeAmount.seconds(60)
     private static let retryDelay = TimeAmount.milliseconds(500)
     /// What is sent at once.
     private static let pieceBytes = 64 * 1024
@@ -60,7 +60,7 @@ final class BackupRun {
             case .chosen, .refused, .entry, .keys, .known, .membership, .unknown, .noQuorum:
                 // What was sent is still right when a majority is back with its snapshots.
                 guard self.isOpen, response != .unknown,
-                    NIODeadline.now() - self.lastPage < Self.patience
+                    NIODeadline.now() - self.lastPage < Self.timeout
                 else {
                     return self.end(self.answers.failure(Self.what, response))
                 }

@@ -12,12 +12,12 @@ package final class EntryService: EntryBackend {
     private let answers: HostAnswers
     let log: EntryLog
     /// Watches processes; without it no entry can be bound to one.
-    private let processes: BoundProcesses?
+    private let processes: BoundProcessWatch?
     private var port: HostPort { self.answers.port }
     private var facts: HostFacts { self.answers.facts }
     var host: HostName { self.facts.host }
 
-    init(_ answers: HostAnswers, _ processes: BoundProcesses?) {
+    init(_ answers: HostAnswers, _ processes: BoundProcessWatch?) {
         self.answers = answers
         self.processes = processes
         let log = EntryLog(startedAt: UInt64(max(0, WallClock.read().milliseconds)) * 1000)

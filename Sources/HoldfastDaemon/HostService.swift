@@ -24,7 +24,7 @@ package final class HostService {
     ///   - restart: Begins the agent anew.
     package init(
         port: HostPort, facts: HostFacts, relay: LogRelay, sequences: SequencePort,
-        processes: BoundProcesses? = nil, restart: OwnRestart = OwnRestart()
+        processes: BoundProcessWatch? = nil, restart: OwnRestart = OwnRestart()
     ) {
         let answers = HostAnswers(port: port, facts: facts)
         let waits = KeyWaits(answers)

@@ -25,7 +25,7 @@ package final class MembershipService: MembershipBackend {
     var isToldRemoved = false
 
     /// How long an answer waits for what follows by itself: a session, or votes.
-    private static let patience = Duration.seconds(10)
+    private static let timeout = Duration.seconds(10)
 
     init(_ answers: HostAnswers, restart: OwnRestart) {
         self.answers = answers
@@ -435,7 +435,7 @@ package final class MembershipService: MembershipBackend {
         then goOn: @escaping () -> Void
     ) {
         self.port.look {
-            guard !isSo(), NIODeadline.now() - start < TimeAmount(Self.patience) else {
+            guard !isSo(), NIODeadline.now() - start < TimeAmount(Self.timeout) else {
                 return goOn()
             }
             self.port.loop.assumeIsolated().scheduleTask(in: .milliseconds(20)) {

@@ -228,7 +228,7 @@ package final class RecoveryService: RecoveryBackend {
     /// Calls `body` once this host decides again: until then every lease may still last that the
     /// old cluster gave.
     private func whenVoting(within limit: Duration, _ body: @escaping () -> Void) {
-        let end = NIODeadline.now() + TimeAmount(min(limit, Self.patience))
+        let end = NIODeadline.now() + TimeAmount(min(limit, Self.timeout))
         func look() {
             self.port.look {
                 let isThere = self.view.vitals.status.quorum.isThere
@@ -239,7 +239,7 @@ package final class RecoveryService: RecoveryBackend {
         look()
     }
 
-    private static let patience = Duration.seconds(80)
+    private static let timeout = Duration.seconds(80)
 
     // MARK: Answers
 

@@ -12,7 +12,7 @@ package final class ProcessTable {
     package static let executingLimit = Duration.seconds(1)
     /// The same where a wrong "nobody's" would let a run live on (G8): on a busy machine a process
     /// may wait for the processor for seconds.
-    private static let executingPatience = Duration.seconds(10)
+    private static let executingTimeout = Duration.seconds(10)
 
     package struct Entry {
         let raw: holdfast_process
@@ -143,7 +143,7 @@ package final class ProcessTable {
     /// A mark without an incarnation fits every guard of that name. If the guard's own incarnation
     /// is unknown, all marks with its name fit, except those of processes in another PID namespace.
     package func isMarked(_ index: Int, _ mark: RunMark, within limit: Duration? = nil) -> Bool {
-        let limit = limit ?? Self.executingPatience
+        let limit = limit ?? Self.executingTimeout
         let start = Clocks.read()
         while true {
             switch self.mark(index, mark) {

@@ -145,7 +145,7 @@ struct Backups: Sendable {
         guard let page = self.backups[id]?.page.take() else { return }
         outbox.add(.respond(page.request, response))
         guard !isLast else { return self.end(id, &outbox) }
-        outbox.setTimer(.backup(id), after: Snapshots.patience)
+        outbox.setTimer(.backup(id), after: Snapshots.timeout)
     }
 
     private mutating func end(_ id: UInt64, _ outbox: inout Outbox) {

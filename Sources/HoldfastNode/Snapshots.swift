@@ -17,7 +17,7 @@ struct Snapshots: Sendable {
     }
 
     /// How long a snapshot waits for the next question: the reader of a backup may be slow.
-    static let patience = Duration.seconds(600)
+    static let timeout = Duration.seconds(600)
     /// With one more, the one goes that was not asked for the longest.
     private static let limit = 4
 
@@ -78,7 +78,7 @@ struct Snapshots: Sendable {
         }
         self.snapshots[number]?.isFresh = false
         self.snapshots[number]?.used = outbox.now.moment.monotonic
-        outbox.setTimer(.snapshot(number), after: Self.patience)
+        outbox.setTimer(.snapshot(number), after: Self.timeout)
         return snapshot.acceptor
     }
 

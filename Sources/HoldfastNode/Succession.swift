@@ -75,7 +75,7 @@ package struct Succession: Hashable, Sendable {
     private static let questionLimit = 5
     /// While rows are copied ahead, a page may take so many rounds before it is asked for again: the
     /// same one would come many times, and keep everything behind it waiting.
-    private static let patience = 10
+    private static let timeout = 10
 
     /// The version whose voters hand out their rows.
     package let version: UInt64
@@ -123,7 +123,7 @@ package struct Succession: Hashable, Sendable {
         guard !self.isFinal, let source = self.sources[host], source.attempt != nil else {
             return false
         }
-        return self.earlyRounds - source.asked < Self.patience
+        return self.earlyRounds - source.asked < Self.timeout
     }
 
     /// Asks a host for what is missing of its rows.

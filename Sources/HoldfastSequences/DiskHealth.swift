@@ -15,9 +15,9 @@ struct DiskHealth: Sendable {
     }
 
     /// Beats that a write may take.
-    private static let patience: UInt64 = 16
+    private static let timeout: UInt64 = 16
     /// The same for a trial, so that a disk that is just quick enough stays out.
-    private static let trialPatience: UInt64 = 8
+    private static let trialTimeout: UInt64 = 8
     private static let pauses: ClosedRange<UInt64> = 8...128
     /// Beats after which new trouble has nothing to do with the last one.
     private static let steadiness: UInt64 = 250
@@ -52,14 +52,14 @@ struct DiskHealth: Sendable {
         if self.waiting?.write != write {
             self.waiting = write.map { Waiting(write: $0, since: beat) }
         }
-        let isSlow = self.waiting.map { beat - $0.since > Self.patience } ?? false
+        let isSlow = self.waiting.map { beat - $0.since > Self.timeout } ?? false
         switch self.stage {
         case .well:
             if isSlow { self.retreat(at: beat) }
             return false
         case .paused(let end): return beat >= end && !isSlow
         case .trying(_, let begin):
-            if beat - begin > Self.trialPatience { self.retreat(at: beat) }
+            if beat - begin > Self.trialTimeout { self.retreat(at: beat) }
             return false
         }
     }

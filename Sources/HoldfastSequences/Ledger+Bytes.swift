@@ -3,7 +3,7 @@ import HoldfastPaxos
 
 // What a row is on disk. Rows are small, and each has one form.
 
-extension Row {
+extension RowName {
     private enum Tag: UInt8 {
         case promise = 1
         case span, owner, own, lost, mine, renumbering, reader, tellable
@@ -64,7 +64,7 @@ extension Row {
 
 extension Ledger {
     /// What a row holds now; `nil`: it is to go.
-    func value(of row: Row) -> [UInt8]? {
+    func value(of row: RowName) -> [UInt8]? {
         var out = ByteWriter()
         switch row {
         case .promise:

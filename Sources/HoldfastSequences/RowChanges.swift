@@ -1,7 +1,7 @@
 import HoldfastCore
 
 /// Names a row of the store.
-enum Row: Hashable, Sendable {
+enum RowName: Hashable, Sendable {
     case promise
     case span(SequenceName, first: UInt64)
     case owner(SequenceName, OwnerRecord.ID)
@@ -16,20 +16,20 @@ enum Row: Hashable, Sendable {
 
 /// Rows that are to be written, each once, in the order in which they first changed.
 struct RowChanges: Hashable, Sendable {
-    private var rows: [Row] = []
-    private var known: Set<Row> = []
+    private var rows: [RowName] = []
+    private var known: Set<RowName> = []
 
     var isEmpty: Bool { self.rows.isEmpty }
 
-    mutating func note(_ row: Row) {
+    mutating func note(_ row: RowName) {
         if self.known.insert(row).inserted { self.rows.append(row) }
     }
 
-    mutating func note(_ rows: [Row]) {
+    mutating func note(_ rows: [RowName]) {
         for row in rows { self.note(row) }
     }
 
-    mutating func take() -> [Row] {
+    mutating func take() -> [RowName] {
         defer { self = RowChanges() }
         return self.rows
     }

@@ -73,7 +73,7 @@ package enum SequenceFailure: Error, Hashable, Sendable {
     case notWritten
     /// The hosts of the cluster are not known yet.
     case noMembers
-    /// Nothing was given within `SequenceHost.patience`.
+    /// Nothing was given within `SequenceHost.timeout`.
     case unavailable
 }
 

@@ -13,12 +13,12 @@ package struct SequenceHost: Sendable {
     /// Readers of one sequence whose places a host remembers.
     package static let readerLimit = 256
     /// The longest that a request waits for its numbers.
-    package static let patience: Duration = .seconds(10)
+    package static let timeout: Duration = .seconds(10)
 
     /// The time between two hellos.
     static let interval: Duration = .milliseconds(120)
     /// Beats without any progress after which a view that is being formed is given up.
-    private static let formingPatience = 32
+    private static let formingTimeout = 32
     /// Numbers after which a view is formed anew, so that their owners can forget them (N8).
     private static let viewLimit: UInt64 = 1 << 20
 
@@ -171,7 +171,7 @@ package struct SequenceHost: Sendable {
         self.member.repeatAsLeader()
         self.member.repeatAsOwner()
         self.member.failRequests(
-            since: now.moment.monotonic - Self.patience.wholeNanoseconds)
+            since: now.moment.monotonic - Self.timeout.wholeNanoseconds)
     }
 
     /// Forms a view if it leads and the hosts that follow it are not those of its view.
@@ -195,7 +195,7 @@ package struct SequenceHost: Sendable {
         // N9: alone it would be given what they are given, though they see each other. If they stay
         // with another one, that is since they don't see the same hosts.
         // mutant n9WaitsForOthers: false
-        let waits = self.sight.hasStrangers && self.strangeBeats <= Sight.patience
+        let waits = self.sight.hasStrangers && self.strangeBeats <= Sight.timeout
         guard !waits else { return }
         // By the clock, so that a host whose disk was lost has no lower ballots than before.
         let time = UInt64(max(0, min(now.wall.milliseconds, 1 << 50)))
@@ -207,7 +207,7 @@ package struct SequenceHost: Sendable {
     private func isBroken(_ leading: Leading) -> Bool {
         guard self.member.view?.ballot == leading.view.ballot else { return true }
         // A host that died after its promise was written and before it was sent never says it.
-        let isStuck = !leading.isOpen && leading.age > Self.formingPatience
+        let isStuck = !leading.isOpen && leading.age > Self.formingTimeout
         if isStuck, leading.view.hosts.count > 1 { return true }
         return leading.view.hosts.contains { host in
             guard let peer = self.sight.peers[host] else { return false }

@@ -20,7 +20,7 @@ package struct SequenceMemory: Sendable {
     private mutating func restore(_ row: SequenceWrite) throws(MalformedBytes) {
         guard let value = row.value else { return }
         var input = ByteReader(value)
-        switch try Row(bytes: row.key) {
+        switch try RowName(bytes: row.key) {
         case .promise:
             self.disk = try input.integer()
             self.promised = try input.optional { (r) throws(MalformedBytes) in try r.ballot() }

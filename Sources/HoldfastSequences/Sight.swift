@@ -20,7 +20,7 @@ struct Sight: Hashable, Sendable {
     }
 
     /// How many beats may go by until an answer to one is missed.
-    static let patience: UInt64 = 5
+    static let timeout: UInt64 = 5
 
     let host: HostName
     let life: UInt64
@@ -69,7 +69,7 @@ struct Sight: Hashable, Sendable {
     /// Whether this host hears another one and is heard by it (N9).
     func sees(_ host: HostName) -> Bool {
         guard let echoed = self.peers[host]?.echoed else { return false }
-        return self.beat - echoed <= Self.patience
+        return self.beat - echoed <= Self.timeout
     }
 
     /// The other hosts that it sees, in order.
@@ -85,7 +85,7 @@ struct Sight: Hashable, Sendable {
         let first = visible.first { self.peers[$0]?.leader == $0 }
         if let first, first < self.host { return first }
         // Who has just started may not have been heard yet.
-        let hasWaited = self.beat - self.firstBeat > Self.patience
+        let hasWaited = self.beat - self.firstBeat > Self.timeout
         return hasWaited || visible.count + 1 == self.members.count ? self.host : nil
     }
 

@@ -12,7 +12,7 @@ package enum StoredNumbers: Equatable, Sendable {
 
     /// - Returns: `nil` for a row of anything else, and for one that can't be read.
     package init?(_ row: SequenceWrite) {
-        guard let key = try? Row(bytes: row.key) else { return nil }
+        guard let key = try? RowName(bytes: row.key) else { return nil }
         var input = ByteReader(row.value ?? [])
         switch key {
         case .span(let name, let first):
@@ -29,7 +29,7 @@ package enum StoredNumbers: Equatable, Sendable {
 
     /// Whether a row is the same on all hosts of a partition that is at rest.
     package static func isShared(key: [UInt8]) -> Bool {
-        switch try? Row(bytes: key) {
+        switch try? RowName(bytes: key) {
         case .span, .owner: true
         case .promise, .own, .lost, .mine, .renumbering, .reader, .tellable, nil: false
         }

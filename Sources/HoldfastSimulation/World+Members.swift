@@ -37,7 +37,7 @@ struct Steward: Sendable {
 extension World {
     static let clusterName = "simulated"
     private static let hostLimit = 14
-    private static let patience = Duration.seconds(6)
+    private static let timeout = Duration.seconds(6)
 
     /// Whom a host expects to form the cluster with (M2); none: it founds it, or joins.
     func founders(as host: Int) -> [HostName] {
@@ -133,7 +133,7 @@ extension World {
         if case .membership(.welcome(let welcome)) = answer {
             self.request(.enter(welcome), on: host)
         }
-        guard joiner.question == nil || answer != nil || self.now - joiner.asked > Self.patience
+        guard joiner.question == nil || answer != nil || self.now - joiner.asked > Self.timeout
         else { return }
         if case .membership(.refused(let refusal)) = answer { joiner.take(refusal) }
         let members = self.hosts.filter { $0.disk.durable.configuration != nil }

@@ -57,7 +57,7 @@ package enum Inquiry {
                     let pipeline = channel.pipeline.syncOperations
                     if let security { try pipeline.addHandler(security.clientHandler()) }
                     try pipeline.addHandler(
-                        AnswerHandler(promise, isPlain: security == nil, question))
+                        InquiryHandler(promise, isPlain: security == nil, question))
                 }
             }
         bootstrap.connect(host: address.host, port: Int(address.port)).whenComplete { result in
@@ -94,7 +94,7 @@ package enum Inquiry {
 }
 
 /// Waits for the one frame that answers a question.
-private final class AnswerHandler: ChannelInboundHandler {
+private final class InquiryHandler: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
 

@@ -133,7 +133,7 @@ package final class PeerNetwork {
 
     /// Listens, then dials all peers that there are.
     ///
-    /// - Returns: Fails with `TransportFailure` when this host cannot listen.
+    /// - Returns: Fails with `ListenFailure` when this host cannot listen.
     package func start() -> EventLoopFuture<Void> {
         self.loop.preconditionInEventLoop()
         let this = NIOLoopBound(self, eventLoop: self.loop)
@@ -158,7 +158,7 @@ package final class PeerNetwork {
             }
         return self.bind(bootstrap).assumeIsolated()
             .flatMapErrorThrowing { error in
-                throw TransportFailure(error, listeningAt: self.listen)
+                throw ListenFailure(error, listeningAt: self.listen)
             }
             .flatMapThrowing { try self.started($0) }
             .nonisolated()
@@ -221,7 +221,7 @@ package final class PeerNetwork {
         return bootstrap.bind(host: self.listen.host, port: Int(self.listen.port))
     }
 
-    private func started(_ channel: any Channel) throws(TransportFailure) {
+    private func started(_ channel: any Channel) throws(ListenFailure) {
         guard !self.isStopped else {
             channel.close(promise: nil)
             throw .stopped(self.listen)

@@ -11,5 +11,6 @@ struct Simulate: AsyncParsableCommand {
 
             Exit status: 0 if every promise was kept, 1 if one was broken, 64 for a wrong option.
             """,
-        subcommands: [Run.self, RunSequences.self, Explore.self], defaultSubcommand: Run.self)
+        subcommands: [RunWorlds.self, RunSequences.self, Explore.self],
+        defaultSubcommand: RunWorlds.self)
 }

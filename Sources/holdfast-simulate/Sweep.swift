@@ -16,8 +16,8 @@ struct Sweep {
 
     /// On the main thread, which has little to do: the worlds are on others.
     @MainActor
-    func run() async -> Verdict {
-        var verdict = Verdict(self.seeds, self.world, stops: self.options.stop)
+    func run() async -> Findings {
+        var findings = Findings(self.seeds, self.world, stops: self.options.stop)
         let clock = ContinuousClock()
         let end = self.options.limit.map { clock.now + $0 }
         await withTaskGroup(of: Outcome.self) { [world, options] group in
@@ -29,13 +29,13 @@ struct Sweep {
             }
             for _ in 0..<options.jobCount { begin() }
             while let outcome = await group.next() {
-                verdict.take(outcome)
-                if verdict.isOver { break }
+                findings.take(outcome)
+                if findings.isOver { break }
                 begin()
             }
             group.cancelAll()
         }
-        verdict.finish()
-        return verdict
+        findings.finish()
+        return findings
     }
 }

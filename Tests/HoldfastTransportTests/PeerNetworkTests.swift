@@ -286,7 +286,7 @@ extension TransportTests {
             ] {
                 let listen = try PeerAddress(text)
                 let local = try HostName("a")
-                let failure = await #expect(throws: TransportFailure.self) {
+                let failure = await #expect(throws: ListenFailure.self) {
                     try await loop.flatSubmit {
                         PeerNetwork(
                             local: local, incarnation: 1, directory: TestHost.directory,

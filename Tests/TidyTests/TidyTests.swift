@@ -186,6 +186,33 @@ struct TidyTests {
         }
     }
 
+    /// A type of the own module hides an imported one without a word.
+    ///
+    /// Only the client library says again, in public, what the agent has a type for.
+    @Test("no two types have one name")
+    func names() throws {
+        let pattern = /(?:(?:package|private|final|indirect) )*(?:struct|enum|class|protocol) (\w+)/
+        var places: [Substring: String] = [:]
+        for file in try SourceFile.all(in: "Sources") {
+            for (number, line) in ["struct ", "enum ", "class ", "protocol "].flatMap(file.code) {
+                guard let name = line.prefixMatch(of: pattern)?.1 else { continue }
+                let other = places.updateValue("\(file.path):\(number)", forKey: name)
+                #expect(other == nil, "\(file.path):\(number): \(name)")
+            }
+        }
+        #expect(places.count > 500)
+    }
+
+    @Test("a part of the node has a file of its own, so that it can keep its state private")
+    func parts() throws {
+        for file in try SourceFile.all(in: "Sources/HoldfastNode")
+        where file.path.contains("/Node+") {
+            for (number, line) in file.code(with: "struct ") where line.hasPrefix("struct ") {
+                Issue.record("\(file.path):\(number): \(line)")
+            }
+        }
+    }
+
     @Test("no file is one that nobody can hold in mind")
     func size() throws {
         for file in try SourceFile.all(in: "Sources") {

@@ -53,7 +53,7 @@ struct CalendarChain {
     ///
     /// A range runs forward in the calendar: `~01..03` begins with the last day but two.
     var countedFromEnd: [DayRule.OfMonth] {
-        guard !self.isAny else { return [.days(NumberSet(self.kind.range))] }
+        guard !self.isAny else { return [.days(ByteSet(self.kind.range))] }
         return self.entries.map { entry in
             // A range is ascending, so its start is the later day.
             let isOpen = entry.end == nil && entry.step != nil

@@ -66,13 +66,13 @@ package enum CalendarText {
 
 /// The parts of a calendar text, as far as they were read.
 private struct CalendarParts {
-    private var weekdays: [DayRule.OfWeek] = [.weekdays(NumberSet(0...6))]
+    private var weekdays: [DayRule.OfWeek] = [.weekdays(ByteSet(0...6))]
     private var years: [Int]?
-    private var months = NumberSet(1...12)
-    private var days: [DayRule.OfMonth] = [.days(NumberSet(1...31))]
-    private var hours = NumberSet([0])
-    private var minutes = NumberSet([0])
-    private var seconds = NumberSet([0])
+    private var months = ByteSet(1...12)
+    private var days: [DayRule.OfMonth] = [.days(ByteSet(1...31))]
+    private var hours = ByteSet([0])
+    private var minutes = ByteSet([0])
+    private var seconds = ByteSet([0])
     private var isRate = false
     private var lints: [ScheduleLint] = []
     private var stage = Stage.start
@@ -125,7 +125,7 @@ private struct CalendarParts {
         _ word: ArraySlice<Unicode.Scalar>, isAlone: Bool
     ) throws(ScheduleMistake) {
         var cursor = TextCursor(word)
-        var numbers = NumberSet()
+        var numbers = ByteSet()
         repeat {
             let place = cursor
             let start = try Self.weekday(&cursor, isAlone: isAlone)
@@ -184,13 +184,13 @@ private struct CalendarParts {
             }
         }
         let months = try CalendarChain(&cursor, .month)
-        self.months = NumberSet(months.numbers)
+        self.months = ByteSet(months.numbers)
         let isCounted = cursor.take("~")
         guard isCounted || cursor.take("-") else {
             throw cursor.mistake("after a month stands '-' and a day, or '~' and one from its end")
         }
         let days = try CalendarChain(&cursor, .dayOfMonth, isCounted: isCounted)
-        self.days = isCounted ? days.countedFromEnd : [.days(NumberSet(days.numbers))]
+        self.days = isCounted ? days.countedFromEnd : [.days(ByteSet(days.numbers))]
         try Self.finish(cursor)
         self.lints += months.lints + (isCounted ? [] : days.lints)
     }
@@ -202,12 +202,12 @@ private struct CalendarParts {
             throw cursor.mistake("after an hour stands ':' and a minute")
         }
         let minutes = try CalendarChain(&cursor, .minute)
-        self.hours = NumberSet(hours.numbers)
-        self.minutes = NumberSet(minutes.numbers)
+        self.hours = ByteSet(hours.numbers)
+        self.minutes = ByteSet(minutes.numbers)
         self.lints += hours.lints + minutes.lints
         if cursor.take(":") {
             let seconds = try CalendarChain(&cursor, .second)
-            self.seconds = NumberSet(seconds.numbers)
+            self.seconds = ByteSet(seconds.numbers)
             self.lints += seconds.lints
         }
         self.isRate = hours.isWhole || minutes.isAny

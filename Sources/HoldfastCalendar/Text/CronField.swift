@@ -2,10 +2,10 @@ internal import HoldfastCore
 
 /// What one field of cron's texts says.
 struct CronField {
-    static let zero = CronField(numbers: NumberSet([0]))
+    static let zero = CronField(numbers: ByteSet([0]))
 
     /// The numbers; those of days are moved to `ofMonth` or `ofWeek`.
-    var numbers = NumberSet()
+    var numbers = ByteSet()
     var ofMonth: [DayRule.OfMonth] = []
     var ofWeek: [DayRule.OfWeek] = []
     /// Whether it begins with `*` or `?`, and so leaves the choice to the other field of days.

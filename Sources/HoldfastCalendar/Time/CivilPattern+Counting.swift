@@ -23,9 +23,9 @@ extension CivilPattern {
         self.days(ofMonth: date.month, in: date.year).contains(date.day)
     }
 
-    private func days(ofMonth month: Int, in year: Int) -> NumberSet {
+    private func days(ofMonth month: Int, in year: Int) -> ByteSet {
         guard self.years.contains(year - Self.yearRange.lowerBound), self.months.contains(month)
-        else { return NumberSet() }
+        else { return ByteSet() }
         return self.days.days(ofMonth: month, in: year)
     }
 

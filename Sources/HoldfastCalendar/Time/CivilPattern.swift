@@ -6,13 +6,13 @@ package struct CivilPattern: Hashable, Sendable {
     package static let yearRange = 1970...2199
 
     /// The years, counted from 1970.
-    private(set) var years: NumberSet
+    private(set) var years: ByteSet
     /// 1 to 12.
-    package var months: NumberSet
+    package var months: ByteSet
     package var days: DayRule
-    package var hours: NumberSet
-    package var minutes: NumberSet
-    package var seconds: NumberSet
+    package var hours: ByteSet
+    package var minutes: ByteSet
+    package var seconds: ByteSet
     /// Whether it is a rate, such as every hour, and not times of the day.
     ///
     /// A rate goes on through a change of the zone's offset by the time that passes, unless a
@@ -22,11 +22,11 @@ package struct CivilPattern: Hashable, Sendable {
     /// Makes a pattern; `years` means all if it is `nil`, and those outside of `yearRange` never
     /// come.
     package init(
-        years: [Int]? = nil, months: NumberSet, days: DayRule, hours: NumberSet,
-        minutes: NumberSet, seconds: NumberSet, isRate: Bool
+        years: [Int]? = nil, months: ByteSet, days: DayRule, hours: ByteSet,
+        minutes: ByteSet, seconds: ByteSet, isRate: Bool
     ) {
         let base = Self.yearRange.lowerBound
-        self.years = NumberSet(
+        self.years = ByteSet(
             (years ?? Array(Self.yearRange)).filter(Self.yearRange.contains).map { $0 - base })
         self.months = months
         self.days = days

@@ -2,7 +2,7 @@
 package struct DayRule: Hashable, Sendable {
     /// A way to say days by their place in the month.
     package enum OfMonth: Hashable, Sendable {
-        case days(NumberSet)
+        case days(ByteSet)
         /// Cron's `L-n`: so many days before the last one.
         case beforeLast(Int)
         /// Cron's `nW`: the day from Monday to Friday that is nearest to this one, in the same
@@ -16,7 +16,7 @@ package struct DayRule: Hashable, Sendable {
 
     /// A way to say days by their place in the week; 0 is Sunday.
     package enum OfWeek: Hashable, Sendable {
-        case weekdays(NumberSet)
+        case weekdays(ByteSet)
         /// Cron's `d#n`; 1 is the first of the month.
         case nth(Int, weekday: Int)
         /// Cron's `dL`.
@@ -45,9 +45,9 @@ package struct DayRule: Hashable, Sendable {
     }
 
     /// The days of one month, 1 to 31.
-    package func days(ofMonth month: Int, in year: Int) -> NumberSet {
+    package func days(ofMonth month: Int, in year: Int) -> ByteSet {
         let frame = MonthFrame(month: month, year: year)
-        return NumberSet((1...frame.length).filter { self.fits($0, frame) })
+        return ByteSet((1...frame.length).filter { self.fits($0, frame) })
     }
 
     private func fits(_ day: Int, _ frame: MonthFrame) -> Bool {

@@ -6,10 +6,10 @@ internal import HoldfastCore
 extension APIClient {
     private static let lookingCommand = "holdfast hosts"
     /// For what follows by itself, such as votes, and for another host that has to answer.
-    private static let patience = Duration.seconds(60)
+    private static let timeout = Duration.seconds(60)
 
     package func found(_ name: String) throws(APIFailure) -> MembershipDocument {
-        try self.change(Request("POST", "cluster", "init", limit: Self.patience).with("name", name))
+        try self.change(Request("POST", "cluster", "init", limit: Self.timeout).with("name", name))
     }
 
     /// Makes what lets other hosts in.
@@ -28,23 +28,23 @@ extension APIClient {
         _ invitation: String? = nil, at address: String? = nil, replacing replaced: String? = nil
     ) throws(APIFailure) -> MembershipDocument {
         try self.change(
-            Request("POST", "cluster", "join", limit: Self.patience)
+            Request("POST", "cluster", "join", limit: Self.timeout)
                 .with("invitation", invitation).with("address", address)
                 .with("replace", replaced))
     }
 
     /// Gives this host another key.
     package func rekey() throws(APIFailure) -> MembershipDocument {
-        try self.change(Request("POST", "cluster", "rekey", limit: Self.patience))
+        try self.change(Request("POST", "cluster", "rekey", limit: Self.timeout))
     }
 
     package func leave(destroying cluster: String? = nil) throws(APIFailure) -> MembershipDocument {
         try self.change(
-            Request("POST", "cluster", "leave", limit: Self.patience).with("destroy", cluster))
+            Request("POST", "cluster", "leave", limit: Self.timeout).with("destroy", cluster))
     }
 
     package func remove(_ host: String) throws(APIFailure) -> MembershipDocument {
-        try self.change(Request("POST", "hosts", host, "remove", limit: Self.patience))
+        try self.change(Request("POST", "hosts", host, "remove", limit: Self.timeout))
     }
 
     package func voters() throws(APIFailure) -> MembershipDocument {
@@ -71,7 +71,7 @@ extension APIClient {
     /// Has jobs move until every host has its share; a trial only says which would.
     package func balance(isTrial: Bool) throws(APIFailure) -> BalanceDocument {
         try self.ask(
-            Request(isTrial ? "GET" : "POST", "cluster", "balance", limit: Self.patience),
+            Request(isTrial ? "GET" : "POST", "cluster", "balance", limit: Self.timeout),
             lookWith: Self.lookingCommand)
     }
 

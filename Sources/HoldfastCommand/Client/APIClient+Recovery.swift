@@ -7,7 +7,7 @@ internal import Synchronization
 extension APIClient {
     private static let lookingCommand = "holdfast status"
     /// A host that begins with a backup waits for the longest lease first.
-    private static let patience = Duration.seconds(120)
+    private static let timeout = Duration.seconds(120)
 
     /// What is lost without these hosts.
     package func loss(of hosts: [String]) throws(APIFailure) -> LossDocument {
@@ -19,7 +19,7 @@ extension APIClient {
         without hosts: [String], cluster: String
     ) throws(APIFailure) -> MembershipDocument {
         try self.ask(
-            Request("POST", "cluster", "recover", limit: Self.patience)
+            Request("POST", "cluster", "recover", limit: Self.timeout)
                 .with("lost", hosts.joined(separator: ",")).with("name", cluster),
             lookWith: Self.lookingCommand)
     }
@@ -92,7 +92,7 @@ extension APIClient {
     /// Makes a cluster of the backup that was sent.
     package func foundRestored(_ name: String) throws(APIFailure) -> MembershipDocument {
         try self.ask(
-            Request("POST", "cluster", "restore", limit: Self.patience).with("name", name),
+            Request("POST", "cluster", "restore", limit: Self.timeout).with("name", name),
             lookWith: Self.lookingCommand)
     }
 }

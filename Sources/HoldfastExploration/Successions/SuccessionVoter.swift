@@ -60,7 +60,7 @@ struct SuccessionVoter {
 
     static let register = RegisterID(bucket: ".keys", key: "k")
     /// Whoever is silent for so many rounds of questions is given up.
-    private static let patience = 6
+    private static let timeout = 6
 
     let place: Int
     let world: SuccessionSetting
@@ -170,7 +170,7 @@ struct SuccessionVoter {
         case .heard(let version): self.seal(for: version)
         case .copyAhead: self.beginCopying(of: self.version)
         case .silence:
-            for _ in 0..<Self.patience { self.succession?.noteRound() }
+            for _ in 0..<Self.timeout { self.succession?.noteRound() }
             self.awaitsHeir = false
         case .synced: said += self.didWrite()
         case .restarted: self.restart()
@@ -243,7 +243,7 @@ struct SuccessionVoter {
         self.succession?.finish(
             voterCount: self.world.configuration(self.version).before.count)
         // Time passes: no source is waited for any more.
-        for _ in 0..<Self.patience { self.succession?.noteRound() }
+        for _ in 0..<Self.timeout { self.succession?.noteRound() }
         self.considerGoingOn()
     }
 

@@ -38,7 +38,7 @@ struct SequenceUsers: Sendable {
     mutating func died(_ host: Int) { self.open = self.open.filter { $0.value.host != host } }
 
     /// With its disk a host forgets what it owned, and its programs begin anew.
-    mutating func forget(_ host: Int, _ disk: SequenceDisk) {
+    mutating func forget(_ host: Int, _ disk: SimulatedSequenceDisk) {
         self.hasForgotten.insert(host)
         self.programs[host] = [:]
         for (name, numbers) in disk.owned { self.forgotten[name, default: []].formUnion(numbers) }
@@ -252,7 +252,7 @@ extension SequenceWorld {
     /// refused in time.
     private var limit: Duration {
         self.settings.loss + self.settings.lateness < 0.05
-            ? .seconds(5) : SequenceHost.patience + .seconds(1)
+            ? .seconds(5) : SequenceHost.timeout + .seconds(1)
     }
 
     private mutating func checkWaiting(of host: Int) {

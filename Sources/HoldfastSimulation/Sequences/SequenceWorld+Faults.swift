@@ -52,7 +52,7 @@ extension SequenceWorld {
             self.note(host, "disk", "is lost")
             self.count(\.lostDisks)
             self.users.forget(host, self.hosts[host].disk)
-            self.hosts[host].disk = SequenceDisk()
+            self.hosts[host].disk = SimulatedSequenceDisk()
         }
     }
 
@@ -68,7 +68,7 @@ extension SequenceWorld {
 
     mutating func mend(_ host: Int) {
         self.hosts[host].disk.isFull = false
-        self.hosts[host].disk.latency = SequenceDisk.quick
+        self.hosts[host].disk.latency = SimulatedSequenceDisk.quick
         self.note(host, "disk", "is well")
         self.disturb()
     }

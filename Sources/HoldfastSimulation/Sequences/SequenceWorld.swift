@@ -24,7 +24,7 @@ package struct SequenceWorld: Sendable {
     struct Host: Sendable {
         var name: HostName
         var core: SequenceHost?
-        var disk = SequenceDisk()
+        var disk = SimulatedSequenceDisk()
         /// One more with each start.
         var life = 0
         var wakesAt: VirtualTime?
@@ -317,7 +317,7 @@ package struct SequenceWorld: Sendable {
         for host in self.hosts.indices {
             self.readAll(on: host)
             self.hosts[host].disk.isFull = false
-            self.hosts[host].disk.latency = SequenceDisk.quick
+            self.hosts[host].disk.latency = SimulatedSequenceDisk.quick
         }
     }
 }

@@ -3,7 +3,7 @@ package import HoldfastCore
 internal import NIOCore
 
 /// Why this host cannot listen for its peers.
-package enum TransportFailure: OperatorFacing, Hashable {
+package enum ListenFailure: OperatorFacing, Hashable {
     case addressInUse(PeerAddress)
     case notPermitted(PeerAddress)
     /// This machine does not have the address.

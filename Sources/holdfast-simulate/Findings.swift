@@ -2,7 +2,7 @@ import HoldfastCore
 import HoldfastSimulation
 
 /// What is to be said of many worlds: what came of each is taken in in the order of their seeds.
-struct Verdict {
+struct Findings {
     /// Beyond so many broken worlds their transcripts are no longer shown.
     private static let mostTranscripts = 3
     private static let shownLines = 40

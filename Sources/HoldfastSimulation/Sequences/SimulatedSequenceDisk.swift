@@ -3,7 +3,7 @@ import HoldfastPaxos
 import HoldfastSequences
 
 /// The store of a simulated host: rows, and writes that are on their way to them.
-struct SequenceDisk: Sendable {
+struct SimulatedSequenceDisk: Sendable {
     struct Pending: Sendable {
         var number: UInt64
         var writes: [SequenceWrite]

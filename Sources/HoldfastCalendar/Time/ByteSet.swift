@@ -1,5 +1,5 @@
 /// A set of whole numbers from 0 to 255 that finds the next and the previous one at once.
-package struct NumberSet: Hashable, Sendable {
+package struct ByteSet: Hashable, Sendable {
     private var words = SIMD4<UInt64>.zero
 
     package init() {}
@@ -35,7 +35,7 @@ package struct NumberSet: Hashable, Sendable {
         self.words[number >> 6] |= 1 << UInt64(number & 63)
     }
 
-    package mutating func formUnion(_ other: NumberSet) { self.words |= other.words }
+    package mutating func formUnion(_ other: ByteSet) { self.words |= other.words }
 
     /// The least number that is not below `number`.
     package func next(atOrAfter number: Int) -> Int? {

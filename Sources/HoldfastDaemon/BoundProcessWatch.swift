@@ -8,7 +8,7 @@ import NIOCore
 /// Watches the processes that entries are bound to (C5).
 ///
 /// Confined to the event loop of the API, to which it reports.
-package final class BoundProcesses {
+package final class BoundProcessWatch {
     private let port: HostPort
     private let logger: Logger
     private var watch: ProcessWatch?
@@ -21,7 +21,7 @@ package final class BoundProcesses {
     init(port: HostPort, logger: Logger) {
         self.port = port
         self.logger = logger
-        let bound = NIOLoopBoundBox<BoundProcesses?>(nil, eventLoop: port.loop)
+        let bound = NIOLoopBoundBox<BoundProcessWatch?>(nil, eventLoop: port.loop)
         do throws(SystemCallFailure) {
             let watch = try ProcessWatch { [loop = port.loop] number in
                 loop.execute { bound.value?.ended(number) }

@@ -2,8 +2,9 @@ import ArgumentParser
 import HoldfastSimulation
 
 /// Runs worlds by their seeds.
-struct Run: AsyncParsableCommand {
+struct RunWorlds: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
+        commandName: "run",
         abstract: "Runs worlds full of random faults, by their seeds.",
         discussion: """
             One seed stands for one world: its hosts, timers, faults and users. The same seed \
