@@ -13,7 +13,7 @@ struct Discovery: Sendable {
     let port: UInt16
 
     private static let outputBytes = 64 * 1024
-    private static let timeout = 10_000
+    private static let timeout = TimeAmount.seconds(10)
 
     /// Asks on a thread of its own, because the answer may take long.
     ///
@@ -90,7 +90,7 @@ struct Discovery: Sendable {
     }
 
     private static func read(_ descriptor: CInt) -> String {
-        let end = NIODeadline.now() + .milliseconds(Int64(Self.timeout))
+        let end = NIODeadline.now() + Self.timeout
         var (output, buffer) = ([UInt8](), [UInt8](repeating: 0, count: 4096))
         while output.count < Self.outputBytes {
             let left = (end - .now()).nanoseconds / 1_000_000

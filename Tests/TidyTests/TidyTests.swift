@@ -191,10 +191,11 @@ struct TidyTests {
     /// Only the client library says again, in public, what the agent has a type for.
     @Test("no two types have one name")
     func names() throws {
-        let pattern = /(?:(?:package|private|final|indirect) )*(?:struct|enum|class|protocol) (\w+)/
+        let kinds = ["struct ", "enum ", "class ", "actor ", "protocol "]
+        let pattern = /(?:\w+ )*?(?:struct|enum|class|actor|protocol) (\w+)/
         var places: [Substring: String] = [:]
         for file in try SourceFile.all(in: "Sources") {
-            for (number, line) in ["struct ", "enum ", "class ", "protocol "].flatMap(file.code) {
+            for (number, line) in kinds.flatMap(file.code) where !line.hasPrefix("public ") {
                 guard let name = line.prefixMatch(of: pattern)?.1 else { continue }
                 let other = places.updateValue("\(file.path):\(number)", forKey: name)
                 #expect(other == nil, "\(file.path):\(number): \(name)")

@@ -6,7 +6,7 @@ internal import HoldfastCore
 enum InstalledService {
     private static let name = "holdfast.service"
     private static let pause: useconds_t = 50_000
-    private static let timeout = 200
+    private static let tryLimit = 200
 
     /// Starts it if it is there and no agent answers; from then on it starts at each boot.
     ///
@@ -24,7 +24,7 @@ enum InstalledService {
             Output.error("Starting holdfast.service, now and at each boot.")
         }
         let hasStarted = Self.systemctl(["enable", "--now", Self.name])
-        for _ in 0..<Self.timeout where hasStarted {
+        for _ in 0..<Self.tryLimit where hasStarted {
             if SocketPlace.answers(place.standard) { return }
             usleep(Self.pause)
         }
