@@ -136,16 +136,17 @@ struct APIServerTests {
     @Test("a request that comes late in a silence has its own time")
     func lateRequest() throws {
         var limits = APILimits()
-        limits.idle = .seconds(3)
+        // Each part comes seconds before its time is over: a busy machine stalls for more than one.
+        limits.idle = .seconds(8)
         let server = try TestServer(limits: limits)
         defer { server.stop() }
         let socket = try RawSocket(server.socket)
         let body = #"{"jobs":[]}"#
-        sleep(2)
+        sleep(4)
         socket.say(
             "PUT /v1/jobs HTTP/1.1\r\ncontent-length: \(body.utf8.count)\r\n"
                 + "connection: close\r\n\r\n" + body.prefix(4))
-        sleep(2)
+        usleep(4_500_000)
         socket.say(body.dropFirst(4).utf8)
         #expect(socket.hearAll().hasPrefix("HTTP/1.1 200"))
     }
