@@ -146,7 +146,7 @@ struct APIServerTests {
         socket.say(
             "PUT /v1/jobs HTTP/1.1\r\ncontent-length: \(body.utf8.count)\r\n"
                 + "connection: close\r\n\r\n" + body.prefix(4))
-        usleep(4_500_000)
+        sleep(5)
         socket.say(body.dropFirst(4).utf8)
         #expect(socket.hearAll().hasPrefix("HTTP/1.1 200"))
     }
