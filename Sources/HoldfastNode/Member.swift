@@ -27,21 +27,18 @@ package struct Member: Hashable, Sendable {
 }
 
 extension Member {
-    private static let format: UInt8 = 1
-    /// Known from release 0.2.0 on, and written only if some host has another key.
-    private static let formatWithKeys: UInt8 = 2
+    private static let format: UInt8 = 2
 
     /// A list for the disk: a format, and then every member.
     static func bytes(of members: [Member]) -> [UInt8] {
         var out = ByteWriter(reserving: 64 * members.count)
-        let hasKeys = members.contains { $0.key != nil }
-        out.write(hasKeys ? Self.formatWithKeys : Self.format)
+        out.write(Self.format)
         out.write(list: members) {
             $0.write($1.host.text)
             $0.write($1.acceptor)
             $0.write($1.address)
             $0.write($1.isLeaving)
-            if hasKeys { $0.write($1.key) { $0.write($1) } }
+            $0.write($1.key) { $0.write($1) }
         }
         return out.bytes
     }
@@ -49,15 +46,12 @@ extension Member {
     /// - Throws: `MalformedBytes.unknown` also for a format of a later release.
     static func list(bytes: [UInt8]) throws(MalformedBytes) -> [Member] {
         var input = ByteReader(bytes)
-        let format = try input.byte()
-        guard (Self.format...Self.formatWithKeys).contains(format) else { throw .unknown }
+        guard try input.byte() == Self.format else { throw .unknown }
         let members = try input.list(limit: Limits.hostCount) { (r) throws(MalformedBytes) in
             var member = Member(
                 host: try r.hostName(), acceptor: try r.identifier(),
                 address: try r.text(limit: Limits.textBytes), isLeaving: try r.bool())
-            if format == Self.formatWithKeys {
-                member.key = try r.optional { (r) throws(MalformedBytes) in try r.identifier() }
-            }
+            member.key = try r.optional { (r) throws(MalformedBytes) in try r.identifier() }
             return member
         }
         try input.finish()

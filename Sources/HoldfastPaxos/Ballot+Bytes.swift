@@ -60,7 +60,11 @@ extension ByteReader {
     }
 
     package mutating func configuration() throws(MalformedBytes) -> ClusterConfiguration {
-        var configuration = try self.oldestConfiguration()
+        var configuration = ClusterConfiguration(
+            cluster: try self.identifier(), name: try self.text(limit: Limits.textBytes),
+            version: try self.ordinal(), voters: try self.voters(), term: try self.term())
+        // Nobody could ever decide anything.
+        guard !configuration.voters.isEmpty else { throw .unknown }
         configuration.seats = Int(try self.integer(in: 1...UInt8(Limits.voterCount)))
         configuration.longest = try self.term()
         configuration.before = try self.voters()
@@ -68,16 +72,6 @@ extension ByteReader {
             ClusterConfiguration.Origin(
                 cluster: try r.identifier(), lost: try r.voters(limit: Limits.hostCount))
         }
-        return configuration
-    }
-
-    /// Reads what the first format has: there the voters were those of the first boot, for ever.
-    fileprivate mutating func oldestConfiguration() throws(MalformedBytes) -> ClusterConfiguration {
-        let configuration = ClusterConfiguration(
-            cluster: try self.identifier(), name: try self.text(limit: Limits.textBytes),
-            version: try self.ordinal(), voters: try self.voters(), term: try self.term())
-        // Nobody could ever decide anything.
-        guard !configuration.voters.isEmpty else { throw .unknown }
         return configuration
     }
 
@@ -91,7 +85,6 @@ extension ByteReader {
 }
 
 extension ClusterConfiguration {
-    private static let oldestFormat: UInt8 = 1
     private static let format: UInt8 = 2
 
     /// A format, and then every field in order.
@@ -105,11 +98,8 @@ extension ClusterConfiguration {
     /// - Throws: `MalformedBytes.unknown` also for a format of a later release.
     package init(bytes: [UInt8]) throws(MalformedBytes) {
         var input = ByteReader(bytes)
-        switch try input.byte() {
-        case Self.oldestFormat: self = try input.oldestConfiguration()
-        case Self.format: self = try input.configuration()
-        default: throw .unknown
-        }
+        guard try input.byte() == Self.format else { throw .unknown }
+        self = try input.configuration()
         try input.finish()
     }
 }

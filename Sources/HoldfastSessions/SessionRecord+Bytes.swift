@@ -1,15 +1,12 @@
 package import HoldfastCore
 
 extension SessionRecord {
-    private static let format: UInt8 = 1
-    /// Of a session whose agent names its release.
-    private static let formatWithRelease: UInt8 = 2
+    private static let format: UInt8 = 2
 
     /// A format, and then every field in order.
     package var bytes: [UInt8] {
         var out = ByteWriter(reserving: 128)
-        let release = self.details?.release ?? ""
-        out.write(release.isEmpty ? Self.format : Self.formatWithRelease)
+        out.write(Self.format)
         out.write(self.epoch)
         out.write(self.nonce)
         switch self.phase {
@@ -21,7 +18,7 @@ extension SessionRecord {
             }
             out.write(details.address)
             out.write(details.term)
-            if !release.isEmpty { out.write(release) }
+            out.write(details.release)
         case .closed(let reason):
             out.write(UInt8(2))
             out.write(reason.rawValue)
@@ -32,8 +29,7 @@ extension SessionRecord {
     /// - Throws: `MalformedBytes.unknown` also for a format of a later release.
     package init(bytes: [UInt8]) throws(MalformedBytes) {
         var input = ByteReader(bytes)
-        let format = try input.byte()
-        guard format == Self.format || format == Self.formatWithRelease else { throw .unknown }
+        guard try input.byte() == Self.format else { throw .unknown }
         let epoch: Epoch = try input.ordinal()
         let nonce = try input.identifier()
         let phase: Phase
@@ -44,13 +40,10 @@ extension SessionRecord {
                     name: try r.text(limit: Limits.textBytes),
                     value: try r.text(limit: Limits.textBytes))
             }
-            var details = SessionDetails(
-                labels: labels, address: try input.text(limit: Limits.textBytes),
-                term: try input.term())
-            if format == Self.formatWithRelease {
-                details.release = try input.text(limit: Limits.textBytes)
-            }
-            phase = .open(details)
+            phase = .open(
+                SessionDetails(
+                    labels: labels, address: try input.text(limit: Limits.textBytes),
+                    term: try input.term(), release: try input.text(limit: Limits.textBytes)))
         case 2: phase = .closed(try input.tag(ClosingReason.self))
         default: throw .unknown
         }

@@ -46,7 +46,7 @@ package struct SessionDetails: Hashable, Sendable {
     package var address: String
     /// The lease it was opened under.
     package var term: Duration
-    /// The release of its agent, for people; empty: one that doesn't say.
+    /// The version of the host's agent, checked by features that need every host to be upgraded.
     package var release: String
 
     package init(

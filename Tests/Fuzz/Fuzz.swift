@@ -11,7 +11,6 @@ public func tryInput(_ data: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     guard let data, count > 0 else { return 0 }
     let reader = readers[Int(data[0]) % readers.count]
     let bytes = Array(UnsafeBufferPointer(start: data + 1, count: count - 1))
-    // Earlier formats are read, too, and written in the present one.
     guard let written = try? reader.read(bytes) else { return 0 }
     precondition(
         (try? reader.read(written)) == written,

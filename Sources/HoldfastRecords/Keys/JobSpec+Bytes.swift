@@ -55,9 +55,6 @@ extension ByteWriter {
     }
 
     /// Writes a cause, and a count of left-over processes only if there were any.
-    ///
-    /// Agents of earlier releases don't know the count and refuse it, as they refuse a later
-    /// version.
     mutating func write(_ cause: Ending.Cause, leftOverCount: UInt32) {
         guard leftOverCount > 0 else { return self.write(cause.rawValue) }
         self.write(cause.rawValue | LaterField.flag)
@@ -179,10 +176,9 @@ extension ByteReader {
             since: try self.wallTime())
     }
 
-    /// Records of version 1 have no schedule.
-    mutating func declaration(hasSchedule: Bool) throws(MalformedBytes) -> Declaration {
+    mutating func declaration() throws(MalformedBytes) -> Declaration {
         var job = Declaration(
-            spec: try self.jobSpec(hasSchedule: hasSchedule), generation: try self.ordinal(),
+            spec: try self.jobSpec(), generation: try self.ordinal(),
             isWanted: try self.bool(), isTransient: false)
         let byte = try self.byte()
         guard byte & ~LaterField.flag <= 1 else { throw .unknown }
@@ -213,7 +209,7 @@ extension ByteReader {
             ran: try self.elapsed(), leftOverCount: leftOverCount)
     }
 
-    mutating func jobSpec(hasSchedule: Bool = true) throws(MalformedBytes) -> JobSpec {
+    mutating func jobSpec() throws(MalformedBytes) -> JobSpec {
         let command = try self.texts(limit: Limits.argumentCount)
         guard !command.isEmpty else { throw .unknown }
         var spec = JobSpec(command: command)
@@ -242,7 +238,6 @@ extension ByteReader {
         if byte & LaterField.task != 0 { spec.task = try self.slotTask() }
         spec.freezeLimit = try self.optional { (r) throws(MalformedBytes) in try r.configured() }
         spec.logs = try self.logPolicy()
-        guard hasSchedule else { return spec }
         spec.schedule = try self.optional { (r) throws(MalformedBytes) in try r.schedule() }
         return spec
     }

@@ -71,8 +71,6 @@ extension ByteReader {
         switch try self.byte() {
         case 1:
             .acquire(try self.lockPlace(), permits: try self.permits(), waits: try self.bool())
-        // An older agent refuses the cases 4 and 5, and this one refuses its 2, which named no
-        // session; the host that forwarded the change then proposes it itself (P7).
         case 3: .advance(at: try self.wallTime())
         case 4: .name(try self.identifier(), processID: try self.integer())
         case 5:

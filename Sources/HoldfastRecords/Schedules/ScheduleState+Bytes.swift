@@ -55,7 +55,7 @@ extension ByteWriter {
         self.write(schedule.late) { $0.write($1) }
     }
 
-    mutating func write(_ state: ScheduleState, isPacked: Bool) {
+    mutating func write(_ state: ScheduleState) {
         self.write(state.decided)
         self.write(state.since)
         self.write(state.run) { $0.write($1) }
@@ -69,11 +69,7 @@ extension ByteWriter {
             $0.write($1.until) { $0.write($1) }
             $0.write($1.note)
         }
-        if isPacked {
-            self.write(packed: state.fates)
-        } else {
-            self.write(list: state.fates) { $0.write($1) }
-        }
+        self.write(packed: state.fates)
         self.write(state.forgotten) { $0.write($1) }
     }
 
@@ -87,25 +83,6 @@ extension ByteWriter {
         self.write(run.isReplaced)
         self.write(run.wasQueued)
         self.write(run.lastEnding) { $0.write($1) }
-    }
-
-    private mutating func write(_ fate: TickFate) {
-        self.write(fate.first)
-        self.write(fate.last)
-        self.write(fate.count)
-        self.write(fate.isByHand)
-        switch fate.how {
-        case .ended(let ending):
-            self.write(UInt8(1))
-            self.write(ending)
-        case .skipped(let why):
-            self.write(UInt8(2))
-            self.write(why.rawValue)
-        case .missed(let why):
-            self.write(UInt8(3))
-            self.write(why.rawValue)
-        case .redeclared: self.write(UInt8(4))
-        }
     }
 
     private mutating func write(_ ending: TickEnding) {
@@ -214,7 +191,7 @@ extension ByteReader {
         schedule.late = try self.optional { (r) throws(MalformedBytes) in try r.configured() }
     }
 
-    mutating func scheduleState(isPacked: Bool) throws(MalformedBytes) -> ScheduleState {
+    mutating func scheduleState() throws(MalformedBytes) -> ScheduleState {
         let decided = try self.wallTime()
         var state = ScheduleState(since: try self.wallTime())
         state.decided = decided
@@ -233,10 +210,7 @@ extension ByteReader {
         }
         // A record may have more fates than are kept: the surplus goes at the end of a change.
         let most = Limits.keptTickCount + 2 * Limits.queuedTickCount
-        state.fates =
-            isPacked
-            ? try self.packedFates(limit: most)
-            : try self.list(limit: most) { (r) throws(MalformedBytes) in try r.tickFate() }
+        state.fates = try self.packedFates(limit: most)
         state.forgotten = try self.optional { (r) throws(MalformedBytes) in try r.wallTime() }
         return state
     }
@@ -251,22 +225,6 @@ extension ByteReader {
         run.wasQueued = try self.bool()
         run.lastEnding = try self.optional { (r) throws(MalformedBytes) in try r.tickEnding() }
         return run
-    }
-
-    private mutating func tickFate() throws(MalformedBytes) -> TickFate {
-        let first = try self.wallTime()
-        let last = try self.wallTime()
-        let count: UInt32 = try self.integer()
-        let isByHand = try self.bool()
-        let how: TickFate.How
-        switch try self.byte() {
-        case 1: how = .ended(try self.tickEnding())
-        case 2: how = .skipped(try self.tag())
-        case 3: how = .missed(try self.tag())
-        case 4: how = .redeclared
-        default: throw .unknown
-        }
-        return TickFate(first: first, last: last, count: count, isByHand: isByHand, how: how)
     }
 
     private mutating func tickEnding() throws(MalformedBytes) -> TickEnding {

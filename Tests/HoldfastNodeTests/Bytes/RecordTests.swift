@@ -84,48 +84,12 @@ struct RecordTests {
         #expect(try KeyRecord(bytes: bytes) == Samples.crowded)
     }
 
-    @Test("a record of a key from before there were locks and schedules is read")
-    func firstVersion() throws {
-        var record = KeyRecord()
-        record.token = 7
-        record.lastRequest = Samples.nonce
-        // What has been added: that there is no lock, and no schedule.
-        var bytes = Array(record.bytes.dropLast(2))
-        bytes[0] = 1
-        #expect(try KeyRecord(bytes: bytes) == record)
-        record.job = Declaration(
-            spec: JobSpec(command: ["true"]), generation: 1, isWanted: true, isTransient: false)
-        let whole = record.bytes
-        let plain = KeyRecord().bytes
-        // After the spec come its generation, two switches, and what a record without a job ends
-        // with, the request instead of none.
-        let rest = 8 + 2 + (plain.count - 1 - 8 - 1 - 1) + 16
-        bytes = whole
-        bytes.remove(at: whole.count - rest - 1)
-        bytes = Array(bytes.dropLast(2))
-        bytes[0] = 1
-        #expect(try KeyRecord(bytes: bytes) == record)
-    }
-
     @Test("a record that keeps a thousand fates takes no more than 15 bytes for each")
     func packedFates() throws {
         let record = ScheduleSamples.record(ScheduleSamples.minutes(1000))
         let bytes = record.bytes
         #expect(bytes.count < 15_000)
         #expect(try KeyRecord(bytes: bytes) == record)
-    }
-
-    @Test("a record from before many fates were packed is read")
-    func unpackedFates() throws {
-        let few = ScheduleSamples.minutes(50)
-        var bytes = ScheduleSamples.record(few).bytes
-        let none = ScheduleSamples.record([]).bytes
-        // It ends with the number of fates, the fates, and that none was forgotten.
-        #expect(bytes[none.count - 2] == 50)
-        let fates = bytes[(none.count - 1)..<(bytes.count - 1)]
-        bytes[none.count - 2] = 100
-        bytes.insert(contentsOf: fates, at: bytes.count - 1)
-        #expect(try KeyRecord(bytes: bytes) == ScheduleSamples.record(few + few))
     }
 
     @Test("packed numbers that would overflow later, or are none of a clock's, are refused")
