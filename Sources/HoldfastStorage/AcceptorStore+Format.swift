@@ -4,15 +4,11 @@ extension AcceptorStore {
     /// "HOLD", in the field of the file that SQLite keeps for applications.
     private static let applicationID: Int64 = 0x484F_4C44
 
-    /// The first format, with registers and facts, without operations and peers.
-    private static let formatWithoutOperations: Int64 = 1
-
     /// Whether the database is a store; false when it holds nothing at all.
     static func isFormatted(_ database: Database) throws(StoreFailure) -> Bool {
         let application = try database.readNumber("PRAGMA application_id")
         let version = try database.readNumber("PRAGMA user_version")
         if application == Self.applicationID {
-            if version == Self.formatWithoutOperations { return true }
             guard version == Self.formatVersion else {
                 throw .unknownFormat(path: database.path, found: version)
             }
@@ -54,22 +50,5 @@ extension AcceptorStore {
         // The main file gets the identity, so that a lost log is told from a directory never used.
         try database.checkpoint(atPages: 0)
         try directory.sync()
-    }
-
-    /// Upgrades a store of the first format, in a transaction that the caller commits.
-    ///
-    /// Its operations count from 0, because nobody can have seen one.
-    ///
-    /// - Returns: Whether there is such a transaction; without a commit it is undone at the close.
-    static func beginUpgrade(_ database: Database) throws(StoreFailure) -> Bool {
-        guard
-            try database.readNumber("PRAGMA user_version") == Self.formatWithoutOperations
-        else { return false }
-        try database.run("BEGIN IMMEDIATE")
-        try database.run(Peers.create)
-        let save = try database.prepare(Facts.save)
-        try Facts.save(.operation, UInt64(0).bigEndianBytes, with: save)
-        try database.run("PRAGMA user_version = \(Self.formatVersion)")
-        return true
     }
 }

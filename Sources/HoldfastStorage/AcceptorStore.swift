@@ -56,7 +56,7 @@ package final class AcceptorStore {
     ///   - freshIdentity: 128 bits that no other directory has; asked for only if this one has no
     ///     identity yet.
     /// - Throws: Why the directory cannot be used; nothing in it was changed, unless it was being
-    ///   formatted or upgraded.
+    ///   formatted.
     package init(
         directory path: String, host: HostName,
         freshIdentity: @autoclosure () throws(StoreFailure) -> AcceptorID
@@ -79,7 +79,6 @@ package final class AcceptorStore {
             guard hadLog else { throw .logMissing(directory: path) }
             try database.configure()
         }
-        let isUpgraded = try Self.beginUpgrade(database)
         let facts = try Facts(reading: database)
         guard facts.host == host.text else {
             throw .otherHost(directory: path, recorded: facts.host, configured: host)
@@ -87,8 +86,6 @@ package final class AcceptorStore {
         guard try facts.file.isSameFile(as: FileIdentity(of: database.path)) else {
             throw .copied(directory: path)
         }
-        // A store that is refused stays one that its own release can read.
-        if isUpgraded { try database.run("COMMIT") }
         self.acceptor = facts.acceptor
         self.ceiling = facts.ceiling
         self.operation = facts.operation

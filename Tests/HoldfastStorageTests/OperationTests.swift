@@ -1,4 +1,3 @@
-import CSQLite
 import Foundation
 import HoldfastCore
 import HoldfastPaxos
@@ -86,50 +85,8 @@ extension StorageTests {
             #expect(state.registers.values.map(\.ballot.counter) == [5])
         }
 
-        @Test("D4: a store of the format before operations is brought up to date, once")
-        func upgrade() throws {
-            try self.scratch.open().commit([.accepted("k", 7, [1]), .ceiling(9)])
-            let before = try self.scratch.load()
-            try self.makeEarlier()
-            var store: AcceptorStore? = try self.scratch.open()
-            #expect(store?.operation == 0)
-            #expect(try store?.load().registers == before.registers)
-            try store?.commit([.heard(Self.peer, operation: 4)], operation: 1)
-            store = nil
-            let after = try self.scratch.load()
-            #expect(after.operation == 1)
-            #expect(after.heard == [Self.peer: 4])
-            #expect(after.ceiling == 9)
-        }
-
-        @Test("a refused store of the earlier format stays one that the earlier release reads")
-        func refusedUpgrade() throws {
-            try self.scratch.open().commit([.ceiling(9)])
-            try self.makeEarlier()
-            let before = try Data(contentsOf: URL(filePath: self.scratch.log))
-            #expect(throws: StoreFailure.self) { try self.scratch.open(host: "h2") }
-            #expect(try Data(contentsOf: URL(filePath: self.scratch.log)) == before)
-            #expect(try self.scratch.load().ceiling == 9)
-        }
-
-        /// Turns the store into one of the format before operations.
-        private func makeEarlier() throws {
-            try self.run("DROP TABLE peers")
-            try self.run("DELETE FROM facts WHERE name = CAST('operation' AS BLOB)")
-            try self.run("PRAGMA user_version = 1")
-        }
-
         private static func value(_ counter: UInt64) -> [UInt8] {
             Array(repeating: UInt8(counter), count: 64)
-        }
-
-        private func run(_ statement: String) throws {
-            var handle: OpaquePointer?
-            #expect(sqlite3_open(self.scratch.database, &handle) == SQLITE_OK)
-            #expect(sqlite3_exec(handle, "PRAGMA journal_mode", nil, nil, nil) == SQLITE_OK)
-            #expect(sqlite3_exec(handle, statement, nil, nil, nil) == SQLITE_OK)
-            holdfast_sqlite_leave_log_on_close(handle)
-            sqlite3_close(handle)
         }
     }
 }
