@@ -2,7 +2,7 @@
 struct GuardNote {
     /// The directory with the control groups of the runs; empty if there are none.
     let place: String
-    /// What marks the runs; `nil` if there is no note, or one of an earlier release.
+    /// What marks the runs; `nil` if there is no note.
     let incarnation: UInt64?
 
     init(_ tree: any ChildTree, _ incarnation: UInt64) {
@@ -10,7 +10,7 @@ struct GuardNote {
         self.incarnation = incarnation
     }
 
-    /// - Parameter text: One line or two, as an earlier guard wrote it.
+    /// - Parameter text: What the previous guard wrote; empty if there is no note.
     init(_ text: String) {
         let lines = text.split(separator: "\n", omittingEmptySubsequences: false)
         self.place = lines.first.map(String.init) ?? ""

@@ -57,9 +57,6 @@ enum GuardResumption {
             inherited: saved.listener, lock: saved.lock, path: saved.options.socketPath)
         let launcher = try ChildLauncher(openFiles: saved.openFiles)
         let tree = try Self.tree(saved)
-        // An earlier release may have noted less.
-        let note = GuardNote(tree, saved.machine.incarnation).text
-        if listener.note != note { listener.note = note }
         ThisProcess.dropCode()
         // The first image has logged which privileges are missing.
         try? ThisProcess.lockMemory()

@@ -259,9 +259,9 @@ final class ProcessTree: ChildTree {
         switch self.table.mark(index, self.ownMark) {
         case .run(let launch, let incarnation):
             if self.executing.number == process.number { self.executing.number = 0 }
-            // Earlier releases left the incarnation out of the mark.
-            let isOurs = incarnation == nil || incarnation == self.ownMark.incarnation
-            if isOurs, self.launches.contains(launch) { return launch }
+            if incarnation == self.ownMark.incarnation, self.launches.contains(launch) {
+                return launch
+            }
         case .none: break
         case .notYet:
             if let ofSession { return ofSession }

@@ -8,8 +8,6 @@ extension SavedGuard {
     /// The version is raised with every change of the layout, so that no program misreads
     /// another's.
     package static let version: UInt32 = 5
-    /// The oldest version that is read, so that runs outlive the upgrade to this program.
-    static let oldestVersion: UInt32 = 3
     /// The limit in bytes, more than the greatest machine takes: 65,536 remembered keys, 16,384
     /// runs.
     package static let limit = 64 * 1024 * 1024
@@ -17,8 +15,7 @@ extension SavedGuard {
     package func encoded() throws(GuardFrameError) -> [UInt8] {
         var writer = ByteWriter()
         writer.write(Self.magic)
-        // The program before this one can take over again, unless it would not know its agent.
-        writer.write(self.options.agentUser == nil ? Self.version - 1 : Self.version)
+        writer.write(Self.version)
         writer.write(self.options)
         writer.write(self.parentID)
         writer.write(self.openFiles.soft)
@@ -63,10 +60,8 @@ extension SavedGuard {
                 throw SavedGuardError.notOne
             }
             let version = try reader.integer(UInt32.self)
-            guard (Self.oldestVersion...Self.version).contains(version) else {
-                throw SavedGuardError.version(version)
-            }
-            (self, machineBytes) = try reader.savedGuard(version)
+            guard version == Self.version else { throw SavedGuardError.version(version) }
+            (self, machineBytes) = try reader.savedGuard()
             try reader.finish()
         } catch let error as SavedGuardError {
             throw error
@@ -124,7 +119,7 @@ extension ByteWriter {
         self.write(options.socketPath)
         self.write(options.name)
         self.write(options.exitsWithParent)
-        if let user = options.agentUser { self.write(user) }
+        self.write(options.agentUser) { $0.write($1) }
     }
 
     fileprivate mutating func write(_ tree: SavedGuard.Tree) {

@@ -5,13 +5,11 @@ import HoldfastLinux
 /// The fields of a saved guard, each within its bounds.
 extension ByteReader {
     /// Everything but the machine, which comes as its bytes.
-    mutating func savedGuard(
-        _ version: UInt32
-    ) throws(MalformedBytes) -> (SavedGuard, machine: [UInt8]) {
+    mutating func savedGuard() throws(MalformedBytes) -> (SavedGuard, machine: [UInt8]) {
         let settings = GuardMachine.Settings(
             incarnation: 0, containment: .group, allowedUsers: .only([]))
         let saved = SavedGuard(
-            options: try self.options(version), parentID: try self.integer(),
+            options: try self.options(), parentID: try self.integer(),
             openFiles: ThisProcess.OpenFiles(soft: try self.integer(), hard: try self.integer()),
             measured: ContainmentTrial.Measured(
                 launch: try self.duration(), freeze: try self.duration(),
@@ -27,7 +25,7 @@ extension ByteReader {
             standIn: try self.optional { reader throws(MalformedBytes) in try reader.standIn() },
             sentinel: try self.optional { reader throws(MalformedBytes) in try reader.sentinel() },
             children: try self.list(limit: Limits.runCount) { reader throws(MalformedBytes) in
-                try reader.child(version)
+                try reader.child()
             },
             pipes: try self.list(limit: Limits.runCount) { reader throws(MalformedBytes) in
                 try reader.pipe()
@@ -44,7 +42,7 @@ extension ByteReader {
             })
     }
 
-    private mutating func options(_ version: UInt32) throws(MalformedBytes) -> GuardOptions {
+    private mutating func options() throws(MalformedBytes) -> GuardOptions {
         let containment = try self.optional { reader throws(MalformedBytes) in
             try reader.containment()
         }
@@ -53,7 +51,9 @@ extension ByteReader {
             // The allowed users are those of the machine.
             name: try self.text(limit: Limits.keyBytes), allowedUsers: .only([]))
         options.exitsWithParent = try self.bool()
-        if version > 4 { options.agentUser = try self.integer() }
+        options.agentUser = try self.optional { reader throws(MalformedBytes) in
+            try reader.integer()
+        }
         return options
     }
 
@@ -100,7 +100,7 @@ extension ByteReader {
         return hold
     }
 
-    private mutating func child(_ version: UInt32) throws(MalformedBytes) -> SavedGuard.Child {
+    private mutating func child() throws(MalformedBytes) -> SavedGuard.Child {
         let slot = Int(try self.integer(UInt32.self))
         var child = SavedGuard.Child(
             slot: slot, generation: try self.integer(), cgroup: try self.cgroup(),
@@ -109,15 +109,8 @@ extension ByteReader {
             process: try self.integer(), stopSignal: try self.integer(),
             hasEnded: try self.bool(), isKilled: try self.bool(), awaitsFrozen: try self.bool(),
             isGroupLeader: try self.bool())
-        // Version 3 had neither the origin nor `isPaused`.
-        if version > 3 {
-            child.origin = try self.optional { reader throws(MalformedBytes) in
-                try reader.directory()
-            }
-            child.isPaused = try self.bool()
-        } else {
-            child.isPaused = child.awaitsFrozen
-        }
+        child.origin = try self.optional { reader throws(MalformedBytes) in try reader.directory() }
+        child.isPaused = try self.bool()
         child.hold = try self.optional { reader throws(MalformedBytes) in try reader.hold() }
         guard slot < Limits.runCount, LaunchOrder.signals.contains(child.stopSignal) else {
             throw .tooLarge

@@ -2,7 +2,7 @@ package import HoldfastCore
 
 /// The whole machine as bytes, for the next image of the guard's program (G7).
 extension GuardMachine {
-    /// Raised with every change of the format; beside it only versions 3 and 4 are read.
+    /// Raised with every change of the format; any other version is refused.
     private static let stateVersion: UInt8 = 5
 
     /// Everything that the machine knows.
@@ -36,14 +36,14 @@ extension GuardMachine {
     package init(decoding bytes: [UInt8]) throws(GuardFrameError) {
         var reader = FrameReader(bytes)
         let version = try reader.byte()
-        guard (3...Self.stateVersion).contains(version) else { throw .unknownVersion(version) }
+        guard version == Self.stateVersion else { throw .unknownVersion(version) }
         self.init(try reader.settings())
         self.served = try reader.flag() ? try reader.served() : nil
         self.retiredThrough = try reader.integer()
         self.retiring = try reader.flag() ? try reader.integer() : nil
         self.tokens = try TokenMemory(from: &reader)
-        self.runs = try reader.runs(upTo: self.settings.runLimit, version)
-        self.exits = try KeptExits(reader.exits(upTo: self.settings.runLimit, version))
+        self.runs = try reader.runs(upTo: self.settings.runLimit)
+        self.exits = try KeptExits(reader.exits(upTo: self.settings.runLimit))
         self.agentNumber = try reader.integer()
         self.ending = try reader.ending()
         self.isKernelTimerArmed = try reader.flag()

@@ -33,22 +33,19 @@ extension FrameReader {
         return GuardMachine.Served(session: session, lease: lease)
     }
 
-    mutating func runs(
-        upTo limit: Int, _ version: UInt8
-    ) throws(GuardFrameError) -> [GuardRun?] {
+    mutating func runs(upTo limit: Int) throws(GuardFrameError) -> [GuardRun?] {
         let count = try self.count(upTo: limit, .runs)
         var runs: [GuardRun?] = []
-        for _ in 0..<count { runs.append(try self.flag() ? try self.run(version) : nil) }
+        for _ in 0..<count { runs.append(try self.flag() ? try self.run() : nil) }
         return runs
     }
 
-    private mutating func run(_ version: UInt8) throws(GuardFrameError) -> GuardRun {
+    private mutating func run() throws(GuardFrameError) -> GuardRun {
         let name = try self.runName()
         let stopGrace = try self.span()
         let onDeadline: DeadlineAction = try self.value(.action)
         let freezeLimit = try self.flag() ? try self.span() : nil
-        // Before version 5 nothing of left-overs was kept.
-        let awaitsLeftOvers = version < 5 ? false : try self.flag()
+        let awaitsLeftOvers = try self.flag()
         let processID = try self.integer(Int32.self)
         guard processID >= 0 else { throw .invalid(.runs) }
         var run = GuardRun(
@@ -57,37 +54,29 @@ extension FrameReader {
         run.processID = processID
         run.stop = try self.stop()
         run.pause = try self.pause()
-        let end = try self.flag() ? (try self.savedEnd(version), try self.flag()) : nil
+        let end = try self.flag() ? (try self.savedEnd(), try self.flag()) : nil
         run.mainEnd = end.map { end, ranOutOfMemory in
             GuardRun.MainEnd(
                 status: end.status, ran: end.ran, ranOutOfMemory: ranOutOfMemory,
                 leftOverCount: end.leftOverCount)
         }
-        // Version 3 noted here whether the tree was empty. A run was over only if its main process
-        // had ended as well.
-        let wasEmpty = version < 4 ? try self.flag() : false
         run.cause = try self.value(.cause)
         guard end?.0.cause ?? run.cause == run.cause else { throw .invalid(.cause) }
         run.waitingRevocations = try self.revocations()
-        if try self.flag() { run.attachment = try self.attachmentFacts(version) }
-        // A run with both is over, and would have no place any more.
-        guard !wasEmpty || end == nil else { throw .invalid(.runs) }
+        if try self.flag() { run.attachment = try self.attachmentFacts() }
         return run
     }
 
-    private mutating func savedEnd(_ version: UInt8) throws(GuardFrameError) -> RunEnd {
+    private mutating func savedEnd() throws(GuardFrameError) -> RunEnd {
         var end = try self.end()
-        if version >= 5 { end.leftOverCount = try self.integer() }
+        end.leftOverCount = try self.integer()
         return end
     }
 
-    private mutating func attachmentFacts(_ version: UInt8) throws(GuardFrameError)
-        -> AttachmentFacts
-    {
+    private mutating func attachmentFacts() throws(GuardFrameError) -> AttachmentFacts {
         AttachmentFacts(
             nonce: try self.nonce(), hold: try self.value(.action),
-            // In version 3 only the driver knew this.
-            hasEnded: version < 4 ? false : try self.flag(),
+            hasEnded: try self.flag(),
             stage: try self.value(.state), containment: try self.value(.containment))
     }
 
@@ -121,14 +110,12 @@ extension FrameReader {
         return tokens
     }
 
-    mutating func exits(
-        upTo limit: Int, _ version: UInt8
-    ) throws(GuardFrameError) -> [KeptExits.Entry] {
+    mutating func exits(upTo limit: Int) throws(GuardFrameError) -> [KeptExits.Entry] {
         let count = try self.count(upTo: limit, .runs)
         var entries: [KeptExits.Entry] = []
         for _ in 0..<count {
             entries.append(
-                KeptExits.Entry(name: try self.runName(), end: try self.savedEnd(version)))
+                KeptExits.Entry(name: try self.runName(), end: try self.savedEnd()))
         }
         return entries
     }

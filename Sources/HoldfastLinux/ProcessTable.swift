@@ -41,8 +41,8 @@ package final class ProcessTable {
 
     /// What the environment of a process says about its run.
     package enum Mark {
-        /// `incarnation` is that of the guard; earlier releases left it out.
-        case run(launch: Int32, incarnation: UInt64?)
+        /// `incarnation` is that of the guard.
+        case run(launch: Int32, incarnation: UInt64)
         case none
         /// The process is in the middle of an exec: ask again.
         case notYet
@@ -134,21 +134,20 @@ package final class ProcessTable {
         guard found == 1, (0x30...0x39).contains(self.text[0]) else { return .none }
         var end: UnsafeMutablePointer<CChar>?
         let launch = Int32(truncatingIfNeeded: strtol(self.text, &end, 10))
-        guard let end, end.pointee == 0x2F else { return .run(launch: launch, incarnation: nil) }
+        guard let end, end.pointee == 0x2F else { return .none }
         return .run(launch: launch, incarnation: UInt64(strtoull(end + 1, nil, 16)))
     }
 
     /// Whether a process belongs to a run of that guard; waits while the process is in an exec.
     ///
-    /// A mark without an incarnation fits every guard of that name. If the guard's own incarnation
-    /// is unknown, all marks with its name fit, except those of processes in another PID namespace.
+    /// If the guard's incarnation is unknown, all marks with its name fit, except those of
+    /// processes in another PID namespace.
     package func isMarked(_ index: Int, _ mark: RunMark, within limit: Duration? = nil) -> Bool {
         let limit = limit ?? Self.executingTimeout
         let start = Clocks.read()
         while true {
             switch self.mark(index, mark) {
             case .run(_, let incarnation):
-                guard let incarnation else { return true }
                 guard let wanted = mark.incarnation else {
                     return ProcessFacts.sharesNumbers(self.table[index].number)
                 }

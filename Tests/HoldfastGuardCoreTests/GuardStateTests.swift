@@ -91,31 +91,13 @@ struct GuardStateTests {
         #expect(try GuardMachine(decoding: bytes).encoded() == bytes)
     }
 
-    @Test("older versions are read: a tree noted as empty is not over, its main process lives")
-    func version3() throws {
-        var simulated = SimulatedGuard.leased()
-        simulated.launch()
-        let bytes = Self.withoutLeftOvers(try simulated.machine.encoded())
-        #expect(try GuardMachine(decoding: [4] + bytes.dropFirst()) == simulated.machine)
-        // Behind the flag of the main process's end: cause, no revokes, no attachment, no exits follow.
-        let tail = [UInt8](bytes.suffix(Self.behindMainEnd))
-        let old = [3] + bytes.dropFirst().dropLast(tail.count) + [1] + tail
-        #expect(try GuardMachine(decoding: old) == simulated.machine)
-        #expect(throws: GuardFrameError.unknownVersion(2)) {
-            try GuardMachine(decoding: [2] + old.dropFirst())
+    @Test("a state of any other version is refused", arguments: [UInt8(4), 6])
+    func otherVersion(_ version: UInt8) throws {
+        let bytes = try SimulatedGuard.leased().machine.encoded()
+        #expect(throws: GuardFrameError.unknownVersion(version)) {
+            try GuardMachine(decoding: [version] + bytes.dropFirst())
         }
     }
-
-    /// Before version 5 a run did not say whether it waits for left-overs: a byte before its process
-    /// and when that was launched, and how it is stopped, paused and ended.
-    private static func withoutLeftOvers(_ bytes: [UInt8]) -> [UInt8] {
-        var bytes = bytes
-        bytes.remove(at: bytes.count - Self.behindMainEnd - (4 + 24 + 1 + 1 + 1) - 1)
-        return bytes
-    }
-
-    /// Cause, revokes, attachment; the number of exits, of the agent, the ending, and three flags.
-    private static let behindMainEnd = 3 + 4 + 8 + 1 + 3
 
     @Test("decides afterwards what it would have decided", arguments: cases)
     func sameDecisions(_ example: Case) throws {

@@ -432,7 +432,7 @@ struct GuardProcessTests {
             let leftOver = Process()
             leftOver.executableURL = URL(fileURLWithPath: "/bin/sh")
             leftOver.arguments = ["-c", Self.restless(directory) + "; exec sh -c \"$S\""]
-            leftOver.environment = ["HOLDFAST_GUARD_RUN": "\(name)/7"]
+            leftOver.environment = ["HOLDFAST_GUARD_RUN": "\(name)/7/abc"]
             try leftOver.run()
             let harness = try GuardHarness(
                 ["--contain", "subreaper"], directory: directory, name: name)

@@ -1,4 +1,4 @@
-import Foundation
+import Glibc
 import HoldfastCore
 import HoldfastGuard
 import HoldfastGuardCore
@@ -70,32 +70,6 @@ struct SavedGuardTests {
         #expect(try SavedGuard(decoding: saved.encoded()) == saved)
     }
 
-    /// `saved()` as a program of version 3 wrote it, which knew no origins.
-    static let version3 = """
-        SEZHUwMAAAABAREvcnVuL3gvZ3VhcmQuc29jawF4AQEAAAAABAAAAAAAAAAQAAAAAAAAQEIPAAAAAAAAAAAA\
-        AAAAAICEHgAAAAAABQAAAAYAAAABBwAAAAgAAAAJAAAAAQMAAAACAAAAAAAAAAFNAAAAAAAAAAEDAAAAAAAA\
-        AAEAEOI2GAAAAAAQ4jYYAAAAABDiNhgAAAAB4RAAAAACAAAAAAEAAAAHYWJjLjMuMQEAAAABFAAAAB4AAAAP\
-        AAAAAAAAAAACAAAAAwAAAAdhYmMuMy4zAwAAAAEWAAAAIAAAAA8AAAAAAQAAAAMBYQEAAAAAAAAAKAAAAAFi\
-        AQAAAAAAAAApAAAAAWMBAAAAAAAAACoAAADlAgMJAAAAAAAAAAEBAEAAAACUNXcAAAAAAQMAAAAAAAAAAQAA\
-        AAAAAAACAAAAAAAAAAEAAAAAAAAAAQAAAAAAAAAAKGvuAAAAAADh9QUAAAAAAgB8rL8XAAAAAHysvxcAAAAA\
-        fKy/FwAAAABGR/sXAAAAAEZH+xcAAAAARkf7FwAAAAAAAAAAAAAAAAAAAAEAAAAAAAAAAAADAAAAAQAAAGEB\
-        AAAAAAAAAAEAAABiAQAAAAAAAAABAAAAYwEAAAAAAAAAAwAAAAEBAAAAYQEAAAAAAAAAAKPhEQAAAAABAGQA\
-        AAAA6HZIFwAAAADodkgXAAAAAOh2SBcAAAABAQAAAQAAAAEBAAAAYwEAAAAAAAAAAKPhEQAAAAABAGYAAAAA\
-        6HZIFwAAAADodkgXAAAAAOh2SBcAAAABAQAAAQAAAQAAAAEAAABiAQAAAAAAAAABBAEAAAAAAAAAAAEAAAAA\
-        AAAAAQEAAA==
-        """
-
-    @Test("what a program of version 3 left is read, so that its runs outlive the step")
-    func old() throws {
-        let bytes = try #require(Data(base64Encoded: Self.version3))
-        var expected = Self.saved()
-        for index in expected.children.indices {
-            expected.children[index].origin = nil
-            expected.children[index].isPaused = false
-        }
-        #expect(try SavedGuard(decoding: [UInt8](bytes)) == expected)
-    }
-
     @Test("a state cut anywhere, or with a byte too many, is refused")
     func truncation() throws {
         let bytes = try Self.saved().encoded()
@@ -114,8 +88,10 @@ struct SavedGuardTests {
         let bytes = try Self.saved().encoded()
         #expect(throws: SavedGuardError.notOne) { try SavedGuard(decoding: [0] + bytes) }
         var other = bytes
-        other[4] = 2
-        #expect(throws: SavedGuardError.version(2)) { try SavedGuard(decoding: other) }
+        for version in [SavedGuard.version - 1, SavedGuard.version + 1] {
+            other[4] = UInt8(version)
+            #expect(throws: SavedGuardError.version(version)) { try SavedGuard(decoding: other) }
+        }
     }
 
     /// A contradiction between two parts, each of which could be.
