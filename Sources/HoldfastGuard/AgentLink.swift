@@ -20,13 +20,6 @@ final class AgentLink {
     private var waiting: [Frame] = []
     private var first = 0
     private var byteCount = 0
-    /// Whether the agent reads reports of left-overs.
-    private var knowsLeftOvers = false
-    /// Whether the agent has sent anything; a greeting would have come first.
-    private var hasSpoken = false
-    /// Reports held until the agent has spoken: the first whose form its greeting decides, and all
-    /// after that one.
-    private var held: [(report: GuardReport, attached: OwnedDescriptor?)] = []
 
     init(_ socket: PacketSocket) {
         self.socket = socket
@@ -40,13 +33,9 @@ final class AgentLink {
         case .end, .failed: return .ended(why: nil)
         case .packet(let bytes, let attached):
             guard attached == nil else { return .ended(why: "the frame carries a descriptor") }
-            let isGreeting = [GuardFrame.greeting, GuardFrame.attributeGreeting].contains(bytes)
-            if isGreeting {
-                if bytes == GuardFrame.greeting { self.knowsLeftOvers = true }
-                guard self.send([bytes], attached: nil) else { return .ended(why: nil) }
+            if bytes == GuardFrame.attributeGreeting {
+                return self.send([bytes], attached: nil) ? self.next() : .ended(why: nil)
             }
-            guard self.hasSpoken || self.sendHeld() else { return .ended(why: nil) }
-            if isGreeting { return self.next() }
             do {
                 return .request(try GuardFrame.decodeRequest(bytes))
             } catch {
@@ -57,28 +46,8 @@ final class AgentLink {
 
     /// - Returns: Whether the link is still good; an agent that reads nothing is given up.
     func send(_ report: GuardReport, attached: OwnedDescriptor?) -> Bool {
-        var report = report
-        if case .exited(let name, var end) = report, !self.knowsLeftOvers {
-            guard self.hasSpoken else { return self.hold(report, attached) }
-            end.leftOverCount = 0
-            report = .exited(name, end)
-        }
-        // Reports keep their order.
-        guard self.held.isEmpty else { return self.hold(report, attached) }
         guard let frames = try? GuardFrame.encode(report) else { return false }
         return self.send(frames, attached: attached)
-    }
-
-    private func hold(_ report: GuardReport, _ attached: OwnedDescriptor?) -> Bool {
-        self.held.append((report, attached))
-        return self.held.count <= Limits.queuedGuardFrameCount
-    }
-
-    private func sendHeld() -> Bool {
-        self.hasSpoken = true
-        let held = self.held
-        self.held = []
-        return held.allSatisfy { report, attached in self.send(report, attached: attached) }
     }
 
     private func send(_ frames: [[UInt8]], attached: OwnedDescriptor?) -> Bool {

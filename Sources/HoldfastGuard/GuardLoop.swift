@@ -271,7 +271,7 @@ final class GuardLoop {
         for _ in 0..<Self.packetsPerTurn {
             guard self.link === link else { return }
             let incoming = link.next()
-            // The agent's first packet releases held reports, and not all may fit into the socket.
+            // The reply to a greeting may not have fit into the socket.
             if link.hasWaiting { self.watch(link) }
             switch incoming {
             case .nothing: return

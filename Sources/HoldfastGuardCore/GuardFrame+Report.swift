@@ -16,8 +16,6 @@ enum ReportVerb: UInt8 {
     /// More runs of a hello that does not fit one frame.
     case helloRuns = 12
     case attachment = 13
-    /// An exit with left-overs; only for agents that sent `GuardFrame.greeting`.
-    case exitedLeaving = 14
 }
 
 extension GuardFrame {
@@ -46,11 +44,9 @@ extension GuardFrame {
                 }
             ]
         case .exited(let name, let end):
-            let verb = end.leftOverCount > 0 ? ReportVerb.exitedLeaving : .exited
-            var writer = Self.begin(verb.rawValue)
+            var writer = Self.begin(ReportVerb.exited.rawValue)
             try writer.runName(name)
             try writer.end(end)
-            if end.leftOverCount > 0 { writer.integer(end.leftOverCount) }
             return [try writer.finished()]
         case .revoked(let name): return [try Self.frame(.revoked, name) { _ in }]
         case .retired(let epoch): return [try Self.frame(.retired, epoch)]
@@ -107,7 +103,6 @@ extension GuardFrame {
 }
 
 extension FrameWriter {
-    /// Writes everything of an end but the number of left-overs.
     mutating func end(_ end: RunEnd) throws(GuardFrameError) {
         switch end.status {
         case .exited(let code):
@@ -120,6 +115,7 @@ extension FrameWriter {
         }
         self.integer(end.cause.rawValue)
         try self.span(end.ran)
+        self.integer(end.leftOverCount)
     }
 }
 
@@ -131,13 +127,8 @@ extension FrameReader {
         case 2: status = .signalled(try self.byte(), dumpedCore: try self.flag())
         default: throw .invalid(.status)
         }
-        return RunEnd(status: status, cause: try self.value(.cause), ran: try self.span())
-    }
-
-    mutating func endLeaving() throws(GuardFrameError) -> RunEnd {
-        var end = try self.end()
-        end.leftOverCount = try self.integer()
-        guard end.leftOverCount > 0 else { throw .invalid(.runs) }
-        return end
+        return RunEnd(
+            status: status, cause: try self.value(.cause), ran: try self.span(),
+            leftOverCount: try self.integer())
     }
 }

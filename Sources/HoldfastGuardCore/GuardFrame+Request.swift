@@ -11,8 +11,6 @@ extension GuardFrame {
         case acknowledge = 6
         case retire = 7
         case attachment = 8
-        /// A launch whose left-overs are waited for; only for guards that answered `greeting`.
-        case launchAwaiting = 9
         /// A launch with attributes; only for guards that answered `attributeGreeting`.
         case launchWithAttributes = 10
     }
@@ -32,14 +30,10 @@ extension GuardFrame {
             try writer.moment(deadlines.hard)
             return try writer.finished()
         case .launch(let order):
-            let plain = order.awaitsLeftOvers ? Verb.launchAwaiting : .launch
-            let verb = order.attributes.isEmpty ? plain : .launchWithAttributes
+            let verb = order.attributes.isEmpty ? Verb.launch : .launchWithAttributes
             var writer = Self.begin(verb.rawValue)
             try writer.order(order)
-            if verb == .launchWithAttributes {
-                writer.flag(order.awaitsLeftOvers)
-                try writer.attributes(order.attributes)
-            }
+            if verb == .launchWithAttributes { try writer.attributes(order.attributes) }
             return try writer.finished()
         case .stop(let name, let immediately):
             var writer = Self.begin(Verb.stop.rawValue)
@@ -76,13 +70,8 @@ extension GuardFrame {
                 epoch: try reader.integer(), sequence: try reader.integer(),
                 GuardDeadlines(soft: try reader.moment(), hard: try reader.moment()))
         case .launch: request = .launch(try reader.order())
-        case .launchAwaiting:
-            var order = try reader.order()
-            order.awaitsLeftOvers = true
-            request = .launch(order)
         case .launchWithAttributes:
             var order = try reader.order()
-            order.awaitsLeftOvers = try reader.flag()
             order.attributes = try reader.attributes()
             request = .launch(order)
         case .stop: request = .stop(try reader.runName(), immediately: try reader.flag())
@@ -108,6 +97,7 @@ extension FrameWriter {
             order.environment, count: Limits.environmentCount,
             size: Limits.commandBytes - order.argumentBytes, .environment)
         try self.text(order.directory, upTo: Limits.textBytes, .text)
+        self.flag(order.awaitsLeftOvers)
         self.integer(order.userID)
         self.integer(order.groupID)
         guard order.supplementaryGroups.count <= Limits.groupCount else { throw .tooLong(.groups) }
@@ -148,6 +138,7 @@ extension FrameReader {
             count: Limits.environmentCount, size: Limits.commandBytes - order.argumentBytes,
             .environment)
         order.directory = try self.text(upTo: Limits.textBytes, .text)
+        order.awaitsLeftOvers = try self.flag()
         order.userID = try self.integer()
         order.groupID = try self.integer()
         guard order.isWellFormed else { throw .invalid(.text) }

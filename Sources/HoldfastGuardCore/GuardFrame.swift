@@ -9,14 +9,11 @@ package enum GuardFrame {
     /// Agent and guard come from one release or the next; another version ends the connection.
     static let version: UInt8 = 1
 
-    /// Tells the other end that this one knows of left-overs.
+    /// Negotiates support for process attributes, and is the model for later extensions.
     ///
-    /// An agent sends it after the hello, and a guard that knows of them sends it back. An earlier
-    /// guard reads it as the acknowledgement of a run that can't be, because tokens begin at 1, and
-    /// ignores it. So guards and agents are upgraded in any order.
-    package static let greeting = Self.greeting("left-overs")
-
-    /// The same about attributes of processes, whichever they are.
+    /// An agent sends it after the hello, and a guard with the feature sends it back. A guard
+    /// without it reads the acknowledgement of an impossible run, because tokens begin at 1, and
+    /// ignores it. Guards and agents can therefore be upgraded in any order.
     package static let attributeGreeting = Self.greeting("attributes")
 
     // `subject` is a valid key, as the format wants it.

@@ -37,7 +37,6 @@ package struct GuardReportDecoder: Equatable, Sendable {
                 try reader.runName(), step: try reader.value(.step),
                 errorNumber: try reader.integer())
         case .exited: report = .exited(try reader.runName(), try reader.end())
-        case .exitedLeaving: report = .exited(try reader.runName(), try reader.endLeaving())
         case .revoked: report = .revoked(try reader.runName())
         case .retired: report = .retired(epoch: try reader.integer())
         case .fenced: report = .fenced(epoch: try reader.integer())

@@ -54,7 +54,7 @@ extension FrameReader {
         run.processID = processID
         run.stop = try self.stop()
         run.pause = try self.pause()
-        let end = try self.flag() ? (try self.savedEnd(), try self.flag()) : nil
+        let end = try self.flag() ? (try self.end(), try self.flag()) : nil
         run.mainEnd = end.map { end, ranOutOfMemory in
             GuardRun.MainEnd(
                 status: end.status, ran: end.ran, ranOutOfMemory: ranOutOfMemory,
@@ -65,12 +65,6 @@ extension FrameReader {
         run.waitingRevocations = try self.revocations()
         if try self.flag() { run.attachment = try self.attachmentFacts() }
         return run
-    }
-
-    private mutating func savedEnd() throws(GuardFrameError) -> RunEnd {
-        var end = try self.end()
-        end.leftOverCount = try self.integer()
-        return end
     }
 
     private mutating func attachmentFacts() throws(GuardFrameError) -> AttachmentFacts {
@@ -114,8 +108,7 @@ extension FrameReader {
         let count = try self.count(upTo: limit, .runs)
         var entries: [KeptExits.Entry] = []
         for _ in 0..<count {
-            entries.append(
-                KeptExits.Entry(name: try self.runName(), end: try self.savedEnd()))
+            entries.append(KeptExits.Entry(name: try self.runName(), end: try self.end()))
         }
         return entries
     }

@@ -60,8 +60,10 @@ extension FrameWriter {
         try self.pause(run.pause)
         self.flag(run.mainEnd != nil)
         if let end = run.mainEnd {
-            try self.end(RunEnd(status: end.status, cause: run.cause, ran: end.ran))
-            self.integer(end.leftOverCount)
+            try self.end(
+                RunEnd(
+                    status: end.status, cause: run.cause, ran: end.ran,
+                    leftOverCount: end.leftOverCount))
             self.flag(end.ranOutOfMemory)
         }
         self.integer(run.cause.rawValue)
@@ -93,7 +95,6 @@ extension FrameWriter {
         for entry in entries {
             try self.runName(entry.name)
             try self.end(entry.end)
-            self.integer(entry.end.leftOverCount)
         }
     }
 

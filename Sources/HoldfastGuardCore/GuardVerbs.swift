@@ -282,8 +282,6 @@ package struct RunEnd: Hashable, Sendable {
     /// From exec to the end of the main process.
     package var ran: Duration
     /// Processes that outlived a main process that ended by itself, and that the guard ended.
-    ///
-    /// Only an agent that has sent `GuardFrame.greeting` is told.
     package var leftOverCount: UInt32
 
     package init(status: Status, cause: Cause, ran: Duration, leftOverCount: UInt32 = 0) {

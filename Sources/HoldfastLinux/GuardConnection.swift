@@ -42,8 +42,6 @@ package final class GuardConnection: Sendable {
     private let queue = Mutex(Queue())
     /// Whether the queue may hold frames; if not, the reader need not wait for its lock.
     private let hasQueued = Atomic(false)
-    /// Whether the guard can be told to wait for left-overs.
-    private let knowsLeftOvers = Atomic(false)
     /// Whether the guard reads orders with attributes.
     private let knowsAttributes = Atomic(false)
     private let reader = Mutex(Reader())
@@ -163,21 +161,12 @@ package final class GuardConnection: Sendable {
     package func send(_ request: GuardRequest) throws(GuardConnectionFailure) {
         let frame: [UInt8]
         do {
-            frame = try GuardFrame.encode(self.understandable(request))
+            frame = try GuardFrame.encode(request)
         } catch {
             throw .malformed(error)
         }
         let failure = self.queue.withLock { queue in self.enqueue(frame, on: &queue) }
         if let failure { throw failure }
-    }
-
-    /// The request without what a guard of an earlier release can't read: that guard kills
-    /// left-overs.
-    private func understandable(_ request: GuardRequest) -> GuardRequest {
-        guard case .launch(var order) = request, !self.knowsLeftOvers.load(ordering: .acquiring)
-        else { return request }
-        order.awaitsLeftOvers = false
-        return .launch(order)
     }
 
     /// Whether the guard, of whichever release, would read this order.
@@ -214,8 +203,6 @@ package final class GuardConnection: Sendable {
                 self.hasQueued.load(ordering: .acquiring)
                 && self.queue.withLock { queue in self.flush(&queue) }
             switch self.socket.receive() {
-            case .packet(GuardFrame.greeting, _):
-                self.knowsLeftOvers.store(true, ordering: .releasing)
             case .packet(GuardFrame.attributeGreeting, _):
                 self.knowsAttributes.store(true, ordering: .releasing)
             case .packet(let bytes, let attached):
@@ -247,7 +234,6 @@ package final class GuardConnection: Sendable {
             // If the greeting can't be sent, the connection has ended, which the next `receive`
             // shows.
             self.queue.withLock { queue in
-                _ = self.enqueue(GuardFrame.greeting, on: &queue)
                 _ = self.enqueue(GuardFrame.attributeGreeting, on: &queue)
             }
         }

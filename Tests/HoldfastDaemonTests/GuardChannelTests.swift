@@ -47,10 +47,8 @@ struct GuardChannelTests {
             freezeLimit: nil)
         #expect(connection.understands(order))
         order.attributes = [1: 0]
-        for (greeting, isUnderstood) in [
-            (GuardFrame.greeting, false), (GuardFrame.attributeGreeting, true),
-        ] {
-            for frame in [greeting] + (try GuardFrame.encode(GuardReport.ending)) {
+        for (greetings, isUnderstood) in [([], false), ([GuardFrame.attributeGreeting], true)] {
+            for frame in greetings + (try GuardFrame.encode(GuardReport.ending)) {
                 _ = guardEnd.send(frame, attached: nil)
             }
             _ = try connection.receive()

@@ -19,11 +19,11 @@ struct GuardFrameTests {
 
     @Test("a greeting is a frame that does nothing in a guard that does not know it")
     func greeting() throws {
-        #expect(!GuardFrame.greeting.isEmpty)
+        #expect(!GuardFrame.attributeGreeting.isEmpty)
         var simulated = SimulatedGuard.leased()
         simulated.launch()
         let before = simulated.machine
-        simulated.request(try GuardFrame.decodeRequest(GuardFrame.greeting))
+        simulated.request(try GuardFrame.decodeRequest(GuardFrame.attributeGreeting))
         #expect(simulated.machine == before)
     }
 
