@@ -16,14 +16,8 @@ final class IncomingLog {
     private let send: (RelayFrame) -> Void
     private let subscriber: Subscriber<LogPart>
 
-    private enum Way {
-        case unknown
-        case parts
-        /// The other agent is older: it knows nothing of parts, and sends all that it has.
-        case allAtOnce
-    }
-
-    private var way = Way.unknown
+    /// Whether the other host has answered.
+    private var isOpen = false
     private var received: UInt64 = 0
     private var taken: UInt64 = 0
     /// The offset up to which the other host may send, as it was told.
@@ -32,12 +26,9 @@ final class IncomingLog {
     private var isForgotten = false
     /// How many looks have found nothing new.
     private var silentLooks = 0
-    private var leftOut = 0
 
     /// After so many looks without news a log that is not followed is cut short.
     private static let mostSilentLooks = 3
-    /// How many bytes that the reader has not taken are kept of what an older agent sends.
-    private static let pileBytes: UInt64 = 1024 * 1024
 
     init(
         id: UInt64, _ key: Key, from host: HostName, _ lookBack: LogLookBack,
@@ -58,7 +49,7 @@ final class IncomingLog {
     func took(_ count: Int) {
         self.taken += UInt64(count)
         let limit = self.taken + UInt64(RelayFrame.firstRoom)
-        guard self.way == .parts, limit - self.limit >= RelayFrame.firstRoom / 2 else { return }
+        guard self.isOpen, limit - self.limit >= RelayFrame.firstRoom / 2 else { return }
         self.sayRoom(again: false)
     }
 
@@ -71,16 +62,16 @@ final class IncomingLog {
                 id: self.id, offset: self.received, room: UInt32(clamping: room), again: again))
     }
 
-    private func open(_ way: Way) {
+    private func open() {
         self.silentLooks = 0
-        guard self.way == .unknown else { return }
-        self.way = way
+        guard !self.isOpen else { return }
+        self.isOpen = true
         self.subscriber(.opened)
     }
 
     /// - Returns: Whether it is over.
     func receive(_ part: LogPart, at offset: UInt64, isLast: Bool) -> Bool {
-        self.open(.parts)
+        self.open()
         // A part that comes twice is ignored; a part that was lost is asked for at the next look.
         guard offset == self.received else { return false }
         // Its word that it sends nothing was about the time before it was asked again.
@@ -93,33 +84,16 @@ final class IncomingLog {
         return true
     }
 
-    func receive(all bytes: [UInt8]) {
-        self.open(.allAtOnce)
-        guard !bytes.isEmpty else { return }
-        guard self.received < self.taken + Self.pileBytes else {
-            return self.leftOut += bytes.count
-        }
-        var bytes = bytes
-        if self.leftOut > 0 {
-            let note = "\n[holdfast: \(self.leftOut) bytes left out: they were read too slowly]\n"
-            bytes = Array(note.utf8) + bytes
-            self.leftOut = 0
-        }
-        self.received += UInt64(bytes.count)
-        self.subscriber(.element(LogPart(bytes)))
-    }
-
     /// Handles the other host's word that it sends nothing under this number, now or at all.
     ///
     /// - Returns: Whether it is over.
     func receiveEnd() -> Bool {
-        switch (self.way, self.follows) {
-        case (.unknown, _): self.subscriber(.ended(self.failure("reads out too many logs")))
-        case (.allAtOnce, false): self.subscriber(.ended(nil))
-        case (.parts, false): self.subscriber(.ended(self.failure("was started anew")))
-        case (_, true):
+        switch (self.isOpen, self.follows) {
+        case (false, _): self.subscriber(.ended(self.failure("reads out too many logs")))
+        case (true, false): self.subscriber(.ended(self.failure("was started anew")))
+        case (true, true):
             // A host that still sends the log also says so if it is asked a second time.
-            self.isForgotten = self.way == .parts
+            self.isForgotten = true
             return false
         }
         return true
@@ -129,23 +103,21 @@ final class IncomingLog {
     func look() -> Bool {
         self.silentLooks += 1
         let isWaiting = self.taken == self.received
-        if self.way == .unknown
+        if !self.isOpen
             || !self.follows && isWaiting && self.silentLooks > Self.mostSilentLooks
         {
             self.subscriber(.ended(self.failure("does not answer")))
             return true
         }
-        if self.follows, self.isForgotten || self.way == .allAtOnce {
-            if self.isForgotten {
-                (self.received, self.taken) = (0, 0)
-                self.limit = UInt64(RelayFrame.firstRoom)
-                self.isForgotten = false
-            }
+        if self.follows, self.isForgotten {
+            (self.received, self.taken) = (0, 0)
+            self.limit = UInt64(RelayFrame.firstRoom)
+            self.isForgotten = false
             self.send(
                 .readLog(
                     id: self.id, self.key, lines: LogLookBack.presentRun.number, follow: true,
                     filter: self.filter))
-        } else if self.way == .parts {
+        } else {
             self.sayRoom(again: true)
         }
         return false

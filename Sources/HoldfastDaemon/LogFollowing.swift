@@ -176,8 +176,6 @@ package enum LogLookBack: Hashable, Sendable {
     case presentRun
 
     /// Decodes the number that hosts send each other.
-    ///
-    /// An agent that does not know of runs takes `.max` for the whole log.
     package init(_ lines: UInt32) {
         self = lines == .max ? .presentRun : .lines(Int(lines))
     }

@@ -12,12 +12,11 @@ package final class LogRelay {
     private let host: HostName
     private let deliver: ([UInt8], HostName) -> Void
     /// The first id is random, because frames for an earlier process of this host may still arrive.
-    private var lastID = UInt64.random(in: 0..<(1 << 62)) | RelayFrame.asksForParts
+    private var lastID = UInt64.random(in: 0..<(1 << 62))
     /// Logs that this host reads at another one.
     private var incoming: [UInt64: IncomingLog] = [:]
-    /// Logs that another host reads here: `outgoing` by parts, `readings` from older agents.
+    /// Logs that another host reads here.
     private var outgoing: [OutgoingID: OutgoingLog] = [:]
-    private var readings: [OutgoingID: LogReading] = [:]
 
     private struct OutgoingID: Hashable {
         var host: HostName
@@ -29,9 +28,6 @@ package final class LogRelay {
     /// A reader that has been silent for so long is given up.
     private static let expiry = TimeAmount.seconds(30)
     private static let streamLimit = 256
-    /// An older agent, which doesn't say how much room it has, gets so many bytes in each pause.
-    private static let blindRoom = 64 * 1024
-    private static let blindPause = TimeAmount.milliseconds(50)
 
     /// - Parameters:
     ///   - loop: The loop on which every call is made, and every subscriber is called.
@@ -117,8 +113,6 @@ package final class LogRelay {
         case .readLog(let id, let key, let lines, let follow, let filter):
             self.serve(
                 OutgoingID(host: host, id: id), key, LogLookBack(lines), filter, follow: follow)
-        case .bytes(let id, let bytes):
-            self.incoming(id, host)?.receive(all: bytes)
         case .part(let id, let offset, let part, let isLast):
             guard let log = self.incoming(id, host) else { return }
             if log.receive(part, at: offset, isLast: isLast) { self.incoming[id] = nil }
@@ -131,9 +125,7 @@ package final class LogRelay {
             }
             log.receive(offset: offset, room: room, again: again)
         case .cancel(let id):
-            let id = OutgoingID(host: host, id: id)
-            self.outgoing.removeValue(forKey: id)?.end()
-            self.readings.removeValue(forKey: id)?.end()
+            self.outgoing.removeValue(forKey: OutgoingID(host: host, id: id))?.end()
         }
     }
 
@@ -153,17 +145,10 @@ package final class LogRelay {
             log.end()
             self.outgoing[id] = nil
         }
-        guard self.outgoing.count + self.readings.count < Self.streamLimit,
-            self.outgoing[id] == nil, self.readings[id] == nil
-        else { return self.send(.end(id: id.id), to: id.host) }
-        let (bound, loop) = (NIOLoopBound(self, eventLoop: self.loop), self.loop)
-        guard id.id & RelayFrame.asksForParts != 0 else {
-            self.send(.bytes(id: id.id, []), to: id.host)
-            self.readings[id] = self.logs.read(
-                key, lookBack, filter, follow: follow, room: Self.blindRoom
-            ) { part in loop.execute { bound.value.push(part.bytes, to: id) } }
-            return
+        guard self.outgoing.count < Self.streamLimit, self.outgoing[id] == nil else {
+            return self.send(.end(id: id.id), to: id.host)
         }
+        let (bound, loop) = (NIOLoopBound(self, eventLoop: self.loop), self.loop)
         let log = OutgoingLog(id: id.id) { [weak self] in self?.send($0, to: id.host) }
         self.outgoing[id] = log
         log.begin(
@@ -171,18 +156,6 @@ package final class LogRelay {
                 part in
                 loop.execute { bound.value.outgoing[id]?.add(part) }
             })
-    }
-
-    /// Sends bytes to an older agent, which does not say how much room it has.
-    private func push(_ bytes: [UInt8], to id: OutgoingID) {
-        guard self.readings[id] != nil else { return }
-        guard !bytes.isEmpty else {
-            self.readings[id] = nil
-            return self.send(.end(id: id.id), to: id.host)
-        }
-        self.send(.bytes(id: id.id, bytes), to: id.host)
-        let bound = NIOLoopBound(self, eventLoop: self.loop)
-        self.loop.scheduleTask(in: Self.blindPause) { bound.value.readings[id]?.took(bytes.count) }
     }
 
     private func send(_ frame: RelayFrame, to host: HostName) {

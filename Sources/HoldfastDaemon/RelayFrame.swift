@@ -2,13 +2,9 @@ package import HoldfastCore
 
 /// A message between the APIs of two hosts: one reads the log of a key at the other.
 ///
-/// The reader says how much room it has, and gets no more. Agents of the first version know nothing
-/// of that: they read by `bytes` and `end`, and other hosts read from them in the same way. They
-/// are known by their ids, which are below `asksForParts`, and they drop frames of other kinds.
+/// The reader says how much room it has, and gets no more.
 package enum RelayFrame: Hashable, Sendable {
-    /// The filter is written only where it says something: agents of earlier releases drop the frame then.
     case readLog(id: UInt64, Key, lines: UInt32, follow: Bool, filter: LogFilter = LogFilter())
-    case bytes(id: UInt64, [UInt8])
     /// The log has ended, or nothing is sent under this id.
     case end(id: UInt64)
     /// The reader has gone away.
@@ -20,9 +16,7 @@ package enum RelayFrame: Hashable, Sendable {
     /// `again` says that the reader has waited for long, so that parts may be lost.
     case room(id: UInt64, offset: UInt64, room: UInt32, again: Bool)
 
-    /// The bit that is set in the ids of readers by parts.
-    package static let asksForParts: UInt64 = 1 << 63
-    /// How much room a reader by parts has before it says anything.
+    /// How much room a reader has before it says anything.
     package static let firstRoom = 32 * 1024
 
     private static let version: UInt8 = 1
@@ -37,16 +31,11 @@ package enum RelayFrame: Hashable, Sendable {
             out.write(key.text)
             out.write(lines)
             out.write(follow)
-            guard filter != LogFilter() else { break }
             out.write(filter.runs.lowerBound)
             out.write(filter.runs.upperBound)
             out.write(filter.since) { $0.write($1) }
             out.write(filter.isStamped)
             out.write(filter.awaitsEnd)
-        case .bytes(let id, let bytes):
-            out.write(UInt8(2))
-            out.write(id)
-            out.write(bytes)
         case .end(let id):
             out.write(UInt8(3))
             out.write(id)
@@ -82,8 +71,7 @@ package enum RelayFrame: Hashable, Sendable {
             guard let key = try? Key(text) else { throw .badText }
             self = .readLog(
                 id: id, key, lines: try input.integer(), follow: try input.bool(),
-                filter: input.remaining > 0 ? try input.logFilter() : LogFilter())
-        case 2: self = .bytes(id: id, try input.blob(limit: Limits.peerFrameBytes))
+                filter: try input.logFilter())
         case 3: self = .end(id: id)
         case 4: self = .cancel(id: id)
         case 5:

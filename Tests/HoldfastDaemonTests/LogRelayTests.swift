@@ -78,13 +78,6 @@ struct LogRelayTests {
             self.folder.loop.execute { self.relays.value[receiver]?.receive(bytes, from: sender) }
         }
 
-        /// Says something to `b` as an agent of the first version does, which is no relay here.
-        func say(_ frame: RelayFrame) {
-            self.folder.loop.execute {
-                self.relays.value[self.b]?.receive(frame.encode(), from: self.a)
-            }
-        }
-
         /// Says something to `a` in the name of `b`.
         func sayToReader(_ frame: RelayFrame) {
             self.folder.loop.execute {
@@ -179,20 +172,6 @@ struct LogRelayTests {
         try pair.end()
     }
 
-    @Test("an agent of the first version reads all, and is read")
-    func firstVersion() throws {
-        let pair = try Pair()
-        try pair.folder.write(Self.text, to: try pair.folder.run())
-        pair.lose { _ in true }
-        pair.say(.readLog(id: 7, try Key("job"), lines: 100_000, follow: false))
-        try pair.folder.wait { pair.sent.contains { $0.frame == .end(id: 7) } }
-        let bytes = pair.sent.flatMap { sent -> [UInt8] in
-            if case .bytes(7, let bytes) = sent.frame { bytes } else { [] }
-        }
-        #expect(String(decoding: bytes, as: UTF8.self) == Self.text)
-        try pair.end()
-    }
-
     @Test("what a job wrote on several hosts is shown in the order of its runs")
     func merge() throws {
         let pair = try Pair()
@@ -251,7 +230,7 @@ struct LogRelayTests {
     @Test("frames are read as they were written")
     func frames() throws {
         let frames: [RelayFrame] = [
-            .readLog(id: 1, try Key("job"), lines: 7, follow: true), .bytes(id: 2, [1, 2]),
+            .readLog(id: 1, try Key("job"), lines: 7, follow: true),
             .readLog(
                 id: 1, try Key("job"), lines: 7, follow: false,
                 filter: LogFilter(runs: 2...3, since: WallTime(milliseconds: 4), isStamped: true)),

@@ -11,7 +11,10 @@ struct SequenceFrameTests {
         let frame = SequenceFrame.frame(content)
         #expect(SequenceFrame.content(frame) == content)
         #expect(throws: MalformedBytes.self) { try RelayFrame(decoding: frame) }
-        for frame in [RelayFrame.end(id: 2), .cancel(id: 1), .bytes(id: 1, [2])] {
+        for frame in [
+            RelayFrame.end(id: 2), .cancel(id: 1),
+            .part(id: 1, offset: 0, LogPart([2]), isLast: false),
+        ] {
             #expect(SequenceFrame.content(frame.encode()) == nil)
             #expect(!SequenceFrame.isUrgent(frame.encode()))
         }
