@@ -38,11 +38,6 @@ final class APIConnection: ChannelInboundHandler {
     /// Whether the client asks only for the head of the answer.
     private var isHead = false
     private var version = HTTPVersion.http1_1
-    /// Whether the client is a program with an early Holdfast library, which takes no status but
-    /// 200 for the change of an entry.
-    ///
-    /// It is known by this host name and the lack of a `user-agent`.
-    private(set) var isOldClient = false
     /// The mark of the present silence; 0 while there is a request.
     var silence: UInt64 = 0
     private var hasPlace = true
@@ -152,9 +147,6 @@ final class APIConnection: ChannelInboundHandler {
         self.isKeptAlive = head.isKeepAlive
         self.isHead = head.method == .HEAD
         self.version = head.version
-        self.isOldClient =
-            head.headers.first(name: "host") == "holdfast"
-            && !head.headers.contains(name: "user-agent")
         let size = head.headers.first(name: "content-length").flatMap { Int($0) }
         let asksFirst = head.headers["expect"].contains { $0.lowercased() == "100-continue" }
         do {

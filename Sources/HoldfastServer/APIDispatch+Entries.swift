@@ -36,9 +36,9 @@ extension APIDispatch {
     /// Answers a change; one whose condition did not hold has a status of its own.
     private func outcome() -> Answer<EntryOutcome> {
         { result in
-            guard case .success(let outcome) = result, !outcome.won,
-                !self.connection.isOldClient
-            else { return self.send(result) }
+            guard case .success(let outcome) = result, !outcome.won else {
+                return self.send(result)
+            }
             self.send(result, status: APIFailure.conditionStatus)
         }
     }

@@ -62,7 +62,7 @@ final class DeletionRun {
 
     private func finish() {
         self.result.failures.sort { $0.key < $1.key }
-        self.result.unknownKeys?.sort()
+        self.result.unknownKeys.sort()
         self.dispatch.reply()(.success(self.result))
     }
 }

@@ -40,6 +40,6 @@ enum FailureFigures {
         report.add("sessions lost", Double(lost), "", target: 0)
         report.add(
             "longest wait of the lease's loop",
-            (try host.api.status().loop?.longestWait ?? 0) * 1000, "ms")
+            try host.api.status().loop.longestWait * 1000, "ms")
     }
 }

@@ -17,8 +17,8 @@ struct DocumentTests {
                 at: "2026-07-01T12:00:00.000Z", ran: 0.25),
             nextAttemptIn: 1.5)
         let text = """
-            {"basis":"chosen","key":"a","last":{"at":"2026-07-01T12:00:00.000Z","host":"h1",\
-            "how":"failed-to-start","ran":0.25,"reason":"enter its directory","token":7},\
+            {"basis":"chosen","key":"a","last":{"at":"2026-07-01T12:00:00.000Z","failed":false,\
+            "host":"h1","how":"failed-to-start","ran":0.25,"reason":"enter its directory","token":7},\
             "lease_left":2.4,"next_attempt_in":1.5,"reason":"no host fits","restarts":2,\
             "state":"waiting","wanted":"running"}
             """
@@ -34,7 +34,8 @@ struct DocumentTests {
             host,
             """
             {"address":"127.0.0.1:1","epoch":1,"host":"h1","is_self":true,\
-            "labels":{"a":"1","b":"2"},"last_heard_in":0.5,"running":3,"state":"never-seen"}
+            "labels":{"a":"1","b":"2"},"last_heard_in":0.5,"running":3,"state":"never-seen",\
+            "votes":false}
             """)
         let status = StatusDocument(
             cluster: "dev", clusterID: "00", host: "h1", version: "0.1",
@@ -51,7 +52,8 @@ struct DocumentTests {
             status,
             """
             {"cluster":"dev","cluster_id":"00","containment":"cgroup","host":"h1","jobs":\
-            {"failed":0,"locked":0,"paused":2,"running":0,"stopped":0,"waiting":0},"missing":[{"gone_for":5,\
+            {"failed":0,"locked":0,"paused":2,"running":0,"stopped":0,"waiting":0},\
+            "loop":{"longest_wait":0},"missing":[{"gone_for":5,\
             "host":"h2","last_answered_in":13,"last_heard_in":12,"taken_over":1,"text":\
             "h2 not heard for 12 s"}],"quorum":{"have":1,"lost_for":1.5,\
             "need":2,"of":3,"ok":false},"session":{"epoch":4,"lease_left":0,"state":"suspect"},\

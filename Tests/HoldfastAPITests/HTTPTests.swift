@@ -98,7 +98,7 @@ struct HTTPTests {
         #expect(try JSON.decode(KeyList.self, from: body).keys.count == 500)
     }
 
-    @Test("a change that its condition refuses has a status of its own, but not for old programs")
+    @Test("a change that its condition refuses has a status of its own")
     func condition() throws {
         let server = try TestServer()
         defer { server.stop() }
@@ -108,16 +108,13 @@ struct HTTPTests {
         #expect(!second.won && second.refusal == .exists && second.entry?.text == "a")
         #expect(try !server.client.delete(entry, ifToken: 99).won)
         let body = #"{"text":"c"}"#
-        for (header, status) in [
-            ("host: holdfast\r\nuser-agent: curl/8", 412), ("host: localhost", 412),
-            // What programs send that were built before there was another answer.
-            ("host: holdfast", 200),
-        ] {
+        for header in ["host: holdfast\r\nuser-agent: curl/8", "host: localhost", "host: holdfast"]
+        {
             let answer = try Self.ask(
                 server,
                 "PUT /v1/kv/default/k HTTP/1.1\r\n\(header)\r\nconnection: close\r\n"
                     + "content-length: \(body.utf8.count)\r\n\r\n\(body)")
-            #expect(answer.hasPrefix("HTTP/1.1 \(status)"), "\(answer)")
+            #expect(answer.hasPrefix("HTTP/1.1 412"), "\(answer)")
             #expect(answer.contains(#""refusal":"exists","won":false"#))
         }
     }

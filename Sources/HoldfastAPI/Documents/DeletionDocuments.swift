@@ -31,8 +31,8 @@ package struct DeletionResult: Codable, Hashable, Sendable {
     package var ending: Int
     /// How many keys nobody had declared, or not any more.
     package var unknown: Int
-    /// Which keys those were; an agent of an earlier release does not say it.
-    package var unknownKeys: [String]?
+    /// Which keys those were.
+    package var unknownKeys: [String]
     package var failures: [Failure]
     /// How many keys were not tried, because there was no quorum for others.
     package var untried: Int
@@ -54,7 +54,7 @@ package struct DeletionResult: Codable, Hashable, Sendable {
         self.deleted += other.deleted
         self.ending += other.ending
         self.unknown += other.unknown
-        self.unknownKeys = (self.unknownKeys ?? []) + (other.unknownKeys ?? [])
+        self.unknownKeys += other.unknownKeys
         self.failures += other.failures
         self.untried += other.untried
     }

@@ -24,9 +24,7 @@ package struct EndingDocument: Codable, Hashable, Sendable {
     package var signal: Int32?
     package var reason: String?
     /// Whether the run did not do what it was started for; an end that was asked for is no failure.
-    ///
-    /// Absent from agents that don't say it.
-    package var failed: Bool?
+    package var failed = false
     /// There if its host was lost, had no quorum or was being stopped: nobody knows how far the run came.
     package var interrupted: Bool?
     /// RFC 3339 with milliseconds.

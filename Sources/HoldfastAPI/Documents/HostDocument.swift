@@ -22,8 +22,8 @@ package struct HostDocument: Codable, Hashable, Sendable {
     package var lastHeardIn: Double?
     /// How many jobs run on the host.
     package var running: Int
-    /// Whether the host votes; absent from agents of earlier releases, like what follows.
-    package var votes: Bool?
+    /// Whether the host votes.
+    package var votes: Bool
     /// The release of its agent, where that is known.
     package var version: String?
     /// The fingerprint of the key by which the others know it, 32 hexadecimal digits.
@@ -38,7 +38,7 @@ package struct HostDocument: Codable, Hashable, Sendable {
     package init(
         host: String, state: State, epoch: UInt64? = nil, labels: [String: String] = [:],
         address: String, isSelf: Bool, lastHeardIn: Double? = nil, running: Int,
-        votes: Bool? = nil, version: String? = nil, isDrained: Bool? = nil,
+        votes: Bool = false, version: String? = nil, isDrained: Bool? = nil,
         drainedUntil: String? = nil, removedAt: String? = nil
     ) {
         self.host = host

@@ -141,8 +141,7 @@ package struct StatusDocument: Codable, Hashable, Sendable {
     package var users: String
     package var warnings: [String]
     package var jobs: Jobs
-    /// Absent from agents of earlier releases.
-    package var loop: Loop?
+    package var loop: Loop
     /// One sentence: "no quorum: 1 of 3; 2 jobs paused; resumes by itself".
     package var summary: String
 
@@ -150,7 +149,7 @@ package struct StatusDocument: Codable, Hashable, Sendable {
         cluster: String, clusterID: String?, host: String, version: String, quorum: Quorum,
         missing: [Missing] = [], vote: String, session: Session, containment: String,
         users: String,
-        warnings: [String] = [], jobs: Jobs, loop: Loop? = nil, summary: String
+        warnings: [String] = [], jobs: Jobs, loop: Loop = Loop(longestWait: 0), summary: String
     ) {
         self.cluster = cluster
         self.clusterID = clusterID

@@ -41,7 +41,7 @@ struct DeclaringOptions: ParsableArguments {
         // A rollout that has failed doesn't succeed by being repeated.
         for (index, row) in result.results.enumerated() where row.outcome == .unchanged {
             guard let key = before?[row.key], key.zone == nil, key.hasFailed, let last = key.last,
-                last.failed == true
+                last.failed
             else { continue }
             (result.results[index].runs, result.results[index].note) = (
                 false, "still doesn't run: \(Words.ending(last))"

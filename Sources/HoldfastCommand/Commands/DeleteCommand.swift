@@ -165,7 +165,7 @@ struct DeleteCommand: ParsableCommand {
     /// Checks that keys that were written out existed: they may be misspelt, while those that a
     /// pattern named may be gone meanwhile.
     private func expectAll(_ result: DeletionResult) throws(CommandFailure) {
-        let unknown = Set((result.unknownKeys ?? []).map(ExactText.init))
+        let unknown = Set(result.unknownKeys.map(ExactText.init))
         let missed = self.keys.filter { $0.isPlain && unknown.contains(ExactText($0.prefix)) }
             .map { Printable.shellWord($0.prefix) }
         guard !missed.isEmpty else { return }

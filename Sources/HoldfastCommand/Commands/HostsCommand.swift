@@ -26,7 +26,7 @@ struct HostsCommand: ParsableCommand {
             let labels = host.labels.sorted { $0.key < $1.key }.map { "\($0.key)=\($0.value)" }
             table.add([
                 .init(host.host + (host.isSelf ? " *" : "")),
-                .init(host.votes == true ? "yes" : ""), .init(Self.seen(host), host.state.colour),
+                .init(host.votes ? "yes" : ""), .init(Self.seen(host), host.state.colour),
                 .init(host.address), .init(String(host.running)), .init(host.version ?? ""),
                 .init(labels.joined(separator: " ")), .init(Self.note(host)),
             ])

@@ -91,7 +91,7 @@ extension KeyPast.Row {
 
     fileprivate init?(_ run: EndingDocument) {
         guard let ended = Timestamp.time(run.at) else { return nil }
-        let hasFailed = run.failed == true
+        let hasFailed = run.failed
         self.init(
             started: WallTime(milliseconds: ended.milliseconds - Int64((run.ran ?? 0) * 1000)),
             ended: ended, host: run.host, token: run.token,

@@ -26,7 +26,7 @@ enum Place {
     static func showOutcome(_ document: KeyDocument, quiet: Bool) throws(CommandFailure) {
         let outcome: String
         if document.state == .finished, let last = document.last {
-            guard last.failed != true else {
+            guard !last.failed else {
                 throw CommandFailure(
                     what: "'\(document.key)' has failed", why: "it \(Words.ending(last))",
                     next: last.how == .failedToStart

@@ -77,7 +77,7 @@ package struct Rollout {
         _ document: KeyDocument, _ key: inout Waiting, _ now: Duration
     ) -> (Bool, String)? {
         let failure = document.last.flatMap { last in
-            last.token > key.token && (last.failed ?? (last.how != .stopped)) ? last : nil
+            last.token > key.token && last.failed ? last : nil
         }
         switch document.state {
         case .running:

@@ -61,7 +61,7 @@ struct ShowCommand: ParsableCommand {
 
     /// The last words of a run that failed are shown, however much the next one has written since.
     private static func questions(_ document: KeyDocument) -> [LogQuestion] {
-        guard let last = document.last, last.failed == true, let token = document.token else {
+        guard let last = document.last, last.failed, let token = document.token else {
             return [LogQuestion(lines: Self.lineCount)]
         }
         return [last.token, token].map {
@@ -98,7 +98,7 @@ struct ShowCommand: ParsableCommand {
     {
         let ran = last.ran.map { " after \(Words.span($0))" } ?? ""
         let text = "\(clock.rewrite(last.at)), \(Words.ending(last))\(ran), token \(last.token)"
-        return style.paint(Printable.text(text), last.failed == true ? .bad : nil)
+        return style.paint(Printable.text(text), last.failed ? .bad : nil)
     }
 
     static func conclude(_ document: KeyDocument) throws {

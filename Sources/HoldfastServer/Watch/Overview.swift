@@ -101,7 +101,7 @@ extension Overview {
         metric(
             "loop_longest_wait_seconds",
             "The longest wait of anything where the lease is renewed, since the agent started.",
-            self.status.loop.map { [("", "\($0.longestWait)")] } ?? [])
+            [("", "\(self.status.loop.longestWait)")])
         metric(
             "events_total", "What happened since the agent started, by kind.",
             self.figures.events.sorted { $0.key < $1.key }.map {
@@ -184,7 +184,7 @@ extension Overview {
             "Hosts", ["Host", "State", "Jobs", "Votes", "Release"],
             self.hosts.filter { $0.state != .removed }.map {
                 [
-                    $0.host, $0.state.rawValue, "\($0.running)", $0.votes == true ? "yes" : "",
+                    $0.host, $0.state.rawValue, "\($0.running)", $0.votes ? "yes" : "",
                     $0.version ?? "",
                 ]
             })
