@@ -48,8 +48,6 @@ struct FieldTable {
             diagnosis.report(position, "\(quoted(name)) belongs under '\(parent)'")
         case .isOtherwise(let how)?:
             diagnosis.report(position, "there is no \(quoted(name)): \(how)")
-        case .isGone(let instead)?:
-            diagnosis.report(position, "\(quoted(name)) is no longer set here: \(instead)")
         case .means(let other)?:
             diagnosis.report(
                 position, "unknown field \(quoted(name)) in \(subject)", didYouMean: "'\(other)'")
@@ -71,15 +69,13 @@ extension FieldTable {
         switch refused[nearest] {
         case .means(let other)?: return "'\(other)'"
         case .belongs(under: let parent)?: return "'\(nearest)' under '\(parent)'"
-        case .isGone?, .isOtherwise?, .unsupported?, nil: return "'\(nearest)'"
+        case .isOtherwise?, .unsupported?, nil: return "'\(nearest)'"
         }
     }
 }
 
 /// Why a known field is wrong at its place.
 enum FieldRefusal: Equatable {
-    /// Earlier releases had it; the text says what takes its place.
-    case isGone(String)
     /// Other programs have it; the text says how that is done here.
     case isOtherwise(String)
     /// The field is planned, but this version does not have it.
@@ -91,7 +87,7 @@ enum FieldRefusal: Equatable {
     /// Whether whoever means this field can write it elsewhere, or otherwise.
     fileprivate var isOfUse: Bool {
         switch self {
-        case .isGone, .isOtherwise, .unsupported: false
+        case .isOtherwise, .unsupported: false
         case .belongs, .means: true
         }
     }

@@ -9,14 +9,15 @@ struct HostConfigurationReader {
         "discover", "users", "user", "allow", "access", "api", "ports", "lease",
     ]
     private static let refused: [String: FieldRefusal] = [
-        "cluster": .isGone(
+        "cluster": .isOtherwise(
             "leave it out; type 'holdfast init NAME' and 'holdfast invite' on the first host, and "
                 + "'holdfast join' on the others"),
-        "size": .isGone("votes follow the hosts that there are; see 'holdfast voters'"),
-        "hosts": .isGone("each further host enters by 'holdfast join'"),
+        "size": .isOtherwise("votes follow the hosts that there are; see 'holdfast voters'"),
+        "hosts": .isOtherwise("each further host enters by 'holdfast join'"),
         "term": .belongs(under: "lease"), "heartbeat": .belongs(under: "lease"),
         "fence": .belongs(under: "lease"),
-        "tls": .isGone("connections are always protected; hosts know each other by their keys"),
+        "tls": .isOtherwise(
+            "connections are always protected; hosts know each other by their keys"),
         "discovery": .means("discover"),
         "root": .belongs(under: "allow"), "shell": .belongs(under: "allow"),
         "directories": .belongs(under: "allow"),

@@ -40,7 +40,7 @@ struct HostConfigurationTests {
         #expect(try HostConfiguration.read(text: "name: h1", file: "f").listen == nil)
     }
 
-    @Test("what earlier releases had to say of the cluster is refused with what to type instead")
+    @Test("cluster settings in the file are refused, with the command to use instead")
     func formerCluster() {
         let lines = [
             "cluster: {name: prod, size: 3, hosts: {h1: \"127.0.0.1:7411\"}}", "size: 3",
@@ -50,15 +50,15 @@ struct HostConfigurationTests {
         #expect(
             found == [
                 [
-                    "f:3:1: 'cluster' is no longer set here: leave it out; type 'holdfast init NAME' "
+                    "f:3:1: there is no 'cluster': leave it out; type 'holdfast init NAME' "
                         + "and 'holdfast invite' on the first host, and 'holdfast join' on the others"
                 ],
                 [
-                    "f:3:1: 'size' is no longer set here: votes follow the hosts that there are; see "
+                    "f:3:1: there is no 'size': votes follow the hosts that there are; see "
                         + "'holdfast voters'"
                 ],
                 [
-                    "f:3:1: 'hosts' is no longer set here: each further host enters by 'holdfast "
+                    "f:3:1: there is no 'hosts': each further host enters by 'holdfast "
                         + "join'"
                 ],
             ])
@@ -126,7 +126,7 @@ struct HostConfigurationTests {
             (
                 "tls: {}",
                 [
-                    "f:3:1: 'tls' is no longer set here: connections are always protected; hosts "
+                    "f:3:1: there is no 'tls': connections are always protected; hosts "
                         + "know each other by their keys"
                 ]
             ),
