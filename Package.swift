@@ -247,7 +247,10 @@ let package = Package(
             ]),
         tests(
             "HoldfastTransportTests",
-            ["HoldfastCore", "HoldfastTrust", "HoldfastTransport", nioCore, nioPosix]),
+            [
+                "HoldfastCore", "HoldfastTrust", "HoldfastTransport", nioCore, nioPosix, nioTLS,
+                nioSSL,
+            ]),
         tests("HoldfastTrustTests", ["HoldfastCore", "HoldfastTrust"]),
         .target(
             name: "HoldfastAPISupport",

@@ -58,11 +58,11 @@ package final class Agent: Sendable {
         let durable = try store.load()
         let key = try keys.present()
         if durable.configuration == nil, durable.acceptor != key.identity {
-            // Of a release without keys, and never used: an empty one takes its place.
+            // The key file was lost. Outside a cluster there is nothing to keep, so start afresh.
             try DepartedDirectory.abandon(self.configuration.dataDirectory)
             AgentProcess.beginAnew()
         }
-        let security = try PeerSecurity(key, allowsPlain: self.configuration.isInsecure)
+        let security = try PeerSecurity(key)
         let facts = HostFacts(self.configuration, acceptor: durable.acceptor, security: security)
         try LogDirectory.make(self.configuration.logsDirectory)
         let (loop, box) = (self.loop, self.box)
@@ -373,7 +373,6 @@ private final class HostAPI {
                 // The answer leaves first.
                 loop.scheduleTask(in: .milliseconds(100)) { AgentProcess.beginAnew() }
             })
-        service.membership.tellKey()
         service.membership.lookForOthers()
         JobNumbers(port: port, sequences: service.sequences, logger: logger).start(sequences)
         AlarmService(port: port, jobs: service.jobs, logger: logger).start()

@@ -186,8 +186,8 @@ package final class ClusterService: ClusterBackend {
         let own = self.port.view.members.first { $0.host == self.facts.host }
         if let key = self.facts.security?.identity, let own, (own.key ?? own.acceptor) != key {
             warnings.append(
-                "the other hosts don't know the key of this one yet: 'insecure: true' must stay in its "
-                    + "file until they do")
+                "this host's key is not the one that the other hosts expect; if this persists, run "
+                    + "'holdfast leave' and join again")
         }
         switch status.vote {
         case .forming, .voting: break

@@ -2,7 +2,6 @@ import HoldfastAPI
 import HoldfastCore
 import HoldfastNode
 import HoldfastRecords
-import HoldfastSessions
 
 extension HostAnswers {
     /// Why jobs can't be declared in this cluster, though each is right by itself.
@@ -21,28 +20,7 @@ extension HostAnswers {
                     next: "choose another key; nothing was changed", exit: .badData)
             }
         }
-        return self.earlierRelease(than: jobs) ?? self.takenPort(of: jobs)
-    }
-
-    /// A field is used once every member can read it.
-    private func earlierRelease(than jobs: [(Key, JobSpec)]) -> APIFailure? {
-        // Releases before this one had no keys, so they are heard only where none is asked for.
-        let (view, first) = (self.port.view, "0.2.0")
-        guard self.facts.isInsecure,
-            let (key, _) = jobs.first(where: { key, job in
-                (!job.watch.isEmpty || job.port != nil || job.queue != nil
-                    || job.logs.target == .journal) && view.keys[key]?.record.job?.spec != job
-            }),
-            let old = view.hosts.first(where: {
-                $0 != self.facts.host
-                    && !Version.isAtLeast(view.sessions[$0]?.record.details?.release ?? "", first)
-            })
-        else { return nil }
-        return APIFailure(
-            status: 409, what: "cannot declare '\(key)' yet",
-            why:
-                "alarms, ports, queues and the journal need release \(first), and \(old) is older, or away",
-            next: "upgrade \(old), or remove it; nothing was changed", exit: .temporary)
+        return self.takenPort(of: jobs)
     }
 
     private func takenPort(of jobs: [(Key, JobSpec)]) -> APIFailure? {

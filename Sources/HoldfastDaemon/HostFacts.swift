@@ -15,8 +15,6 @@ package struct HostFacts: Sendable {
     package var lease: LeaseSettings
     /// Where other hosts reach this one; `nil`: nowhere, so that it stays alone.
     package var listen: PeerAddress?
-    /// Whether it talks to hosts on other machines, though nobody authenticates them.
-    package var isInsecure: Bool
     /// Where other hosts may be.
     var discovery: Discovery?
     /// The key of this host, and how it protects connections; `nil`: without a 'listen'.
@@ -24,7 +22,7 @@ package struct HostFacts: Sendable {
 
     package init(
         host: HostName, acceptor: AcceptorID, version: String, users: String,
-        warnings: [String], lease: LeaseSettings, listen: PeerAddress?, isInsecure: Bool = false,
+        warnings: [String], lease: LeaseSettings, listen: PeerAddress?,
         security: PeerSecurity? = nil
     ) {
         self.host = host
@@ -34,7 +32,6 @@ package struct HostFacts: Sendable {
         self.warnings = warnings
         self.lease = lease
         self.listen = listen
-        self.isInsecure = isInsecure
         self.security = security
     }
 }
@@ -49,7 +46,7 @@ extension HostFacts {
                 + (configuration.user.map { "; \($0), where a job names none" } ?? ""),
             warnings: Self.warnings(configuration),
             lease: configuration.lease, listen: configuration.listen,
-            isInsecure: configuration.isInsecure, security: security)
+            security: security)
         self.discovery = configuration.discover.map {
             Discovery(source: $0, port: configuration.listen?.port ?? 7411)
         }
@@ -74,11 +71,6 @@ extension HostFacts {
 
     static func warnings(_ configuration: HostConfiguration) -> [String] {
         var warnings: [String] = []
-        if configuration.isInsecure {
-            warnings.append(
-                "insecure: true: whoever reaches the peer address can take part in the cluster, and "
-                    + "start commands; leave it out, and let hosts in by 'holdfast invite'")
-        }
         // A missing user is only a warning: no job can run as that user, but the host can vote.
         if case .only(let names) = configuration.users {
             for name in names where !Account.isThere(name) {

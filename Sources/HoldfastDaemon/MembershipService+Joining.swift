@@ -55,7 +55,7 @@ extension MembershipService {
     }
 
     package func join(_ request: JoinRequest, _ answer: @escaping Answer<MembershipDocument>) {
-        guard self.facts.listen != nil else {
+        guard self.facts.listen != nil, let security = self.facts.security else {
             return answer(
                 .failure(
                     Self.refusal(
@@ -65,16 +65,16 @@ extension MembershipService {
         }
         let addresses = request.address.map { [$0] } ?? request.invitation?.addresses ?? []
         guard addresses.isEmpty, let discovery = self.facts.discovery else {
-            return self.join(request, at: addresses, answer)
+            return self.join(request, at: addresses, with: security, answer)
         }
         discovery.find(on: self.port.loop).assumeIsolated().whenComplete { result in
             let found = ((try? result.get()) ?? []).filter { $0 != self.facts.listen }
-            self.join(request, at: found, answer)
+            self.join(request, at: found, with: security, answer)
         }
     }
 
     private func join(
-        _ request: JoinRequest, at addresses: [PeerAddress],
+        _ request: JoinRequest, at addresses: [PeerAddress], with security: PeerSecurity,
         _ answer: @escaping Answer<MembershipDocument>
     ) {
         func fail(_ why: String, next: String, _ exit: ExitStatusCode) {
@@ -87,7 +87,7 @@ extension MembershipService {
         }
         self.port.look {
             let configuration = self.view.configuration
-            guard request.invitation != nil || configuration != nil || self.facts.isInsecure else {
+            guard request.invitation != nil || configuration != nil else {
                 return fail(
                     "a host that belongs to no cluster needs an invitation",
                     next:
@@ -99,7 +99,8 @@ extension MembershipService {
                     host: self.facts.host, acceptor: self.facts.acceptor,
                     address: self.facts.listen.map { "\($0)" } ?? "", replaces: request.replaces),
                 term: self.facts.lease.term, cluster: configuration?.cluster)
-            self.ask(question, at: addresses[...], by: request.invitation) { result in
+            self.ask(question, at: addresses[...], with: security, by: request.invitation) {
+                result in
                 switch result {
                 case .success(.welcome(let welcome)):
                     self.enter(
@@ -126,17 +127,13 @@ extension MembershipService {
     /// Asks one host after the other, until one gives an answer that counts.
     private func ask(
         _ question: JoinQuestion, at addresses: ArraySlice<PeerAddress>,
-        by invitation: Invitation?,
+        with security: PeerSecurity, by invitation: Invitation?,
         _ answer: @escaping (Result<JoinAnswer, APIFailure>) -> Void
     ) {
         guard let address = addresses.first else { return }
         let own = self.facts.acceptor
-        // Where everybody is let in, nobody has to show a key.
-        let security =
-            invitation == nil && self.facts.security?.allowsPlain == true
-            ? nil : self.facts.security
         Inquiry.ask(at: address, with: security, on: self.port.loop) { key in
-            guard let invitation, let key else { return question.bytes }
+            guard let invitation else { return question.bytes }
             return SealedMessage(
                 question.bytes, invitation: invitation.number,
                 verifier: InvitationVerifier(of: invitation), by: .joiner, joiner: own, member: key
@@ -160,7 +157,8 @@ extension MembershipService {
             }
             // The next one may be a host of the cluster.
             if case .failure = checked, addresses.count > 1 {
-                return self.ask(question, at: addresses.dropFirst(), by: invitation, answer)
+                return self.ask(
+                    question, at: addresses.dropFirst(), with: security, by: invitation, answer)
             }
             answer(checked)
         }
@@ -181,10 +179,10 @@ extension MembershipService {
                         next: "see 'holdfast status' there; the invitation stays good", .unavailable
                     ))
             }
-            guard let key = said.key, let sealed = try? SealedMessage(bytes: said.bytes),
+            guard let sealed = try? SealedMessage(bytes: said.bytes),
                 sealed.isProven(
                     by: InvitationVerifier(of: invitation), .member, joiner: self.facts.acceptor,
-                    member: key)
+                    member: said.key)
             else {
                 return .failure(
                     Self.refusal(
@@ -192,8 +190,8 @@ extension MembershipService {
                             + "or somebody between", next: "compare addresses", .notPermitted))
             }
             content = sealed.content
-        } else if let key = said.key {
-            guard self.view.members.contains(where: { ($0.key ?? $0.acceptor) == key }) else {
+        } else {
+            guard self.view.members.contains(where: { ($0.key ?? $0.acceptor) == said.key }) else {
                 return .failure(
                     Self.refusal(
                         "who answers at \(address) is no host of \(self.clusterName)",
@@ -261,7 +259,8 @@ extension MembershipService {
                 answer(reply.bytes)
             }
         }
-        guard let own = self.facts.security?.identity, let key = question.key,
+        let key = question.key
+        guard let own = self.facts.security?.identity,
             let sealed = try? SealedMessage(bytes: question.bytes)
         else { return answer(Self.ignorance.bytes) }
         self.invitations.find(sealed.invitation) { finding in
@@ -298,11 +297,11 @@ extension MembershipService {
 
     /// - Parameters:
     ///   - question: What a host asks.
-    ///   - key: The key that it has shown; `nil` without TLS.
+    ///   - key: The key that it has shown.
     ///   - invitation: The one that it has proved to know.
     ///   - answer: Gets what it is told.
     private func take(
-        _ question: [UInt8], _ key: Identifier128?,
+        _ question: [UInt8], _ key: Identifier128,
         guestOf invitation: (number: UInt64, record: InvitationRecord)?,
         _ answer: @escaping (JoinAnswer) -> Void
     ) {
@@ -325,7 +324,7 @@ extension MembershipService {
             // this host find the other one again, which takes no quorum.
             let isMember = self.view.members.contains {
                 $0.host == admission.host && $0.acceptor == admission.acceptor && !$0.isLeaving
-                    && (key == nil || ($0.key ?? $0.acceptor) == key)
+                    && ($0.key ?? $0.acceptor) == key
             }
             if isMember {
                 if let address = try? PeerAddress(admission.address) {
@@ -335,7 +334,7 @@ extension MembershipService {
                     .welcome(Welcome(configuration: configuration, members: self.view.members)))
             }
             // A stranger learns nothing else.
-            guard invitation != nil || self.facts.isInsecure else {
+            guard let (number, record) = invitation else {
                 return refuse(
                     "nobody is let in without an invitation",
                     next: "any host of the cluster gives one: holdfast invite", .notPermitted)
@@ -353,13 +352,10 @@ extension MembershipService {
                     next: "write 'lease: {term: \(term)}' into its file and start holdfastd again",
                     .configuration)
             }
-            guard key == nil || key == admission.acceptor else {
+            guard key == admission.acceptor else {
                 return refuse(
                     "the key of this host is not the one of its data directory",
                     next: "holdfast leave, then join", .notPermitted)
-            }
-            guard let (number, record) = invitation, key != nil else {
-                return self.admit(admission, answer)
             }
             var invited = admission
             invited.replaces = record.replaces ?? admission.replaces

@@ -122,19 +122,6 @@ package final class MembershipService: MembershipBackend {
         }
     }
 
-    /// Tells the others the key of this host, if its directory is of a release without keys.
-    ///
-    /// They take it as long as they trust whoever reaches them (`insecure: true`).
-    func tellKey() {
-        guard let key = self.facts.security?.identity, key != self.facts.acceptor else { return }
-        self.port.look {
-            let own = self.view.members.first { $0.host == self.facts.host }
-            guard own?.key != key else { return }
-            self.port.ask(.rekey(key)) { _ in }
-            self.port.loop.assumeIsolated().scheduleTask(in: .seconds(2)) { self.tellKey() }
-        }
-    }
-
     // MARK: Changes
 
     package func remove(_ host: HostName, _ answer: @escaping Answer<MembershipDocument>) {

@@ -8,10 +8,10 @@ package struct StrangerQuestion: Sendable {
     package var bytes: [UInt8]
     /// Where it comes from.
     package var address: PeerAddress?
-    /// The key that it has shown; `nil` without TLS.
-    package var key: Identifier128?
+    /// The key that it has shown.
+    package var key: Identifier128
 
-    package init(bytes: [UInt8], address: PeerAddress?, key: Identifier128?) {
+    package init(bytes: [UInt8], address: PeerAddress?, key: Identifier128) {
         self.bytes = bytes
         self.address = address
         self.key = key
@@ -75,7 +75,7 @@ final class PeerEvents: PeerNetworkDelegate {
     }
 
     func asked(
-        _ question: [UInt8], from address: PeerAddress?, key: Identifier128?,
+        _ question: [UInt8], from address: PeerAddress?, key: Identifier128,
         _ answer: @escaping ([UInt8]) -> Void
     ) {
         self.onQuestion?(StrangerQuestion(bytes: question, address: address, key: key), answer)

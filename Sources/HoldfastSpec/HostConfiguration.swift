@@ -27,8 +27,6 @@ package struct HostConfiguration: Equatable, Sendable {
     package var ports = "127.0.0.1"
     /// `nil`: the API is on its socket only.
     package var api: RemoteAPI?
-    /// Whether to talk to hosts on other machines, though nobody authenticates them.
-    package var isInsecure: Bool
     /// Where to look for other hosts when their addresses aren't known; `nil`: nowhere.
     package var discover: Discovery?
     package var users: AllowedUsers
@@ -40,7 +38,7 @@ package struct HostConfiguration: Equatable, Sendable {
 
     package init(
         name: HostName, labels: [Label] = [], dataDirectory: String, logsDirectory: String,
-        socket: String, guardSocket: String, listen: PeerAddress?, isInsecure: Bool = false,
+        socket: String, guardSocket: String, listen: PeerAddress?,
         discover: Discovery? = nil, users: AllowedUsers = .own, allow: Allowance = Allowance(),
         access: Access = Access(),
         lease: LeaseSettings = .defaults()
@@ -52,7 +50,6 @@ package struct HostConfiguration: Equatable, Sendable {
         self.socket = socket
         self.guardSocket = guardSocket
         self.listen = listen
-        self.isInsecure = isInsecure
         self.discover = discover
         self.users = users
         self.allow = allow

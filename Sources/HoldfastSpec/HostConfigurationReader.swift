@@ -5,7 +5,7 @@ internal import HoldfastSessions
 /// Reads a host's configuration from a tree.
 struct HostConfigurationReader {
     private static let fields = [
-        "name", "labels", "data", "logs", "socket", "guard_socket", "listen", "http", "insecure",
+        "name", "labels", "data", "logs", "socket", "guard_socket", "listen", "http",
         "discover", "users", "user", "allow", "access", "api", "ports", "lease",
     ]
     private static let refused: [String: FieldRefusal] = [
@@ -57,7 +57,6 @@ struct HostConfigurationReader {
         let logs = self.path("logs", default: "logs", &diagnosis)
         let socket = self.socket("socket", default: "holdfast.sock", &diagnosis)
         let guardSocket = self.socket("guard_socket", default: "guard.sock", &diagnosis)
-        let insecure = self.table["insecure"].map { diagnosis.boolean($0, of: "insecure") } ?? false
         let discover = self.discover(&diagnosis)
         let users = self.users(&diagnosis)
         let user = self.user(&diagnosis)
@@ -74,14 +73,14 @@ struct HostConfigurationReader {
             diagnosis.report(
                 ports.position, "'ports' is an address of this machine, such as 127.0.0.1")
         }
-        guard let name, let data, let logs, let socket, let guardSocket, let insecure, let users,
+        guard let name, let data, let logs, let socket, let guardSocket, let users,
             let lease
         else { return nil }
         self.checkPaths(
             data: data, logs: logs, socket: socket, guardSocket: guardSocket, &diagnosis)
         var configuration = HostConfiguration(
             name: name.value, labels: labels, dataDirectory: data, logsDirectory: logs,
-            socket: socket, guardSocket: guardSocket, listen: listen?.value, isInsecure: insecure,
+            socket: socket, guardSocket: guardSocket, listen: listen?.value,
             discover: discover, users: users, allow: allow, access: access, lease: lease)
         configuration.user = user
         configuration.api = api

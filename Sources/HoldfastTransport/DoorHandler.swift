@@ -10,16 +10,14 @@ final class DoorHandler: ChannelInboundHandler, RemovableChannelHandler {
     typealias InboundOut = ByteBuffer
 
     private let network: PeerNetwork
-    private let security: PeerSecurity
     private var held = ByteBuffer()
     private var isOpen = false
 
     /// The first bytes of a TLS record, which no length of an opening has.
     private static let recordBytes = 3
 
-    init(network: PeerNetwork, security: PeerSecurity) {
+    init(network: PeerNetwork) {
         self.network = network
-        self.security = security
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
@@ -29,18 +27,17 @@ final class DoorHandler: ChannelInboundHandler, RemovableChannelHandler {
         self.isOpen = true
         let address = context.remoteAddress.flatMap(PeerAddress.init(socket:))
         if header == StreamLink.magic { return self.handOver(address, context) }
-        if header[0] == 0x16, header[1] == 3, header[2] != 0 {
-            guard self.network.mayShakeHands(from: address) else {
-                return self.close(.tooMany, address, context)
-            }
-            do {
-                try context.pipeline.syncOperations.addHandler(
-                    self.security.serverHandler(), position: .after(self))
-            } catch {
-                return context.close(promise: nil)
-            }
-        } else if !self.security.allowsPlain {
+        guard header[0] == 0x16, header[1] == 3, header[2] != 0 else {
             return self.close(.notProtected, address, context)
+        }
+        guard self.network.mayShakeHands(from: address) else {
+            return self.close(.tooMany, address, context)
+        }
+        do {
+            try context.pipeline.syncOperations.addHandler(
+                self.network.security.serverHandler(), position: .after(self))
+        } catch {
+            return context.close(promise: nil)
         }
         context.fireChannelRead(self.wrapInboundOut(self.held))
         self.held = ByteBuffer()

@@ -92,11 +92,15 @@ final class InboundHandler: ChannelInboundHandler {
                 return false
             }
             deadline.cancel()
-            if let question = Inquiry.content(of: frame) {
-                self.take(question, context: context)
+            guard let key = context.pipeline.syncOperations.peerIdentity else {
+                self.reject(.notProtected, context: context)
                 return false
             }
-            self.answer(frame, context: context)
+            if let question = Inquiry.content(of: frame) {
+                self.take(question, key: key, context: context)
+                return false
+            }
+            self.answer(frame, key: key, context: context)
             return true
         case .receiving(let host):
             guard self.network.isCurrent(context.channel, of: host),
@@ -109,7 +113,7 @@ final class InboundHandler: ChannelInboundHandler {
     }
 
     /// Hands a stranger's question on, and ends the connection with the answer.
-    private func take(_ question: [UInt8], context: ChannelHandlerContext) {
+    private func take(_ question: [UInt8], key: Identifier128, context: ChannelHandlerContext) {
         let bound = NIOLoopBound((self, context), eventLoop: context.eventLoop)
         let limit = TimeAmount(Inquiry.answerTime)
         let deadline = context.eventLoop.assumeIsolated().scheduleTask(in: limit) {
@@ -117,8 +121,7 @@ final class InboundHandler: ChannelInboundHandler {
         }
         self.phase = .answering(deadline: deadline)
         let isTaken = self.network.take(
-            question, on: context.channel, from: self.address,
-            key: context.pipeline.syncOperations.peerIdentity
+            question, on: context.channel, from: self.address, key: key
         ) {
             bound.value.0.end(with: $0, context: bound.value.1)
         }
@@ -138,15 +141,14 @@ final class InboundHandler: ChannelInboundHandler {
         }
     }
 
-    private func answer(_ frame: [UInt8], context: ChannelHandlerContext) {
+    private func answer(_ frame: [UInt8], key: Identifier128, context: ChannelHandlerContext) {
         let answer: GreetingAnswer
         guard frame.count <= Greeting.byteLimit else {
             return self.reject(.noGreeting, context: context)
         }
         do throws(Greeting.Flaw) {
             let greeting = try Greeting(reading: frame, versions: self.network.versions)
-            let verdict = self.network.judge(
-                greeting, key: context.pipeline.syncOperations.peerIdentity, from: context.channel)
+            let verdict = self.network.judge(greeting, key: key, from: context.channel)
             answer = GreetingAnswer(
                 verdict, version: greeting.version, key: self.network.key(of: greeting.sender))
             if verdict == .welcome {

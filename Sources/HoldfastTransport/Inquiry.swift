@@ -29,21 +29,21 @@ package enum Inquiry {
     /// What came back, and from whom.
     package struct Answer: Equatable, Sendable {
         package var bytes: [UInt8]
-        /// The key that the other end has shown; `nil` without TLS.
-        package var key: Identifier128?
+        /// The key that the other end has shown.
+        package var key: Identifier128
     }
 
     /// Asks whoever listens at an address.
     ///
     /// - Parameters:
     ///   - address: Where.
-    ///   - security: How the connection is protected; `nil`: not at all.
+    ///   - security: How the connection is protected.
     ///   - loop: The event loop of the connection.
     ///   - question: Makes the question, once the other end has shown its key.
     /// - Returns: The answer, or fails with `Failure`.
     package static func ask(
-        at address: PeerAddress, with security: PeerSecurity?, on loop: any EventLoop,
-        _ question: @escaping @Sendable (Identifier128?) -> [UInt8]
+        at address: PeerAddress, with security: PeerSecurity, on loop: any EventLoop,
+        _ question: @escaping @Sendable (Identifier128) -> [UInt8]
     ) -> EventLoopFuture<Answer> {
         let promise = loop.makePromise(of: Answer.self)
         let limit = TimeAmount(Self.answerTime + .seconds(1))
@@ -55,9 +55,8 @@ package enum Inquiry {
                 channel.eventLoop.makeCompletedFuture {
                     try EndedByError.guarding(channel)
                     let pipeline = channel.pipeline.syncOperations
-                    if let security { try pipeline.addHandler(security.clientHandler()) }
-                    try pipeline.addHandler(
-                        InquiryHandler(promise, isPlain: security == nil, question))
+                    try pipeline.addHandler(security.clientHandler())
+                    try pipeline.addHandler(InquiryHandler(promise, question))
                 }
             }
         bootstrap.connect(host: address.host, port: Int(address.port)).whenComplete { result in
@@ -99,22 +98,15 @@ private final class InquiryHandler: ChannelInboundHandler {
     typealias OutboundOut = ByteBuffer
 
     private let promise: EventLoopPromise<Inquiry.Answer>
-    private let isPlain: Bool
-    private let question: (Identifier128?) -> [UInt8]
+    private let question: (Identifier128) -> [UInt8]
     private var splitter = FrameSplitter()
 
     init(
-        _ promise: EventLoopPromise<Inquiry.Answer>, isPlain: Bool,
-        _ question: @escaping (Identifier128?) -> [UInt8]
+        _ promise: EventLoopPromise<Inquiry.Answer>,
+        _ question: @escaping (Identifier128) -> [UInt8]
     ) {
         self.promise = promise
-        self.isPlain = isPlain
         self.question = question
-    }
-
-    func channelActive(context: ChannelHandlerContext) {
-        if self.isPlain { self.ask(context) }
-        context.fireChannelActive()
     }
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
@@ -123,9 +115,11 @@ private final class InquiryHandler: ChannelInboundHandler {
     }
 
     private func ask(_ context: ChannelHandlerContext) {
+        guard let key = context.pipeline.syncOperations.peerIdentity else {
+            return self.promise.fail(Inquiry.Failure.noAnswer)
+        }
         var buffer = ByteBuffer()
-        buffer.writeOpening(
-            Inquiry.frame(self.question(context.pipeline.syncOperations.peerIdentity)))
+        buffer.writeOpening(Inquiry.frame(self.question(key)))
         context.writeAndFlush(self.wrapOutboundOut(buffer), promise: nil)
     }
 
@@ -135,11 +129,10 @@ private final class InquiryHandler: ChannelInboundHandler {
             // A longer frame than any answer is none.
             let limit = Inquiry.answerBytes + Inquiry.magic.count + 4
             guard let frame = try self.splitter.nextOpening(limit: limit) else { return }
-            guard let answer = Inquiry.content(of: frame) else {
-                return self.promise.fail(Inquiry.Failure.noAnswer)
-            }
-            self.promise.succeed(
-                Inquiry.Answer(bytes: answer, key: context.pipeline.syncOperations.peerIdentity))
+            guard let answer = Inquiry.content(of: frame),
+                let key = context.pipeline.syncOperations.peerIdentity
+            else { return self.promise.fail(Inquiry.Failure.noAnswer) }
+            self.promise.succeed(Inquiry.Answer(bytes: answer, key: key))
         } catch {
             self.promise.fail(Inquiry.Failure.noAnswer)
         }

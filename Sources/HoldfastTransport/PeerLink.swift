@@ -76,7 +76,6 @@ final class PeerLink {
 
     func start(reportingTo network: PeerNetwork) {
         self.network = network
-        self.isPlain = network.security?.allowsPlain ?? true
         self.version = network.versions.upperBound
         self.dial()
     }
@@ -194,16 +193,15 @@ final class PeerLink {
 
     /// The version of the protocol that the other host is greeted with.
     private(set) var version = Greeting.versions.upperBound
-    /// Whether the present try goes without TLS.
-    private var isPlain = false
 
     private func dial() {
         if case .stopped = self.phase { return }
-        guard let address = self.address else { return self.phase = .idle }
+        guard let address = self.address, let security = self.network?.security else {
+            return self.phase = .idle
+        }
         self.attempt += 1
         self.phase = .dialling(since: .now())
         let attempt = self.attempt
-        let security = self.isPlain ? nil : self.network?.security
         let this = NIOLoopBound(self, eventLoop: self.loop)
         let bootstrap = ClientBootstrap(group: self.loop)
             .connectTimeout(Self.connectTime)
@@ -221,9 +219,7 @@ final class PeerLink {
                     // again.
                     try? channel.syncOptions?.setOption(
                         .tcpOption(.retransmissionLimit), value: 1000)
-                    if let security {
-                        try channel.pipeline.syncOperations.addHandler(security.clientHandler())
-                    }
+                    try channel.pipeline.syncOperations.addHandler(security.clientHandler())
                     try channel.pipeline.syncOperations.addHandler(
                         OutboundHandler(link: this.value, attempt: attempt))
                 }
@@ -246,24 +242,15 @@ final class PeerLink {
     }
 
     private func connected(_ channel: any Channel, attempt: UInt64) {
-        guard attempt == self.attempt, case .dialling = self.phase, channel.isActive,
-            let greeting = self.network?.greeting(to: self.host, version: self.version)
-        else {
+        guard attempt == self.attempt, case .dialling = self.phase, channel.isActive else {
             channel.close(promise: nil)
             return
         }
         let deadline = self.loop.assumeIsolated().scheduleTask(in: InboundHandler.greetingTime) {
             if attempt == self.attempt { channel.close(promise: nil) }
         }
+        // The greeting is sent once the other end has shown its key.
         self.phase = .greeting(channel, deadline: deadline)
-        // Otherwise nothing is said until the other end has shown its key.
-        if self.isPlain { self.greet(greeting, on: channel) }
-    }
-
-    private func greet(_ greeting: Greeting, on channel: any Channel) {
-        var buffer = ByteBuffer()
-        buffer.writeOpening(greeting.bytes)
-        channel.writeAndFlush(buffer, promise: nil)
     }
 }
 
@@ -280,7 +267,9 @@ extension PeerLink {
             network.linkRefused(.impostor, by: self.host)
             return false
         }
-        self.greet(network.greeting(to: self.host, version: self.version), on: channel)
+        var buffer = ByteBuffer()
+        buffer.writeOpening(network.greeting(to: self.host, version: self.version).bytes)
+        channel.writeAndFlush(buffer, promise: nil)
         return true
     }
 
@@ -329,10 +318,7 @@ extension PeerLink {
         var wasUp = false
         switch self.phase {
         case .stopped: return
-        case .greeting(_, let deadline):
-            deadline.cancel()
-            // The other host may speak only the other way.
-            if self.network?.security?.allowsPlain == true { self.isPlain.toggle() }
+        case .greeting(_, let deadline): deadline.cancel()
         case .up(_, let since):
             wasUp = true
             // It may come back with another release.

@@ -22,8 +22,7 @@ package final class PeerNetwork {
     private let incarnation: UInt64
     private let directory: Identifier128
     private let silence: TimeAmount
-    /// `nil`: nothing is protected.
-    let security: PeerSecurity?
+    let security: PeerSecurity
     /// The versions of the protocol that this host speaks.
     let versions: ClosedRange<UInt16>
     private var measure = HandshakeMeasure()
@@ -62,13 +61,13 @@ package final class PeerNetwork {
     ///   - listen: The address to listen at; port 0 means any free port.
     ///   - address: The one to tell others, if it is another one.
     ///   - silence: A process that lives is heard more often than this.
-    ///   - security: How connections are protected; without it they are open to all.
+    ///   - security: How connections are protected.
     ///   - versions: The versions of the protocol to speak; by default all that are known.
     ///   - loop: The event loop of all calls, this one included.
     ///   - delegate: Gets all callbacks; kept until `stop`.
     package init(
         local: HostName, incarnation: UInt64, directory: Identifier128, listen: PeerAddress,
-        address: PeerAddress? = nil, silence: Duration, security: PeerSecurity? = nil,
+        address: PeerAddress? = nil, silence: Duration, security: PeerSecurity,
         versions: ClosedRange<UInt16>? = nil, loop: any EventLoop, delegate: any PeerNetworkDelegate
     ) {
         loop.preconditionInEventLoop()
@@ -148,10 +147,7 @@ package final class PeerNetwork {
             .childChannelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
                     try EndedByError.guarding(channel)
-                    if let security = this.value.security {
-                        try channel.pipeline.syncOperations.addHandler(
-                            DoorHandler(network: this.value, security: security))
-                    }
+                    try channel.pipeline.syncOperations.addHandler(DoorHandler(network: this.value))
                     try channel.pipeline.syncOperations.addHandler(
                         InboundHandler(network: this.value))
                 }
@@ -271,21 +267,18 @@ extension PeerNetwork {
     ///
     /// - Parameters:
     ///   - greeting: What the other end says.
-    ///   - key: What it has shown; `nil` without TLS.
+    ///   - key: What it has shown.
     ///   - channel: The connection.
     /// - Returns: The answer.
     func judge(
-        _ greeting: Greeting, key: Identifier128?, from channel: any Channel
+        _ greeting: Greeting, key: Identifier128, from channel: any Channel
     ) -> Verdict {
         guard greeting.receiver == self.local else { return .wrongReceiver }
         guard var peer = self.peers[greeting.sender] else {
             return self.removed.contains(greeting.sender) ? .removed : .unknownSender
         }
         guard peer.listed.directory == greeting.directory else { return .removed }
-        // Without TLS nobody would be here, unless that is allowed.
-        guard key == peer.listed.key || key == nil && self.security?.allowsPlain != false else {
-            return .wrongKey
-        }
+        guard key == peer.listed.key else { return .wrongKey }
         guard
             peer.inbound == nil || peer.incarnation == greeting.incarnation
                 || peer.heard + self.silence <= .now()
@@ -308,7 +301,7 @@ extension PeerNetwork {
     /// - Returns: Whether there is room for one more question.
     func take(
         _ question: [UInt8], on channel: any Channel, from address: PeerAddress?,
-        key: Identifier128?, _ answer: @escaping ([UInt8]) -> Void
+        key: Identifier128, _ answer: @escaping ([UInt8]) -> Void
     ) -> Bool {
         self.letGo(channel)
         let origin = channel.origin

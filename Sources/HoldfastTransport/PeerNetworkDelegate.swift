@@ -24,9 +24,9 @@ package protocol PeerNetworkDelegate: AnyObject {
     /// - Parameters:
     ///   - question: 1 to `Inquiry.questionBytes` bytes, as a stranger sent them.
     ///   - address: The address of the other end.
-    ///   - key: The key that it has shown; `nil` without TLS.
+    ///   - key: The key that it has shown.
     ///   - answer: Takes up to `Inquiry.answerBytes` bytes, once, on the event loop.
     func asked(
-        _ question: [UInt8], from address: PeerAddress?, key: Identifier128?,
+        _ question: [UInt8], from address: PeerAddress?, key: Identifier128,
         _ answer: @escaping ([UInt8]) -> Void)
 }

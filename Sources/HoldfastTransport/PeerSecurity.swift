@@ -10,8 +10,6 @@ internal import NIOSSL
 package struct PeerSecurity: Sendable {
     /// The key of this host.
     package let identity: Identifier128
-    /// Whether hosts without TLS are let in and dialled, too: anybody can be one.
-    package let allowsPlain: Bool
     private let serverContext: NIOSSLContext
     private let clientContext: NIOSSLContext
 
@@ -20,9 +18,8 @@ package struct PeerSecurity: Sendable {
     private static let closingTime = TimeAmount.milliseconds(100)
 
     /// - Throws: What the TLS library says of the key.
-    package init(_ key: HostKey, allowsPlain: Bool = false) throws {
+    package init(_ key: HostKey) throws {
         self.identity = key.identity
-        self.allowsPlain = allowsPlain
         let certificate = try NIOSSLCertificate(bytes: key.certificate, format: .der)
         let secret = try NIOSSLPrivateKey(bytes: Array(key.text.utf8), format: .pem)
         let server = TLSConfiguration.makeServerConfiguration(
@@ -59,8 +56,7 @@ package struct PeerSecurity: Sendable {
 }
 
 extension ChannelPipeline.SynchronousOperations {
-    /// The key that the other end has shown to have; `nil` without TLS, and until the handshake is
-    /// over.
+    /// The key that the other end has shown to have; `nil` until the handshake is over.
     var peerIdentity: Identifier128? {
         guard let certificate = try? self.nioSSL_peerCertificate(),
             let key = try? certificate.extractPublicKey().toSPKIBytes()

@@ -21,7 +21,7 @@ package enum Rejection: Hashable, Sendable, CustomStringConvertible {
         switch self {
         case .noGreeting: "it did not greet as a holdfast peer"
         case .tooMany: "too many connections that have not greeted"
-        case .notProtected: "it is not protected by TLS, which 'insecure: true' alone would allow"
+        case .notProtected: "it is not protected by TLS"
         case .refused(let verdict): verdict.description
         case .badLength(let length): "it announced a frame of \(length) bytes"
         case .damaged: "a frame was damaged on its way: its checksum is wrong"

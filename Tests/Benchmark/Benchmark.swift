@@ -6,7 +6,7 @@ import Glibc
 ///
 /// DIRECTORY must be empty, on the disk to be measured, and its path short. A PART is one of
 /// `guard`, `changes`, `locks`, `child`, `host`, `crowd`, `sizes`, `schedules`, `sequences`, `votes`,
-/// `failures`, `forgetting`, `trust`;
+/// `failures`, `forgetting`;
 /// without one, all are measured. The table goes to standard output; exit status 0 if every target was met, 1 if not,
 /// 70 when something could not be measured.
 ///
@@ -15,7 +15,7 @@ import Glibc
 enum Benchmark {
     private static let parts = [
         "sizes", "guard", "changes", "locks", "child", "crowd", "host", "schedules",
-        "sequences", "votes", "failures", "forgetting", "trust",
+        "sequences", "votes", "failures", "forgetting",
     ]
     private static let fastTerm = 2.0
     private static let usualTerm = 6.0
@@ -96,13 +96,6 @@ enum Benchmark {
         for (name, measure) in apart where parts.contains(name) {
             try Cluster.run("\(directory)/\(name)", term: Self.usualTerm) {
                 try measure($0, &measured)
-            }
-        }
-        if parts.contains("trust") {
-            try Cluster.run(directory + "/plain", term: Self.fastTerm, isPlain: true) { plain in
-                try Cluster.run(directory + "/secure", term: Self.fastTerm) {
-                    try TrustFigures.measure(plain, $0, &measured)
-                }
             }
         }
         guard parts.contains("host") else { return }

@@ -9,14 +9,12 @@ final class Cluster {
     let term: Double
     let hosts: [Host]
     let signposts: Signposts
-    /// Whether hosts talk without TLS, to see what that costs.
-    private let isPlain: Bool
 
     /// Gives a cluster that serves to `body`, then stops it.
     static func run(
-        _ directory: String, term: Double, isPlain: Bool = false, _ body: (Cluster) throws -> Void
+        _ directory: String, term: Double, _ body: (Cluster) throws -> Void
     ) throws {
-        let cluster = try Cluster(directory, term: term, isPlain: isPlain)
+        let cluster = try Cluster(directory, term: term)
         defer { for host in cluster.hosts { host.stop() } }
         for host in cluster.hosts { try host.start() }
         try cluster.form()
@@ -24,11 +22,10 @@ final class Cluster {
         try body(cluster)
     }
 
-    private init(_ directory: String, term: Double, isPlain: Bool) throws(Trouble) {
+    private init(_ directory: String, term: Double) throws(Trouble) {
         guard mkdir(directory, 0o755) == 0 else { throw .system("make \(directory)") }
         self.directory = directory
         self.term = term
-        self.isPlain = isPlain
         self.signposts = try Signposts(directory + "/signposts")
         var hosts: [Host] = []
         let ports = try FreePorts.take(6)
@@ -48,7 +45,6 @@ final class Cluster {
             \(getuid() == 0 ? "users: any" : "")
             http: 127.0.0.1:\(host.pagePort)
             lease: {term: \(Int(self.term))s}
-            \(self.isPlain ? "insecure: true" : "")
 
             """
         let file = open(host.file, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o644)
@@ -67,10 +63,7 @@ final class Cluster {
         }
         _ = try first.api.found("benchmark")
         for host in self.hosts.dropFirst() {
-            _ =
-                try self.isPlain
-                ? host.api.join(at: "127.0.0.1:\(first.port)")
-                : host.api.join(first.api.invite().invitation)
+            _ = try host.api.join(first.api.invite().invitation)
         }
         try Clock.wait(30, until: "all vote") { (try? first.api.voters().voters.count) == 3 }
     }

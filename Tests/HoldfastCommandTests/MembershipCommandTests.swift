@@ -10,8 +10,8 @@ struct MembershipCommandTests {
     func orders() throws {
         try CommandTests.withServer { server in
             let rows: [([String], String)] = [
-                (["join", "127.0.0.1:7411"], "join 127.0.0.1:7411 for nobody by 0"),
-                (["join", "[::1]:1", "--replace", "h3"], "join [::1]:1 for h3 by 0"),
+                (["join"], "join there for nobody by 7"),
+                (["join", "--at", "[::1]:1", "--replace", "h3"], "join [::1]:1 for h3 by 7"),
                 (["reach", "127.0.0.1:7411"], "join 127.0.0.1:7411 for nobody by 0"),
                 (["rekey"], "rekey"),
                 (["voters"], "vote 0"), (["voters", "5"], "vote 5"),
@@ -20,7 +20,8 @@ struct MembershipCommandTests {
                 (["remove", "h3"], "remove h3"),
             ]
             for (words, order) in rows {
-                let command = try Command.holdfast(words, socket: server.socket)
+                let command = try Command.holdfast(
+                    words, socket: server.socket, input: TestBackend.invitation.text + "\n")
                 #expect(command.output == order + "\n" && command.status == 0, "\(words)")
             }
             let orders = try server.with { $0.backend.membershipOrders }
@@ -66,7 +67,7 @@ struct MembershipCommandTests {
         "what can't be meant is refused before anybody is asked",
         arguments: [
             ["voters", "2"], ["voters", "9"], ["drain", "h2", "--for", "0s"], ["init"],
-            ["join", "127.0.0.1:1", "--at", "127.0.0.1:1"], ["invite", "--uses", "0"],
+            ["join", "127.0.0.1:1"], ["invite", "--uses", "0"],
             ["invite", "--new", "--uses", "2"], ["init", "prod", "--uses", "2"], ["reach"],
             ["remove"],
         ])

@@ -28,7 +28,7 @@ struct HostConfigurationTests {
             name: try HostName("h1"), labels: [], dataDirectory: "dev/h1/data",
             logsDirectory: "dev/h1/logs", socket: "dev/h1/holdfast.sock",
             guardSocket: "dev/h1/guard.sock", listen: try PeerAddress("127.0.0.1:7411"),
-            isInsecure: false, users: .own, lease: .defaults())
+            users: .own, lease: .defaults())
         #expect(host == expected)
         #expect(try HostConfiguration.read(text: Self.short, file: "h").dataDirectory == "data")
         let rooted = try HostConfiguration.read(text: Self.short, file: "/h")
@@ -84,7 +84,6 @@ struct HostConfigurationTests {
                 socket: /run/x.sock
                 guard_socket: g.sock
                 listen: a.example:7411
-                insecure: true
                 users: [app, "1000"]
                 lease: {term: 10s, heartbeat: 500ms, soft: 4s, fence: 5s, wake_up: 100ms,
                         kill: 1s, clock_rate_bound: 0.01}
@@ -93,7 +92,6 @@ struct HostConfigurationTests {
         #expect(host.dataDirectory == "/var/lib/x")
         #expect(host.logsDirectory == "/etc/holdfast/l")
         #expect(host.guardSocket == "/etc/holdfast/g.sock")
-        #expect(host.isInsecure)
         #expect(host.users == .only(["app", "1000"]))
         #expect(
             host.lease
@@ -135,8 +133,8 @@ struct HostConfigurationTests {
             ("data: logs", ["f:3:7: 'data' and 'logs' are both 'logs'"]),
             ("data: .//logs/", ["f:3:7: 'data' and 'logs' are both 'logs'"]),
             (
-                "insecure: yes",
-                ["f:3:11: 'insecure' is 'yes', which is not true or false (did you mean true?)"]
+                "allow: {root: yes}",
+                ["f:3:15: 'root' is 'yes', which is not true or false (did you mean true?)"]
             ),
             (
                 "access: {others: all, group: \"\"}",

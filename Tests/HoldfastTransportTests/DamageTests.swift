@@ -3,7 +3,7 @@ import HoldfastTransport
 import Testing
 
 extension TransportTests {
-    /// Bits that flip on the way, past TCP's own checksum.
+    /// Bits that flip where TLS does not protect them: before encryption or after decryption.
     @Suite("Damaged frames")
     struct DamageTests {
         /// Goal: no frame is heard that was not sent, whatever bit flips, the greeting's included.
@@ -13,25 +13,30 @@ extension TransportTests {
         @Test("each flipped bit ends the connection and is counted once; nothing is delivered")
         func everyBit() async throws {
             let (greeting, frame) = try await self.realBytes([UInt8](1...9))
-            let b = try await TestHost("b", port: 0, peers: [("a", 1)])
             let whole = greeting + frame
-            for bit in 0..<(8 * whole.count) {
-                var bytes = whole
-                bytes[bit / 8] ^= 1 << UInt8(bit % 8)
-                let connection = try RawSocket(to: b.port)
-                connection.send(bytes)
-                if bit / 8 >= greeting.count {
-                    #expect(connection.read(Bytes.answerCount) == Bytes.answer(0))
+            for index in whole.indices {
+                // One host for each byte: a host limits the handshakes per second.
+                let b = try await TestHost("b", port: 0, peers: [("a", 1)])
+                for bit in 0..<8 {
+                    var bytes = whole
+                    bytes[index] ^= 1 << UInt8(bit)
+                    let connection = try TLSSocket(to: b.port, as: "a")
+                    connection.send(bytes)
+                    if index >= greeting.count {
+                        #expect(connection.read(Bytes.answerCount) == Bytes.answer(0))
+                    }
+                    try #require(connection.isClosedByPeer, "byte \(index), bit \(bit)")
+                    try await eventually("counted") { b.recorder.rejections.count == bit + 1 }
                 }
-                try #require(connection.isClosedByPeer, "bit \(bit)")
-                try await eventually("counted") { b.recorder.rejections.count == bit + 1 }
+                #expect(b.recorder.frames == [])
+                if index >= whole.count - 9 {
+                    #expect(b.recorder.rejections == .init(repeating: .damaged, count: 8))
+                }
+                let connection = try TLSSocket(to: b.port, as: "a")
+                connection.send(whole)
+                try await eventually("undamaged") { b.recorder.frames == [[UInt8](1...9)] }
+                try await b.stop()
             }
-            #expect(b.recorder.frames == [])
-            #expect(b.recorder.rejections.suffix(8 * 9) == .init(repeating: .damaged, count: 72))
-            let connection = try RawSocket(to: b.port)
-            connection.send(whole)
-            try await eventually("undamaged") { b.recorder.frames == [[UInt8](1...9)] }
-            try await b.stop()
         }
 
         @Test("after a damaged frame the hosts find each other again, and go on")
@@ -40,7 +45,8 @@ extension TransportTests {
             let between = try RawSocket(listeningAt: 0)
             let a = try await TestHost("a", port: 0, peers: [("b", between.port)])
             do {
-                let (fromA, toB) = (try between.takeConnection(), try RawSocket(to: b.port))
+                let fromA = try TLSSocket(accepting: between, as: "b")
+                let toB = try TLSSocket(to: b.port, as: "a")
                 toB.send(fromA.read(a.greetingCount(to: "b")))
                 fromA.send(toB.read(Bytes.answerCount))
                 try await eventually("up") { a.recorder.events.contains(.up("b")) }
@@ -67,7 +73,7 @@ extension TransportTests {
             var answer = Bytes.answer(1)
             answer[4 + 10] ^= 1
             // Closed with the greeting unread, it would reset the connection, and the answer be lost.
-            let connection = try listener.takeConnection()
+            let connection = try TLSSocket(accepting: listener, as: "b")
             connection.send(answer)
             try await eventually("counted") { a.recorder.rejections == [.badAnswer] }
             withExtendedLifetime(connection) {}
@@ -81,7 +87,7 @@ extension TransportTests {
         ) async throws -> (greeting: [UInt8], frame: [UInt8]) {
             let listener = try RawSocket(listeningAt: 0)
             let a = try await TestHost("a", port: 0, peers: [("b", listener.port)])
-            let connection = try listener.takeConnection()
+            let connection = try TLSSocket(accepting: listener, as: "b")
             let greeting = connection.read(a.greetingCount(to: "b"))
             connection.send(Bytes.answer(0))
             try await eventually("up") { a.recorder.events.contains(.up("b")) }

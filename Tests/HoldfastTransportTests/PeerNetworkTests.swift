@@ -145,23 +145,25 @@ extension TransportTests {
         func inquiry() async throws {
             let a = try await TestHost("a", port: 0, peers: [])
             let address = try PeerAddress(host: "127.0.0.1", port: a.port)
-            let answer = try await Inquiry.ask(at: address, with: nil, on: a.loop) { _ in
+            let security = try Protection.key.security(of: "b")
+            let answer = try await Inquiry.ask(at: address, with: security, on: a.loop) { _ in
                 [1, 2, 3]
             }.get()
             #expect(answer.bytes == [3, 2, 1])
-            #expect(answer.key == nil)
+            #expect(try answer.key == Protection.key(of: "a").identity)
             #expect(a.recorder.events == [.asked([1, 2, 3])])
-            let connection = try RawSocket(to: a.port)
+            let connection = try TLSSocket(to: a.port, as: "b")
             connection.send(Bytes.inquiry([1, 2]) + Bytes.inquiry([3]))
             let expected = Bytes.inquiry([2, 1])
             #expect(connection.read(expected.count) == expected)
             #expect(connection.isClosedByPeer)
-            let damaged = try RawSocket(to: a.port)
+            let damaged = try TLSSocket(to: a.port, as: "b")
             damaged.send(Bytes.inquiry([1, 2]).dropLast() + [7])
             #expect(damaged.isClosedByPeer)
             try await a.stop()
             let refused = await #expect(throws: Inquiry.Failure.self) {
-                _ = try await Inquiry.ask(at: address, with: nil, on: TestHost.group.next()) { _ in
+                _ = try await Inquiry.ask(at: address, with: security, on: TestHost.group.next()) {
+                    _ in
                     [1]
                 }.get()
             }
@@ -172,8 +174,11 @@ extension TransportTests {
         func wrongAnswer() async throws {
             let listener = try RawSocket(listeningAt: 0)
             let address = try PeerAddress(host: "127.0.0.1", port: listener.port)
-            let answer = Inquiry.ask(at: address, with: nil, on: TestHost.group.next()) { _ in [1] }
-            let connection = try listener.takeConnection()
+            let security = try Protection.key.security(of: "a")
+            let answer = Inquiry.ask(at: address, with: security, on: TestHost.group.next()) { _ in
+                [1]
+            }
+            let connection = try TLSSocket(accepting: listener, as: "b")
             _ = connection.read(Bytes.inquiry([1]).count)
             connection.send(Array("SSH-2.0-x\r\n".utf8))
             await #expect(throws: Inquiry.Failure.noAnswer) {
@@ -235,7 +240,8 @@ extension TransportTests {
         func slowReader() async throws {
             let listener = try RawSocket(listeningAt: 0)
             let a = try await TestHost("a", port: 0, peers: [("b", listener.port)])
-            let connection = try listener.takeConnection()
+            let connection = try TLSSocket(accepting: listener, as: "b")
+            try connection.stopReading()
             connection.send(Bytes.answer(0))
             try await eventually("up") { a.recorder.events.contains(.up("b")) }
             let frame = [UInt8](repeating: 1, count: 100_000)
@@ -243,6 +249,7 @@ extension TransportTests {
             // 20 MB were sent; 8 MiB and what the sockets took may be waiting.
             #expect(try await a.droppedFrameCount(to: "b") > 60)
             try await eventually("given up") { a.recorder.events.contains(.down("b")) }
+            withExtendedLifetime(connection) {}
             try await a.stop()
         }
 
@@ -250,7 +257,8 @@ extension TransportTests {
         func unsentBulk() async throws {
             let listener = try RawSocket(listeningAt: 0)
             let a = try await TestHost("a", port: 0, peers: [("b", listener.port)])
-            var connection: RawSocket? = try listener.takeConnection()
+            var connection: TLSSocket? = try TLSSocket(accepting: listener, as: "b")
+            try connection?.stopReading()
             connection?.send(Bytes.answer(0))
             try await eventually("up") { a.recorder.events.contains(.up("b")) }
             let frame = [UInt8](repeating: 1, count: 100_000)
@@ -266,7 +274,7 @@ extension TransportTests {
         @Test("at stop everything is closed, and nothing is reported any more")
         func stop() async throws {
             let a = try await TestHost("a", port: 0, peers: [("b", 1)])
-            let connection = try RawSocket(to: a.port)
+            let connection = try TLSSocket(to: a.port, as: "b")
             connection.send(Bytes.greeting("b", to: "a"))
             #expect(connection.read(Bytes.answerCount) == Bytes.answer(0))
             try await a.stop()
@@ -286,11 +294,13 @@ extension TransportTests {
             ] {
                 let listen = try PeerAddress(text)
                 let local = try HostName("a")
+                let security = try Protection.key.security(of: "a")
                 let failure = await #expect(throws: ListenFailure.self) {
                     try await loop.flatSubmit {
                         PeerNetwork(
                             local: local, incarnation: 1, directory: TestHost.directory,
-                            listen: listen, silence: .seconds(1), loop: loop, delegate: Recorder()
+                            listen: listen, silence: .seconds(1), security: security, loop: loop,
+                            delegate: Recorder()
                         ).start()
                     }.get()
                 }

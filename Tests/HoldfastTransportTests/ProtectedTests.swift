@@ -8,33 +8,10 @@ import Testing
 extension TransportTests {
     @Suite("Protected connections")
     struct ProtectedTests {
-        @Test(
-            "hosts with TLS find each other, and those without find hosts that trust everybody",
-            arguments: [
-                (Protection.key, Protection.key), (.key, .keyOrNothing), (.keyOrNothing, .none),
-                (.keyOrNothing, .keyOrNothing),
-            ])
-        func pairs(one: Protection, other: Protection) async throws {
-            let (portA, portB) = try RawSocket.freePorts()
-            let a = try await TestHost("a", port: portA, protection: one, peers: [("b", portB)])
-            let b = try await TestHost("b", port: portB, protection: other, peers: [("a", portA)])
-            try await eventually("both are up") {
-                a.recorder.events.contains(.up("b")) && b.recorder.events.contains(.up("a"))
-            }
-            let frames = [[1], [UInt8](repeating: 7, count: Limits.peerFrameBytes), [2]]
-            try await a.send(frames, to: "b")
-            try await b.send(frames, to: "a")
-            try await eventually("all arrive") {
-                a.recorder.frames == frames && b.recorder.frames == frames
-            }
-            try await a.stop()
-            try await b.stop()
-        }
-
         @Test("who has a host's name and not its key is not heard, and hears nothing")
         func impostor() async throws {
             let (portA, portB) = try RawSocket.freePorts()
-            let a = try await TestHost("a", port: portA, protection: .key, peers: [("b", portB)])
+            let a = try await TestHost("a", port: portA, peers: [("b", portB)])
             let b = try await TestHost(
                 "b", port: portB, protection: .wrongKey, peers: [("a", portA)])
             try await eventually("each end says why") {
@@ -50,9 +27,9 @@ extension TransportTests {
             try await b.stop()
         }
 
-        @Test("without TLS nothing is said to a host that wants it")
+        @Test("a connection without TLS is closed unanswered")
         func plain() async throws {
-            let a = try await TestHost("a", port: 0, protection: .key, peers: [("b", 1)])
+            let a = try await TestHost("a", port: 0, peers: [("b", 1)])
             let connection = try RawSocket(to: a.port)
             connection.send(Bytes.greeting("b", to: "a"))
             #expect(connection.isClosedByPeer)
@@ -65,7 +42,7 @@ extension TransportTests {
 
         @Test("a session that is resumed gives a host that was removed, or another one, nothing")
         func resumed() async throws {
-            let a = try await TestHost("a", port: 0, protection: .key, peers: [("b", 1)])
+            let a = try await TestHost("a", port: 0, peers: [("b", 1)])
             let folder = try Self.folder(key: Protection.key(of: "b").text)
             defer { try? FileManager.default.removeItem(atPath: folder) }
             let (start, again) = ("-sess_out session", "-sess_in session")
@@ -124,17 +101,19 @@ extension TransportTests {
 
         @Test("a question is answered with the key that was shown, and cut off without one")
         func inquiry() async throws {
-            let a = try await TestHost("a", port: 0, protection: .key, peers: [])
+            let a = try await TestHost("a", port: 0, peers: [])
             let address = try PeerAddress(host: "127.0.0.1", port: a.port)
             let security = try PeerSecurity(HostKey())
+            let expected = try Protection.key(of: "a").identity
             let answer = try await Inquiry.ask(at: address, with: security, on: a.loop) { key in
-                key == nil ? [0] : [1, 2]
+                key == expected ? [1, 2] : [0]
             }.get()
             #expect(answer.bytes == [2, 1])
-            #expect(try answer.key == Protection.key(of: "a").identity)
-            await #expect(throws: Inquiry.Failure.noAnswer) {
-                _ = try await Inquiry.ask(at: address, with: nil, on: a.loop) { _ in [1] }.get()
-            }
+            #expect(answer.key == expected)
+            let plain = try RawSocket(to: a.port)
+            plain.send(Bytes.inquiry([1]))
+            #expect(plain.read(1) == [])
+            #expect(a.recorder.events == [.asked([1, 2]), .rejected(.notProtected)])
             try await a.stop()
         }
 
@@ -142,7 +121,7 @@ extension TransportTests {
             "thousands of connections that say nothing, or shake hands for ever, keep no host out")
         func flood() async throws {
             let (portA, portB) = try RawSocket.freePorts()
-            let a = try await TestHost("a", port: portA, protection: .key, peers: [("b", portB)])
+            let a = try await TestHost("a", port: portA, peers: [("b", portB)])
             var strangers: [RawSocket] = []
             for number in 0..<2000 {
                 guard let stranger = try? RawSocket(to: portA) else { break }
@@ -150,7 +129,7 @@ extension TransportTests {
                 strangers.append(stranger)
                 if strangers.count > 500 { strangers.removeFirst() }
             }
-            let b = try await TestHost("b", port: portB, protection: .key, peers: [("a", portA)])
+            let b = try await TestHost("b", port: portB, peers: [("a", portA)])
             try await eventually("the host is up") {
                 a.recorder.events.contains(.up("b")) && b.recorder.events.contains(.up("a"))
             }

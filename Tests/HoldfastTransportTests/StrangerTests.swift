@@ -54,7 +54,7 @@ extension TransportTests {
                 testDescription: "another version", bytes: Bytes.greeting("b", to: "a", version: 4),
                 rejection: .refused(.wrongVersion), verdict: 1),
             Row(
-                testDescription: "the first version, which had no checksums",
+                testDescription: "a lower version, with another layout",
                 bytes: Bytes.opening(Bytes.greetingContent("b", to: "a", version: 1)),
                 rejection: .refused(.wrongVersion), verdict: 1),
             Row(
@@ -97,7 +97,7 @@ extension TransportTests {
         @Test("are shown out, told why where they may know, and counted", arguments: table)
         func stranger(row: Row) async throws {
             let a = try await TestHost("a", port: 0, peers: [("b", 1)])
-            let connection = try RawSocket(to: a.port)
+            let connection = try TLSSocket(to: a.port, as: "b")
             connection.send(row.bytes)
             if let verdict = row.verdict {
                 #expect(connection.read(Bytes.answerCount) == Bytes.answer(verdict))
@@ -116,15 +116,20 @@ extension TransportTests {
         @Test("random bytes do no harm", arguments: UInt64(1)...2)
         func garbage(seed: UInt64) async throws {
             var random = Randomness(seed: seed)
+            // One host for each batch: a host limits the handshakes per second.
+            for _ in 0..<4 { try await self.sendGarbage(count: 75, using: &random) }
+        }
+
+        private func sendGarbage(count: Int, using random: inout Randomness) async throws {
             let a = try await TestHost("a", port: 0, peers: [("b", 1)])
-            for _ in 0..<300 {
+            for _ in 0..<count {
                 var bytes =
                     Bytes.greeting("b", to: "a") + Bytes.frame([1, 2, 3]) + Bytes.frame([4])
                 for _ in 0..<Int.random(in: 1...4, using: &random) {
                     let index = Int.random(in: 0..<bytes.count, using: &random)
                     bytes[index] = .random(in: 0...255, using: &random)
                 }
-                try RawSocket(to: a.port).send(bytes)
+                try TLSSocket(to: a.port, as: "b").send(bytes)
             }
             try await self.expectHealth(of: a, incarnation: 99)
             #expect(a.recorder.frames.allSatisfy { [[1, 2, 3], [4], [42, 42]].contains($0) })
@@ -134,7 +139,7 @@ extension TransportTests {
         @Test("a connection that says nothing, or only half a greeting, is closed")
         func silent() async throws {
             let a = try await TestHost("a", port: 0, peers: [("b", 1)])
-            let (silent, half) = (try RawSocket(to: a.port), try RawSocket(to: a.port))
+            let (silent, half) = (try RawSocket(to: a.port), try TLSSocket(to: a.port, as: "b"))
             half.send(Array(Bytes.greeting("b", to: "a").dropLast()))
             #expect(silent.isClosedByPeer)
             #expect(half.isClosedByPeer)
@@ -166,7 +171,7 @@ extension TransportTests {
         @Test("a greeting and frames that come byte by byte are understood")
         func byteByByte() async throws {
             let a = try await TestHost("a", port: 0, peers: [("b", 1)])
-            let connection = try RawSocket(to: a.port)
+            let connection = try TLSSocket(to: a.port, as: "b")
             for byte in Bytes.greeting("b", to: "a") + Bytes.frame([1, 2]) + Bytes.frame([3]) {
                 connection.send([byte])
                 usleep(1000)
@@ -178,7 +183,7 @@ extension TransportTests {
         @Test("a connection that ends inside a frame is counted; its whole frames arrive")
         func truncated() async throws {
             let a = try await TestHost("a", port: 0, peers: [("b", 1)])
-            try RawSocket(to: a.port).send(
+            try TLSSocket(to: a.port, as: "b").send(
                 Bytes.greeting("b", to: "a") + Bytes.frame([7]) + Bytes.frame([1, 2, 3]).dropLast())
             try await eventually("counted") { a.recorder.rejections == [.truncated] }
             #expect(a.recorder.frames == [[7]])
@@ -188,13 +193,13 @@ extension TransportTests {
         @Test("a second connection of a host replaces the first")
         func replaced() async throws {
             let a = try await TestHost("a", port: 0, peers: [("b", 1)])
-            let first = try RawSocket(to: a.port)
+            let first = try TLSSocket(to: a.port, as: "b")
             // The third frame is on its way when the host gives the connection up.
             first.send(
                 Bytes.greeting("b", to: "a") + Bytes.frame([1]) + Bytes.frame([9, 9]).dropLast())
             #expect(first.read(Bytes.answerCount) == Bytes.answer(0))
             try await eventually("the first frame") { a.recorder.frames == [[1]] }
-            let second = try RawSocket(to: a.port)
+            let second = try TLSSocket(to: a.port, as: "b")
             second.send(Bytes.greeting("b", to: "a") + Bytes.frame([2]))
             #expect(second.read(Bytes.answerCount) == Bytes.answer(0))
             #expect(first.isClosedByPeer)
@@ -209,10 +214,10 @@ extension TransportTests {
         )
         func twoHostsOneName() async throws {
             let a = try await TestHost("a", port: 0, peers: [("b", 1)])
-            var first: RawSocket? = try RawSocket(to: a.port)
+            var first: TLSSocket? = try TLSSocket(to: a.port, as: "b")
             first?.send(Bytes.greeting("b", to: "a", incarnation: 1))
             #expect(first?.read(Bytes.answerCount) == Bytes.answer(0))
-            let second = try RawSocket(to: a.port)
+            let second = try TLSSocket(to: a.port, as: "b")
             second.send(Bytes.greeting("b", to: "a", incarnation: 2))
             #expect(second.read(Bytes.answerCount) == Bytes.answer(4))
             #expect(second.isClosedByPeer)
@@ -222,7 +227,7 @@ extension TransportTests {
 
             first = nil
             try await eventually("the later one, once the first has gone") {
-                let third = try RawSocket(to: a.port)
+                let third = try TLSSocket(to: a.port, as: "b")
                 third.send(Bytes.greeting("b", to: "a", incarnation: 2))
                 return third.read(Bytes.answerCount) == Bytes.answer(0)
             }
@@ -234,11 +239,11 @@ extension TransportTests {
         func startedAnew() async throws {
             let a = try await TestHost(
                 "a", port: 0, silence: .milliseconds(200), peers: [("b", 1)])
-            let first = try RawSocket(to: a.port)
+            let first = try TLSSocket(to: a.port, as: "b")
             first.send(Bytes.greeting("b", to: "a", incarnation: 1) + Bytes.frame([1]))
             #expect(first.read(Bytes.answerCount) == Bytes.answer(0))
             try await eventually("the later one, once the first is silent") {
-                let second = try RawSocket(to: a.port)
+                let second = try TLSSocket(to: a.port, as: "b")
                 second.send(Bytes.greeting("b", to: "a", incarnation: 2))
                 return second.read(Bytes.answerCount) == Bytes.answer(0)
             }
@@ -254,8 +259,8 @@ extension TransportTests {
             for (index, answer) in answers.enumerated() {
                 try await eventually("counted") {
                     // One that was dialled long ago may be given up already.
-                    let connection = try listener.takeConnection()
-                    #expect(connection.read(a.greetingCount(to: "b")).count > 20)
+                    let connection = try TLSSocket(accepting: listener, as: "b")
+                    guard connection.read(a.greetingCount(to: "b")).count > 20 else { return false }
                     connection.send(answer)
                     #expect(connection.isClosedByPeer)
                     return a.recorder.rejections.count > index
@@ -264,7 +269,7 @@ extension TransportTests {
             #expect(Set(a.recorder.rejections) == [.badAnswer])
             try await eventually("told") {
                 // Closed with the greeting unread, it would reset the connection.
-                let connection = try listener.takeConnection()
+                let connection = try TLSSocket(accepting: listener, as: "b")
                 _ = connection.read(a.greetingCount(to: "b"))
                 connection.send(Bytes.answer(3))
                 return a.recorder.events.contains(.refused(.unknownSender, by: "b"))
@@ -277,7 +282,7 @@ extension TransportTests {
         func talkative() async throws {
             let listener = try RawSocket(listeningAt: 0)
             let a = try await TestHost("a", port: 0, peers: [("b", listener.port)])
-            let connection = try listener.takeConnection()
+            let connection = try TLSSocket(accepting: listener, as: "b")
             connection.send(Bytes.answer(0))
             try await eventually("up") { a.recorder.events.contains(.up("b")) }
             connection.send([1])
@@ -287,7 +292,7 @@ extension TransportTests {
         }
 
         private func expectHealth(of host: TestHost, incarnation: UInt8 = 1) async throws {
-            let connection = try RawSocket(to: host.port)
+            let connection = try TLSSocket(to: host.port, as: "b")
             connection.send(
                 Bytes.greeting("b", to: "a", incarnation: incarnation) + Bytes.frame([42, 42]))
             #expect(connection.read(Bytes.answerCount) == Bytes.answer(0))
@@ -295,7 +300,7 @@ extension TransportTests {
         }
 
         private func isWelcome(at port: UInt16) -> Bool {
-            guard let connection = try? RawSocket(to: port) else { return false }
+            guard let connection = try? TLSSocket(to: port, as: "b") else { return false }
             connection.send(Bytes.greeting("b", to: "a"))
             return connection.read(Bytes.answerCount) == Bytes.answer(0)
         }

@@ -32,7 +32,7 @@ extension TransportTests {
             "nothing that is replayed, reordered, cut or changed is heard",
             arguments: Trick.allCases)
         func tricks(trick: Trick) async throws {
-            let b = try await TestHost("b", port: 0, protection: .key, peers: [("a", 1)])
+            let b = try await TestHost("b", port: 0, peers: [("a", 1)])
             let port = Mutex<UInt16?>(nil)
             let said = Mutex<[UInt8]?>(nil)
             Thread.detachNewThread { [target = b.port] in
@@ -44,7 +44,7 @@ extension TransportTests {
             }
             try await eventually("the line is there") { port.withLock { $0 != nil } }
             let a = try await TestHost(
-                "a", port: 0, protection: .key, peers: [("b", port.withLock { $0 ?? 1 })])
+                "a", port: 0, peers: [("b", port.withLock { $0 ?? 1 })])
             try await eventually("a is up") { a.recorder.events.contains(.up("b")) }
             let frames = (1...3).map { [UInt8](repeating: $0, count: Self.frameBytes) }
             for frame in frames {

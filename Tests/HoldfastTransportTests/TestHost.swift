@@ -46,7 +46,7 @@ final class Recorder: PeerNetworkDelegate, Sendable {
         self.add(.rejected(reason))
     }
     func asked(
-        _ question: [UInt8], from address: PeerAddress?, key: Identifier128?,
+        _ question: [UInt8], from address: PeerAddress?, key: Identifier128,
         _ answer: @escaping ([UInt8]) -> Void
     ) {
         self.add(.asked(question))
@@ -64,11 +64,7 @@ final class Recorder: PeerNetworkDelegate, Sendable {
 
 /// What a host of these tests shows to others.
 enum Protection {
-    /// It knows no TLS, as hosts before release 0.2.
-    case none
     case key
-    /// It trusts everybody.
-    case keyOrNothing
     /// It has got hold of a name, but not of its key.
     case wrongKey
 
@@ -84,11 +80,9 @@ enum Protection {
         }
     }
 
-    func security(of name: String) throws -> PeerSecurity? {
+    func security(of name: String) throws -> PeerSecurity {
         switch self {
-        case .none: nil
         case .key: try PeerSecurity(Self.key(of: name))
-        case .keyOrNothing: try PeerSecurity(Self.key(of: name), allowsPlain: true)
         case .wrongKey: try PeerSecurity(HostKey())
         }
     }
@@ -108,7 +102,7 @@ struct TestHost {
     /// Listens at `port` of the loopback interface, where the ports of `peers` are, too.
     init(
         _ name: String, port: UInt16, incarnation: UInt64 = 1, silence: Duration = .seconds(3600),
-        protection: Protection = .none, versions: ClosedRange<UInt16>? = nil,
+        protection: Protection = .key, versions: ClosedRange<UInt16>? = nil,
         peers: [(String, UInt16)]
     ) async throws {
         let local = try HostName(name)

@@ -23,7 +23,7 @@ extension APIClient {
             lookWith: "holdfast hosts")
     }
 
-    /// Has this host enter a cluster; without an invitation only where nobody needs one.
+    /// Has this host enter a cluster, or, without an invitation, find its own cluster again.
     package func join(
         _ invitation: String? = nil, at address: String? = nil, replacing replaced: String? = nil
     ) throws(APIFailure) -> MembershipDocument {

@@ -110,18 +110,12 @@ struct JoinCommand: ParsableCommand {
             With --replace it takes the place of a host that is gone for good, under the same name \
             or another one.
 
-            ADDRESS alone, without an invitation, is for networks on which everybody is trusted: \
-            'insecure: true' stands in the files of both hosts.
-
             Exit status: 0 it belongs to the cluster; 69 nobody answers there, or there is no \
             quorum; 75 try again; 77 the invitation is wrong, used or over, or who answers doesn't know \
             it; 78 this host's file or name doesn't fit, or it belongs to another cluster.
             """)
 
     private static let interval: useconds_t = 1_000_000
-
-    @Argument(help: "Only with 'insecure: true': where a host of the cluster listens.")
-    var address: String?
 
     @Option(
         help: .init(
@@ -137,20 +131,13 @@ struct JoinCommand: ParsableCommand {
 
     @OptionGroup var options: MembershipOptions
 
-    func validate() throws {
-        if self.address != nil, self.at != nil {
-            throw ValidationError("ADDRESS and --at say the same")
-        }
-    }
-
     func run() throws {
         let client = try self.options.connection.clientAtBeginning()
-        let invitation = try self.address == nil ? InvitationInput.ask().text : nil
+        let invitation = try InvitationInput.ask().text
         var last = ""
         while true {
             do {
-                let document = try client.join(
-                    invitation, at: self.address ?? self.at, replacing: self.replace)
+                let document = try client.join(invitation, at: self.at, replacing: self.replace)
                 return try self.options.show(document)
             } catch let failure as APIFailure
                 where self.wait && failure.exitStatus != .configuration
