@@ -200,8 +200,7 @@ extension Node {
             configuration.isSource(self.ownSeat, serving: serving)
         else { return }
         let isSame = life == self.settings.incarnation
-        // A backup of an earlier release asks for all rows, whatever process hands them out.
-        let page = self.page(after: isSame || life == 0 ? last : nil, since: isSame ? write : 0)
+        let page = self.page(after: isSame ? last : nil, since: isSame ? write : 0)
         self.reply(
             .rows(
                 attempt: attempt, life: self.settings.incarnation, serving: serving, page),
