@@ -2,7 +2,7 @@ package import HoldfastCore
 
 /// Who has asked a host for which change, told to the others for their events.
 package struct ChangeNotice: Hashable, Sendable {
-    /// Differs from the first byte of a `RelayFrame` and of a `SequenceFrame`; agents of earlier releases drop it.
+    /// Differs from the first byte of a `RelayFrame` and of a `SequenceFrame`.
     private static let format: UInt8 = 3
 
     package var who: String

@@ -10,7 +10,7 @@ struct LockProbe: Equatable {
     }
 
     static let lengthLimit = 8
-    /// Differs from the first byte of all other relays; agents of earlier releases drop it.
+    /// Differs from the first byte of all other relays.
     private static let format: UInt8 = 5
 
     /// Something inside of each waits for the next.

@@ -15,7 +15,7 @@ enum PortFrame: Equatable {
     /// How many jobs of a cluster can have a port.
     static let portLimit = 2000
     static let troubleLimit = 10
-    /// Differs from the first byte of all other relays; agents of earlier releases drop it.
+    /// Differs from the first byte of all other relays.
     private static let format: UInt8 = 4
 
     static func begins(_ bytes: [UInt8]) -> Bool { bytes.first == Self.format }

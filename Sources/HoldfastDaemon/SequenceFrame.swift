@@ -1,7 +1,7 @@
 import Synchronization
 
 /// What the sequences of two hosts say to each other, marked so that nobody takes it for a frame of
-/// logs: agents of releases without sequences drop it.
+/// logs.
 enum SequenceFrame {
     /// In the place of `RelayFrame`'s version, which is 1.
     private static let mark: UInt8 = 2

@@ -5,7 +5,7 @@ import Testing
 
 @Suite("Frames of sequences")
 struct SequenceFrameTests {
-    @Test("no frame is one of logs and one of sequences, so that older agents drop the latter")
+    @Test("no frame is both a log frame and a sequence frame")
     func marks() {
         let content: [UInt8] = [1, 2, 3]
         let frame = SequenceFrame.frame(content)
