@@ -14,9 +14,6 @@ enum Programs {
         return path.lastIndex(of: "/").map { String(path[..<$0]) } ?? "."
     }()
 
-    /// Where the programs of the release before hosts had keys are (`Tests/earlier`).
-    static let earlier = getenv("HOLDFAST_EARLIER").map { String(cString: $0) }
-
     static var agent: String { self.folder + "/holdfastd" }
     static var guardProgram: String { self.folder + "/holdfast-guard" }
     static var command: String { self.folder + "/holdfast" }
