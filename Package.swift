@@ -186,29 +186,21 @@ let package = Package(
         tests(
             "HoldfastNodeTests",
             [
-                "HoldfastCore", "HoldfastPaxos", "HoldfastSessions", "HoldfastCalendar",
+                "HoldfastCore", "HoldfastPaxos", "HoldfastSessions",
+                "HoldfastCalendar",
                 "HoldfastRecords", "HoldfastGuardCore", "HoldfastNode",
             ]),
-        tests(
-            "HoldfastSimulationTests",
-            [
-                "HoldfastCore", "HoldfastPaxos", "HoldfastSessions", "HoldfastRecords",
-                "HoldfastGuardCore", "HoldfastHistory", "HoldfastNode",
-                "HoldfastSequences", "HoldfastSimulation",
-            ]),
-        tests("HoldfastHistoryTests", ["HoldfastHistory"]),
         tests(
             "HoldfastSequencesTests", ["HoldfastCore", "HoldfastPaxos", "HoldfastSequences"]),
         tests(
             "HoldfastCalendarTests", ["HoldfastCalendar", "HoldfastCore"],
             exclude: ["Fixtures", "make-fixtures"]),
-        tests("HoldfastExplorationTests", ["HoldfastExploration", "HoldfastSessions"]),
-        tests("SimulateProgramTests", ["holdfast-simulate"]),
         tests("HoldfastGuardCoreTests", ["HoldfastGuardCore", "HoldfastCore"]),
         tests(
             "HoldfastGuardTests",
             [
-                "HoldfastGuard", "HoldfastGuardCore", "HoldfastLinux", "HoldfastCore",
+                "HoldfastGuard", "HoldfastGuardCore",
+                "HoldfastLinux", "HoldfastCore",
                 "holdfast-guard", "holdfast-witness",
             ]),
         tests(
@@ -238,7 +230,8 @@ let package = Package(
         tests(
             "HoldfastDaemonTests",
             [
-                "HoldfastCore", "HoldfastPaxos", "HoldfastSessions", "HoldfastCalendar",
+                "HoldfastCore", "HoldfastPaxos", "HoldfastSessions",
+                "HoldfastCalendar",
                 "HoldfastRecords", "HoldfastGuardCore", "HoldfastNode", "HoldfastLinux",
                 "HoldfastSpec",
                 "HoldfastStorage", "HoldfastJSON", "HoldfastAPI", "HoldfastServer",
@@ -248,8 +241,8 @@ let package = Package(
         tests(
             "HoldfastTransportTests",
             [
-                "HoldfastCore", "HoldfastTrust", "HoldfastTransport", nioCore, nioPosix, nioTLS,
-                nioSSL,
+                "HoldfastCore", "HoldfastTrust", "HoldfastTransport", nioCore,
+                nioPosix, nioTLS, nioSSL,
             ]),
         tests("HoldfastTrustTests", ["HoldfastCore", "HoldfastTrust"]),
         .target(
@@ -284,7 +277,8 @@ let package = Package(
         tests(
             "HoldfastCommandTests",
             [
-                "HoldfastCore", "HoldfastJSON", "HoldfastRecords", "HoldfastSpec", "HoldfastAPI",
+                "HoldfastCore", "HoldfastJSON", "HoldfastRecords", "HoldfastSpec",
+                "HoldfastAPI",
                 "HoldfastCommand",
                 "HoldfastAPISupport", "holdfast", nioPosix,
             ]),
@@ -309,6 +303,20 @@ let package = Package(
             swiftSettings: wantedTests == nil ? settings : unoptimised),
     ]
 )
+
+// Targets that only the release gate builds.
+if Context.environment["HOLDFAST_GATE"] != nil {
+    package.targets += [
+        .executableTarget(
+            name: "holdfast-slow-tests",
+            dependencies: [
+                "HoldfastCore", "HoldfastPaxos", "HoldfastSessions", "HoldfastRecords",
+                "HoldfastGuardCore", "HoldfastHistory", "HoldfastNode", "HoldfastSequences",
+                "HoldfastSimulation", "HoldfastExploration",
+            ],
+            path: "Tests/Gate/SlowTests", swiftSettings: unoptimised)
+    ]
+}
 
 if let wantedTests, wantedTests != "all" {
     let wanted = Set(wantedTests.split(separator: ",").map(String.init))

@@ -173,7 +173,7 @@ struct TidyTests {
     func example() throws {
         let page = try SourceFile.text(of: "Sources/HoldfastSimulation/README.md")
         let block = try #require(page.firstMatch(of: /```swift\n([^`]*)```/)?.1)
-        let tests = "Tests/HoldfastSimulationTests/SessionScenarioTests.swift"
+        let tests = "Tests/Gate/SlowTests/Simulation/SessionScenarioTests.swift"
         #expect(try SourceFile.text(of: tests).contains(block))
     }
 

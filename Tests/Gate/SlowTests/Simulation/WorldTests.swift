@@ -43,7 +43,9 @@ import Testing
         #expect(hashes.count == 10)
     }
 
-    /// A few, with the checks of a debug build; `Tests/run` goes on with optimised ones.
+    /// A few fixed seeds.
+    ///
+    /// The gate runs many more with `holdfast-simulate`.
     @Test("every promise is kept in random worlds of a minute", arguments: UInt64(1)...12)
     func randomWorlds(seed: UInt64) {
         var world = World(.random(seed: seed))
