@@ -177,36 +177,37 @@ let package = Package(
             ])),
 
         // Tests, and the programs that they start.
+        .target(name: "TestSupport", path: "Tests/TestSupport", swiftSettings: unoptimised),
         tests("TidyTests", []),
         tests("HoldfastCoreTests", ["HoldfastCore"]),
         tests("HoldfastJSONTests", ["HoldfastCore", "HoldfastJSON"]),
         tests("HoldfastPaxosTests", ["HoldfastCore", "HoldfastPaxos"]),
         tests("HoldfastSessionsTests", ["HoldfastCore", "HoldfastSessions"]),
-        tests("HoldfastRecordsTests", ["HoldfastCore", "HoldfastRecords"]),
+        tests("HoldfastRecordsTests", ["TestSupport", "HoldfastCore", "HoldfastRecords"]),
         tests(
             "HoldfastNodeTests",
             [
-                "HoldfastCore", "HoldfastPaxos", "HoldfastSessions",
+                "TestSupport", "HoldfastCore", "HoldfastPaxos", "HoldfastSessions",
                 "HoldfastCalendar",
                 "HoldfastRecords", "HoldfastGuardCore", "HoldfastNode",
             ]),
         tests(
             "HoldfastSequencesTests", ["HoldfastCore", "HoldfastPaxos", "HoldfastSequences"]),
         tests(
-            "HoldfastCalendarTests", ["HoldfastCalendar", "HoldfastCore"],
+            "HoldfastCalendarTests", ["TestSupport", "HoldfastCalendar", "HoldfastCore"],
             exclude: ["Fixtures", "make-fixtures"]),
         tests("HoldfastGuardCoreTests", ["HoldfastGuardCore", "HoldfastCore"]),
         tests(
             "HoldfastGuardTests",
             [
-                "HoldfastGuard", "HoldfastGuardCore",
+                "TestSupport", "HoldfastGuard", "HoldfastGuardCore",
                 "HoldfastLinux", "HoldfastCore",
                 "holdfast-guard", "holdfast-witness",
             ]),
         tests(
             "HoldfastSpecTests",
             [
-                "HoldfastSpec", "HoldfastCore", "HoldfastJSON", "HoldfastSessions",
+                "TestSupport", "HoldfastSpec", "HoldfastCore", "HoldfastJSON", "HoldfastSessions",
                 "HoldfastRecords",
             ]),
         .executableTarget(
@@ -224,13 +225,13 @@ let package = Package(
         tests(
             "HoldfastStorageTests",
             [
-                "HoldfastCore", "HoldfastPaxos", "HoldfastStorage", "CSQLite",
+                "TestSupport", "HoldfastCore", "HoldfastPaxos", "HoldfastStorage", "CSQLite",
                 "holdfast-store-writer",
             ]),
         tests(
             "HoldfastDaemonTests",
             [
-                "HoldfastCore", "HoldfastPaxos", "HoldfastSessions",
+                "TestSupport", "HoldfastCore", "HoldfastPaxos", "HoldfastSessions",
                 "HoldfastCalendar",
                 "HoldfastRecords", "HoldfastGuardCore", "HoldfastNode", "HoldfastLinux",
                 "HoldfastSpec",
@@ -241,7 +242,7 @@ let package = Package(
         tests(
             "HoldfastTransportTests",
             [
-                "HoldfastCore", "HoldfastTrust", "HoldfastTransport", nioCore,
+                "TestSupport", "HoldfastCore", "HoldfastTrust", "HoldfastTransport", nioCore,
                 nioPosix, nioTLS, nioSSL,
             ]),
         tests("HoldfastTrustTests", ["HoldfastCore", "HoldfastTrust"]),
@@ -264,20 +265,20 @@ let package = Package(
         tests(
             "HoldfastAPITests",
             [
-                "HoldfastCore", "HoldfastJSON", "HoldfastRecords", "HoldfastSpec",
+                "TestSupport", "HoldfastCore", "HoldfastJSON", "HoldfastRecords", "HoldfastSpec",
                 "HoldfastAPI", "HoldfastServer", "Holdfast", "HoldfastAPISupport", nioCore,
                 nioPosix,
             ]),
         tests(
             "HoldfastTests",
             [
-                "Holdfast", "HoldfastCore", "HoldfastRecords", "HoldfastAPI",
+                "TestSupport", "Holdfast", "HoldfastCore", "HoldfastRecords", "HoldfastAPI",
                 "HoldfastAPISupport",
             ]),
         tests(
             "HoldfastCommandTests",
             [
-                "HoldfastCore", "HoldfastJSON", "HoldfastRecords", "HoldfastSpec",
+                "TestSupport", "HoldfastCore", "HoldfastJSON", "HoldfastRecords", "HoldfastSpec",
                 "HoldfastAPI",
                 "HoldfastCommand",
                 "HoldfastAPISupport", "holdfast", nioPosix,

@@ -6,6 +6,7 @@ import HoldfastRecords
 import HoldfastServer
 import HoldfastSpec
 import Synchronization
+import TestSupport
 import Testing
 
 @Suite("API server")
@@ -133,7 +134,7 @@ struct APIServerTests {
         #expect(slow.hearAll() == "")
     }
 
-    @Test("a request that comes late in a silence has its own time")
+    @Test("a request that comes late in a silence has its own time", .gateOnly)
     func lateRequest() throws {
         var limits = APILimits()
         // Each part comes seconds before its time is over: a busy machine stalls for more than one.
@@ -169,10 +170,11 @@ struct APIServerTests {
 
     // MARK: - Access
 
-    @Test("who may only look can look, and can't change anything")
+    @Test(
+        "who may only look can look, and can't change anything",
+        .enabled(if: Privileges.isRoot, "requires root to act as another user"))
     func looker() throws {
         // Root may everything, so the tests of refusals run as another.
-        try #require(geteuid() == 0, "This test becomes another user for a moment")
         let server = try TestServer(access: APIAccess(ownUserID: 0))
         defer { server.stop() }
         chmod(server.directory, 0o755)

@@ -1,4 +1,5 @@
 import Glibc
+import TestSupport
 import Testing
 
 /// Asks as another user, from a process of its own: credentials belong to a whole process.
@@ -27,7 +28,7 @@ enum OtherUser {
         posix_spawn_file_actions_init(&actions)
         defer { posix_spawn_file_actions_destroy(&actions) }
         posix_spawn_file_actions_adddup2(&actions, ends[1], 1)
-        posix_spawn_file_actions_addclose(&actions, ends[0])
+        actions.closeOtherDescriptors()
         var arguments: [UnsafeMutablePointer<CChar>?] = command.map { strdup($0) } + [nil]
         defer { arguments.forEach { free($0) } }
         var child: pid_t = 0

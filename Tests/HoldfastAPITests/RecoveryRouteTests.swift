@@ -3,6 +3,7 @@ import HoldfastAPI
 import HoldfastAPISupport
 import HoldfastCore
 import HoldfastSpec
+import TestSupport
 import Testing
 
 @testable import HoldfastServer
@@ -50,9 +51,9 @@ struct RecoveryRouteTests {
 
     @Test(
         "who does not administer the cluster gets no backup, whatever he may see",
+        .enabled(if: Privileges.isRoot, "requires root to act as another user"),
         arguments: [HostConfiguration.Access.Others.state, .everything])
     func secret(others: HostConfiguration.Access.Others) throws {
-        try #require(geteuid() == 0, "This test starts processes of another user")
         let server = try TestServer(access: APIAccess(ownUserID: 0, others: others))
         defer { server.stop() }
         chmod(server.directory, 0o755)

@@ -5,6 +5,7 @@ import HoldfastCore
 import HoldfastJSON
 import HoldfastRecords
 import HoldfastSpec
+import TestSupport
 import Testing
 
 @testable import HoldfastServer
@@ -22,7 +23,6 @@ struct SecretsTests {
     /// A server with a job of root's, one of user 65534's, and a value.
     private static func server(_ others: HostConfiguration.Access.Others) throws -> TestServer {
         // Root may everything, so that another asks.
-        try #require(geteuid() == 0, "This test starts processes of another user")
         let server = try TestServer(access: APIAccess(ownUserID: 0, others: others))
         chmod(server.directory, 0o755)
         for (key, user) in [("theirs", nil), ("own", "nobody"), ("number", "65534")] {
@@ -33,7 +33,9 @@ struct SecretsTests {
         return server
     }
 
-    @Test("others see where a job runs, and not with what")
+    @Test(
+        "others see where a job runs, and not with what",
+        .enabled(if: Privileges.isRoot, "requires root to act as another user"))
     func state() throws {
         let server = try Self.server(.state)
         defer { server.stop() }
@@ -52,7 +54,9 @@ struct SecretsTests {
         #expect(!answers[4].contains("hidden") && !answers[5].contains("hidden"))
     }
 
-    @Test("output and values are refused in words; the output of a job of one's own is not")
+    @Test(
+        "output and values are refused in words; the output of a job of one's own is not",
+        .enabled(if: Privileges.isRoot, "requires root to act as another user"))
     func refused() throws {
         let server = try Self.server(.state)
         defer { server.stop() }
@@ -73,7 +77,9 @@ struct SecretsTests {
         #expect(own[0].hasSuffix("a line\n") && own[1].hasPrefix("HTTP/1.1 404"))
     }
 
-    @Test("one setting shows everything, another nothing")
+    @Test(
+        "one setting shows everything, another nothing",
+        .enabled(if: Privileges.isRoot, "requires root to act as another user"))
     func settings() throws {
         let open = try Self.server(.everything)
         defer { open.stop() }

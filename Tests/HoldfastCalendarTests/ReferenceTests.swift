@@ -1,5 +1,6 @@
 import HoldfastCalendar
 import HoldfastCore
+import TestSupport
 import Testing
 
 /// Every tick of seventeen years, as others compute it.
@@ -14,7 +15,9 @@ struct ReferenceTests {
         let rules = try Fixture.zone(zone)
         let rows = try Fixture.rows("ticks.txt").filter { $0[1] == zone }
         #expect(rows.count == 99)
-        for row in rows {
+        // The gate checks every row. A sample is enough for the everyday suite.
+        for index in stride(from: 0, to: rows.count, by: Gate.isRunning ? 1 : 17) {
+            let row = rows[index]
             let schedule = Schedule(
                 .pattern(try Self.pattern(row[0], row[2])), zone: rules,
                 timeChanges: TimeChangePolicy(

@@ -1,5 +1,6 @@
 import Glibc
 import HoldfastAPISupport
+import TestSupport
 
 /// A program of ours as a real process, with its outputs and its exit status.
 struct Command {
@@ -8,17 +9,8 @@ struct Command {
     /// The exit status, or minus the signal.
     var status: Int32
 
-    /// The folder of the built programs: this test's own.
-    static var folder: String {
-        var buffer = [UInt8](repeating: 0, count: 4096)
-        let count = buffer.withUnsafeMutableBytes {
-            $0.withMemoryRebound(to: CChar.self) {
-                readlink("/proc/self/exe", $0.baseAddress!, $0.count)
-            }
-        }
-        let path = String(decoding: buffer.prefix(max(0, count)), as: UTF8.self)
-        return path.split(separator: "/").dropLast().reduce("") { "\($0)/\($1)" }
-    }
+    /// The directory of the programs under test.
+    static var folder: String { Programs.directory }
 
     /// Runs `holdfast` to its end; ends it itself after a minute.
     static func holdfast(
@@ -63,6 +55,7 @@ final class Process {
         posix_spawn_file_actions_adddup2(&actions, source, 0)
         posix_spawn_file_actions_adddup2(&actions, outputs.0, 1)
         posix_spawn_file_actions_adddup2(&actions, outputs.1, 2)
+        actions.closeOtherDescriptors()
         // The spawn call's own change of directory is hidden from Swift.
         let command = (directory.map { ["/usr/bin/env", "-C", $0] } ?? []) + command
         var arguments = command.map { strdup($0) } + [nil]

@@ -201,9 +201,8 @@ struct DevTests {
     @Test("a second start takes hosts, ports and term as they are")
     func secondStart() throws {
         let bench = try Bench()
-        let port = UInt16.random(in: 20_000...30_000)
-        let first = try bench.start(
-            ["--hosts", "2", "--term", "2s", "--base-port", "\(port)"])
+        // Below the ephemeral range, so that no connection takes a port between the two starts.
+        let first = try bench.start(["--hosts", "2", "--term", "2s", "--base-port", "23400"])
         try first.until("h2   agent started")
         first.signal(SIGTERM)
         #expect(first.finish().status == 0)
@@ -225,18 +224,18 @@ struct DevTests {
     @Test("a port that somebody has is passed over at first, and named later")
     func takenPort() throws {
         let bench = try Bench()
-        let port = UInt16.random(in: 20_000...30_000)
-        // If somebody else has it, it is taken all the same.
-        let listener = try? Listener(port)
+        let listener = try Listener(0)
+        let port = listener.port
         let first = try bench.start(["--hosts", "2", "--base-port", "\(port)"])
         try first.until("h2   agent started")
         first.signal(SIGTERM)
         #expect(first.finish().status == 0)
         #expect(!bench.read("cluster/h1/holdfast.yaml").contains(":\(port)\n"))
-        listener?.end()
+        listener.end()
 
         let text = bench.read("cluster/h1/holdfast.yaml")
         let own = try #require(UInt16(text.split(separator: "listen: 127.0.0.1:")[1].prefix(5)))
+        // If this fails, another program has the port, which serves the test as well.
         let other = try? Listener(own)
         let second = try bench.start().finish()
         #expect(second.status == 69)
@@ -374,6 +373,17 @@ struct DevTests {
             guard result == 0, listen(self.descriptor, 1) == 0 else {
                 throw TestFailure("port \(port) is taken")
             }
+        }
+
+        var port: UInt16 {
+            var address = sockaddr_in()
+            var size = socklen_t(MemoryLayout<sockaddr_in>.size)
+            withUnsafeMutablePointer(to: &address) {
+                $0.withMemoryRebound(to: sockaddr.self, capacity: 1) {
+                    _ = getsockname(self.descriptor, $0, &size)
+                }
+            }
+            return UInt16(bigEndian: address.sin_port)
         }
 
         func end() {

@@ -2,6 +2,7 @@ import Glibc
 import HoldfastAPI
 import HoldfastAPISupport
 import HoldfastCore
+import TestSupport
 import Testing
 
 /// `holdfast lock` against a server whose locks are in memory.
@@ -196,7 +197,7 @@ struct LockCommandTests {
     // MARK: - An agent that answers nothing
 
     @Test(
-        "a limit holds though the agent hangs, and what is not known is said",
+        "a limit holds though the agent hangs, and what is not known is said", .gateOnly,
         arguments: [
             (["kv", "get", "k", "--timeout", "300ms"], Int32(69), "no answer came"),
             (["kv", "put", "k", "v", "--timeout", "300ms"], 75, "the agent may do it yet"),
@@ -207,18 +208,20 @@ struct LockCommandTests {
             (["lock", "k", "--wait", "300ms", "--", "true"], 69, "nothing is held"),
         ])
     func silentAgent(words: [String], status: Int32, text: String) throws {
+        let timeLimit = TimeLimit()
         let server = try SilentServer()
         defer { server.stop() }
         let start = ContinuousClock.now
         let found = try Command.holdfast(words, socket: server.path)
         // Without a limit of its own each would take half a minute.
-        #expect(ContinuousClock.now - start < .seconds(20))
+        timeLimit.expect(ContinuousClock.now - start, below: .seconds(20), "the command")
         #expect(found.status == status)
         #expect(found.errors.contains(text), "\(found.errors)")
     }
 
     @Test("a limit holds though the agent takes no connection")
     func fullAgent() throws {
+        let timeLimit = TimeLimit()
         let server = try SilentServer(places: 0)
         defer { server.stop() }
         let words = ["kv", "get", "k", "--timeout", "300ms"]
@@ -226,7 +229,7 @@ struct LockCommandTests {
         _ = try Command.holdfast(words, socket: server.path)
         let start = ContinuousClock.now
         #expect(try Command.holdfast(words, socket: server.path).status == 69)
-        #expect(ContinuousClock.now - start < .milliseconds(4900))
+        timeLimit.expect(ContinuousClock.now - start, below: .milliseconds(4900), "the command")
     }
 }
 

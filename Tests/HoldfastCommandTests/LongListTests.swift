@@ -2,6 +2,7 @@ import HoldfastAPI
 import HoldfastAPISupport
 import HoldfastCommand
 import HoldfastCore
+import TestSupport
 import Testing
 
 @Suite("Commands about many keys")
@@ -58,7 +59,7 @@ struct LongListTests {
         }
     }
 
-    @Test("apply declares more jobs than one call takes, and says which could not be")
+    @Test("apply declares more jobs than one call takes, and says which could not be", .gateOnly)
     func apply() throws {
         let keys = (10_000..<25_000).map { "load-\($0)" }
         let file = "version: 1\njobs:\n" + keys.map { "  \($0): {command: [a]}\n" }.joined()

@@ -44,7 +44,7 @@ struct InvitationTests {
 
     @Test("two are never alike")
     func fresh() {
-        var random = SystemRandomNumberGenerator()
+        var random = Randomness(seed: 1)
         let texts = Set((0..<100).map { _ in Invitation(using: &random).text })
         #expect(texts.count == 100)
     }

@@ -7,6 +7,7 @@ import HoldfastServer
 import NIOCore
 import NIOPosix
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import HoldfastDaemon
@@ -70,7 +71,8 @@ struct EntryWatchTests {
         return events.withLock { $0 }
     }
 
-    @Test("a watcher from long ago is told of all, though it is more than may lie unread")
+    @Test(
+        "a watcher from long ago is told of all, though it is more than may lie unread", .gateOnly)
     func muchMissed() throws {
         let values = (0..<60).map { [UInt8](repeating: UInt8($0), count: 64 * 1024) }
         let events = try Self.watch(values, values.count)

@@ -5,13 +5,16 @@ import HoldfastPaxos
 import HoldfastRecords
 import HoldfastSessions
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import HoldfastDaemon
 
 @Suite("The API's backend")
 struct HostServiceTests {
-    @Test("so many may wait for a key, and whoever comes then takes the place of the first")
+    @Test(
+        "so many may wait for a key, and whoever comes then takes the place of the first", .gateOnly
+    )
     func manyWaits() throws {
         let host = try LoneHost()
         let key = try Key("job")
@@ -35,7 +38,7 @@ struct HostServiceTests {
         try host.end()
     }
 
-    @Test("the waits of those who have gone away take no place of others")
+    @Test("the waits of those who have gone away take no place of others", .gateOnly)
     func goneWaits() throws {
         let host = try LoneHost()
         let key = try Key("job")

@@ -5,6 +5,7 @@ import HoldfastRecords
 import NIOCore
 import NIOPosix
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import HoldfastDaemon
@@ -127,7 +128,7 @@ struct LogRelayTests {
         try pair.end()
     }
 
-    @Test("what a broken connection loses comes again, once")
+    @Test("what a broken connection loses comes again, once", .gateOnly)
     func loss() throws {
         let pair = try Pair()
         let pipe = try pair.folder.run()
@@ -149,7 +150,7 @@ struct LogRelayTests {
         try pair.end()
     }
 
-    @Test("a note beyond what there is room for is taken, and no room is left then")
+    @Test("a note beyond what there is room for is taken, and no room is left then", .gateOnly)
     func beyondRoom() throws {
         let pair = try Pair()
         try pair.folder.write(Self.text, to: try pair.folder.run())

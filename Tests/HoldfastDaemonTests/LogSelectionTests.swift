@@ -1,6 +1,7 @@
 import Glibc
 import HoldfastCore
 import HoldfastRecords
+import TestSupport
 import Testing
 
 @testable import HoldfastDaemon
@@ -30,7 +31,7 @@ final class LogSelectionTests {
         try self.folder.read(.lines(lines), filter)
     }
 
-    @Test("any of thousands of runs and seconds is found, over several files")
+    @Test("any of thousands of runs and seconds is found, over several files", .gateOnly)
     func many() throws {
         self.file.policy = LogPolicy(fileBytes: 8192, fileCount: 5)
         for second in 0..<5000 {

@@ -5,6 +5,7 @@ import HoldfastSequences
 import Logging
 import NIOCore
 import NIOPosix
+import TestSupport
 import Testing
 
 /// The sequences of one host that is alone, on a real disk.
@@ -68,10 +69,12 @@ struct SequenceDriverTests {
         }
     }
 
-    @Test("a full disk fails what is asked, and once there is room nothing was lost or half given")
+    @Test(
+        "a full disk fails what is asked, and once there is room nothing was lost or half given",
+        .enabled(if: Privileges.canMount, "requires permission to mount a file system"))
     func fullDisk() throws {
         try Self.withFolder { folder in
-            guard mount("tmpfs", folder, "tmpfs", 0, "size=1m") == 0 else { return }
+            try #require(mount("tmpfs", folder, "tmpfs", 0, "size=1m") == 0)
             defer { umount(folder) }
             try Self.serve(folder + "/numbers") { ask in
                 #expect(ask(.next(Self.orders, count: 3)) == Self.numbers(1...3))

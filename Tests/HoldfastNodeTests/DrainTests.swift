@@ -1,6 +1,7 @@
 import HoldfastCore
 import HoldfastGuardCore
 import HoldfastRecords
+import TestSupport
 import Testing
 
 @testable import HoldfastNode
@@ -224,7 +225,9 @@ struct DrainTests {
     /// Drains and balances at random, among crashes, and then waits for order.
     ///
     /// The cluster itself checks that no key runs twice, and that tokens rise.
-    @Test("C9: whatever moves and whoever dies, each service runs once", arguments: 1...6)
+    @Test(
+        "C9: whatever moves and whoever dies, each service runs once",
+        arguments: UInt64(1)...(Gate.isRunning ? 6 : 2))
     func atRandom(seed: UInt64) throws {
         var (cluster, keys) = try Self.running(8)
         let pinned = key("pinned")

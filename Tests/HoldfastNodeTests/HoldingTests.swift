@@ -3,6 +3,7 @@ import HoldfastGuardCore
 import HoldfastPaxos
 import HoldfastRecords
 import HoldfastSessions
+import TestSupport
 import Testing
 
 @testable import HoldfastNode
@@ -265,7 +266,7 @@ struct HoldingTests {
     }
 
     @Test(
-        "P10: an inventory of many long names fits into a frame",
+        "P10: an inventory of many long names fits into a frame", .gateOnly,
         arguments: [RegisterID.keyBucket, String(repeating: "b", count: 255)])
     func inventory(bucket: String) throws {
         let cluster = try Cluster.serving()

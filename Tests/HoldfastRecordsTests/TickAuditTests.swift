@@ -1,6 +1,7 @@
 import HoldfastCalendar
 import HoldfastCore
 import HoldfastRecords
+import TestSupport
 import Testing
 
 /// What an audit finds, and what it leaves alone.
@@ -187,12 +188,13 @@ struct TickAuditTests {
 
     @Test("a year of missed seconds costs no year of seconds, and what follows is looked at")
     func bounded() throws {
+        let timeLimit = TimeLimit()
         let year: Int64 = 31_536_000
         let fates = [Self.missed(1, year, UInt32(year)), Self.ended(year + 2, token: 1)]
         let start = ContinuousClock.now
         let audit = try Self.audit(fates, decided: year + 2)
         #expect(Self.texts(audit) == ["tick 1971-01-01T00:00:01Z was decided and has no fate"])
-        #expect(ContinuousClock.now - start < .seconds(10))
+        timeLimit.expect(ContinuousClock.now - start, below: .seconds(10), "the audit")
         // A record that lost all of it does not fill the answer either.
         let lost = try Self.audit([], decided: year)
         #expect(lost.findings.count == 20)

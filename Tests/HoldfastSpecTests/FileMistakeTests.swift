@@ -1,5 +1,6 @@
 import HoldfastCore
 import HoldfastSpec
+import TestSupport
 import Testing
 
 /// Mistakes of the file as a whole: what is no YAML, and what is too much of it.
@@ -120,7 +121,7 @@ struct FileMistakeTests {
         #expect(lines.allSatisfy { $0.hasSuffix(reason ?? "") })
     }
 
-    @Test("a file above its limit of size is not even parsed")
+    @Test("a file above its limit of size is not even parsed", .gateOnly)
     func size() {
         let space = String(repeating: " ", count: Limits.specFileBytes)
         #expect(mistakes(space + "x") == ["f:1:1: the file has more than 32 MiB"])
@@ -155,7 +156,7 @@ struct FileMistakeTests {
             })
     }
 
-    @Test("a template cannot grow into more than fits a cluster")
+    @Test("a template cannot grow into more than fits a cluster", .gateOnly)
     func templates() {
         let line = String(repeating: "x", count: 90_000)
         var text = "version: 1\njobs:\n  w@: {command: [a, \(line)]}\n"
@@ -179,7 +180,7 @@ struct FileMistakeTests {
             ])
     }
 
-    @Test("a file of a hundred thousand jobs is read; one more is refused")
+    @Test("a file of a hundred thousand jobs is read; one more is refused", .gateOnly)
     func jobCount() throws {
         func file(_ count: Int) -> String {
             "version: 1\njobs:\n" + (1...count).map { "  j\($0): {command: [a]}\n" }.joined()

@@ -1,4 +1,5 @@
 import HoldfastSpec
+import TestSupport
 import Testing
 
 /// Goal: no file, however broken, ends the process, and every refusal names a place.
@@ -23,7 +24,9 @@ struct GarbageTests {
             hosts: {require: {zone: eu}}
         """
 
-    @Test("damaged files are taken or refused with places", arguments: UInt64(1)...60)
+    @Test(
+        "damaged files are taken or refused with places",
+        arguments: UInt64(1)...(Gate.isRunning ? 60 : 10))
     func damaged(seed: UInt64) {
         var random = SplitMix(state: seed)
         for _ in 0..<50 {

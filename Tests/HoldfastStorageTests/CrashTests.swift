@@ -2,6 +2,7 @@ import Foundation
 import HoldfastCore
 import HoldfastPaxos
 import HoldfastStorage
+import TestSupport
 import Testing
 
 extension StorageTests {
@@ -17,10 +18,11 @@ extension StorageTests {
         /// each register must reach the last acknowledged one. Twenty rounds over the same files.
         @Test("P4: acknowledged rows survive kill -9")
         func killed() throws {
+            var random = Randomness(seed: 1)
             for _ in 0..<20 {
                 let writer = try Writer([self.scratch.data])
                 let first = try #require(writer.readLine())
-                usleep(.random(in: 0...60_000))
+                usleep(.random(in: 0...60_000, using: &random))
                 kill(writer.process, SIGKILL)
                 let lines = (first + "\n" + writer.finish().output).split(separator: "\n")
                 let acknowledged = try #require(lines.last.flatMap { UInt64($0) })
@@ -52,7 +54,7 @@ extension StorageTests {
 
         @Test(
             "D2: a file system without room is reported at the write and at formatting",
-            .enabled(if: Scratch.canMount, "This test mounts a file system."))
+            .enabled(if: Privileges.canMount, "This test mounts a file system."))
         func fullFileSystem() throws {
             try #require(self.scratch.mountMemory(size: "1m"))
             defer { self.scratch.unmountMemory() }

@@ -3,6 +3,7 @@ import Foundation
 import HoldfastCore
 import HoldfastPaxos
 import HoldfastStorage
+import TestSupport
 import Testing
 
 extension StorageTests {
@@ -54,7 +55,9 @@ extension StorageTests {
         ///
         /// Method: move everything into the main file, flip one random bit, open and load; either
         /// that fails, or it gives the state that was written. The failure names seed and position.
-        @Test("D1: a flipped bit is found or harmless", arguments: UInt64(1)...3)
+        @Test(
+            "D1: a flipped bit is found or harmless",
+            arguments: UInt64(1)...(Gate.isRunning ? 3 : 1))
         func flippedBit(seed: UInt64) throws {
             let expected = try self.fillMainFile()
             let original = try Data(contentsOf: URL(filePath: self.scratch.database))

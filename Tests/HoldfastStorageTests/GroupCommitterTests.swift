@@ -3,6 +3,7 @@ import HoldfastCore
 import HoldfastPaxos
 import HoldfastStorage
 import Synchronization
+import TestSupport
 import Testing
 
 extension StorageTests {
@@ -80,7 +81,7 @@ extension StorageTests {
 
         @Test(
             "D2: a failure is reported once, and nothing after it",
-            .enabled(if: Scratch.canMount, "This test mounts a file system."))
+            .enabled(if: Privileges.canMount, "This test mounts a file system."))
         func failure() throws {
             try #require(self.scratch.mountMemory(size: "400k"))
             defer { self.scratch.unmountMemory() }

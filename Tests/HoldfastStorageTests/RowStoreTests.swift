@@ -1,6 +1,7 @@
 import CSQLite
 import Foundation
 import HoldfastStorage
+import TestSupport
 import Testing
 
 extension StorageTests {
@@ -29,9 +30,10 @@ extension StorageTests {
                 try RowStore(path: self.path).load() == [self.row(1, []), self.row(2, [8, 0])])
         }
 
-        @Test("a full disk fails a commit as a whole, and the next one succeeds once there is room")
+        @Test(
+            "a full disk fails a commit as a whole, and the next one succeeds once there is room",
+            .enabled(if: Privileges.canMount, "requires permission to mount a file system"))
         func fullDisk() throws {
-            guard Scratch.canMount else { return }
             #expect(self.scratch.mountMemory(size: "256k"))
             defer { self.scratch.unmountMemory() }
             do {

@@ -1,4 +1,5 @@
 import Foundation
+import TestSupport
 
 /// A `holdfast-store-writer` of a test's own.
 final class Writer {
@@ -8,9 +9,7 @@ final class Writer {
     private let input = Pipe()
 
     init(_ arguments: [String]) throws {
-        let directory = URL(filePath: "/proc/self/exe").resolvingSymlinksInPath()
-            .deletingLastPathComponent()
-        self.child.executableURL = directory.appending(path: "holdfast-store-writer")
+        self.child.executableURL = URL(filePath: Programs.buildDirectory + "/holdfast-store-writer")
         self.child.arguments = arguments
         self.child.standardOutput = self.output
         self.child.standardError = self.errors

@@ -2,6 +2,7 @@ import Holdfast
 import HoldfastAPI
 import HoldfastAPISupport
 import HoldfastCore
+import TestSupport
 import Testing
 
 /// What happens in the moment between the grant and the holder's hearing of it.
@@ -63,7 +64,7 @@ struct LockMomentTests {
         return TestFailure("it hangs")
     }
 
-    @Test("who has given up waiting in the moment of the grant does not run its body")
+    @Test("who has given up waiting in the moment of the grant does not run its body", .gateOnly)
     func late() async throws {
         let failure = try await Self.handOver(wait: .seconds(10)) { _, server in
             // By its own clock it leaves, and the agent hands the lock on.
@@ -104,7 +105,8 @@ struct LockMomentTests {
         #expect(failure?.why.contains("'odd'") == true, "\(failure?.why ?? "")")
     }
 
-    @Test("what the agent gave back before it ended is not lost, though it never said so")
+    @Test(
+        "what the agent gave back before it ended is not lost, though it never said so", .gateOnly)
     func givenBackUnsaid() async throws {
         let server = try TestServer()
         defer { server.stop() }

@@ -4,6 +4,7 @@ import HoldfastAPI
 import HoldfastAPISupport
 import HoldfastCore
 import Synchronization
+import TestSupport
 import Testing
 
 /// `withLock` against a real server whose locks are in memory.
@@ -178,7 +179,7 @@ struct LockTests {
         }
     }
 
-    @Test("a holder waits for the next life of the agent for as long as that takes")
+    @Test("a holder waits for the next life of the agent for as long as that takes", .gateOnly)
     func resumedLate() async throws {
         try await Self.serve { server, _ in
             let holdfast = HoldfastClient(socket: server.socket, timeout: .seconds(5))

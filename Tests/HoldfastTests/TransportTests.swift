@@ -2,6 +2,7 @@ import Glibc
 import Holdfast
 import HoldfastAPISupport
 import HoldfastCore
+import TestSupport
 import Testing
 
 /// What a client says of agents that are away, silent, or none.
@@ -25,8 +26,10 @@ struct TransportTests {
         #expect(change?.outcome == .unknown)
     }
 
-    @Test("the limit of a call holds though the agent hangs, whatever the client's own is")
+    @Test(
+        "the limit of a call holds though the agent hangs, whatever the client's own is", .gateOnly)
     func limits() async throws {
+        let timeLimit = TimeLimit()
         let server = try SilentServer()
         defer { server.stop() }
         let holdfast = HoldfastClient(socket: server.path)
@@ -40,7 +43,7 @@ struct TransportTests {
         }
         #expect(lock?.outcome == .notChosen)
         // Without a limit each would take half a minute.
-        #expect(ContinuousClock.now - start < .seconds(25))
+        timeLimit.expect(ContinuousClock.now - start, below: .seconds(25), "the two calls")
     }
 
     @Test("who is refused before the request was heard is told why")
@@ -64,6 +67,7 @@ struct TransportTests {
 
     @Test("nobody waits longer than asked for, or once cancelled, for an agent to take connections")
     func takesNone() async throws {
+        let timeLimit = TimeLimit()
         let server = try SilentServer(places: 0)
         defer { server.stop() }
         let hasty = HoldfastClient(socket: server.path, timeout: .milliseconds(100))
@@ -74,7 +78,7 @@ struct TransportTests {
                 try await hasty.whereis("k")
             }
             #expect(failure?.code == code)
-            #expect(ContinuousClock.now - start < .milliseconds(4900))
+            timeLimit.expect(ContinuousClock.now - start, below: .milliseconds(4900), "the call")
         }
         let start = ContinuousClock.now
         let task = Task { try await HoldfastClient(socket: server.path).whereis("k") }
@@ -82,7 +86,8 @@ struct TransportTests {
         task.cancel()
         let failure = await #expect(throws: HoldfastError.self) { try await task.value }
         #expect(failure?.code == .cancelled)
-        #expect(ContinuousClock.now - start < .milliseconds(4900))
+        timeLimit.expect(
+            ContinuousClock.now - start, below: .milliseconds(4900), "the cancelled call")
     }
 
     @Test("who is cancelled gets no answer; what became of a change is unknown")

@@ -1,5 +1,6 @@
 import HoldfastCore
 import HoldfastTransport
+import TestSupport
 import Testing
 
 extension TransportTests {
@@ -17,7 +18,9 @@ extension TransportTests {
             for index in whole.indices {
                 // One host for each byte: a host limits the handshakes per second.
                 let b = try await TestHost("b", port: 0, peers: [("a", 1)])
-                for bit in 0..<8 {
+                // The gate flips every bit. The everyday suite flips one bit in each byte.
+                let bits = Gate.isRunning ? Array(0..<8) : [index % 8]
+                for (count, bit) in zip(1..., bits) {
                     var bytes = whole
                     bytes[index] ^= 1 << UInt8(bit)
                     let connection = try TLSSocket(to: b.port, as: "a")
@@ -26,11 +29,11 @@ extension TransportTests {
                         #expect(connection.read(Bytes.answerCount) == Bytes.answer(0))
                     }
                     try #require(connection.isClosedByPeer, "byte \(index), bit \(bit)")
-                    try await eventually("counted") { b.recorder.rejections.count == bit + 1 }
+                    try await eventually("counted") { b.recorder.rejections.count == count }
                 }
                 #expect(b.recorder.frames == [])
                 if index >= whole.count - 9 {
-                    #expect(b.recorder.rejections == .init(repeating: .damaged, count: 8))
+                    #expect(b.recorder.rejections == .init(repeating: .damaged, count: bits.count))
                 }
                 let connection = try TLSSocket(to: b.port, as: "a")
                 connection.send(whole)

@@ -2,6 +2,7 @@ import HoldfastCore
 import HoldfastTransport
 import NIOCore
 import NIOPosix
+import TestSupport
 import Testing
 
 extension TransportTests {
@@ -196,6 +197,7 @@ extension TransportTests {
 
         @Test("tries to reach a peer less and less often, but at least once a second")
         func backoff() async throws {
+            let timeLimit = TimeLimit()
             let listener = try RawSocket(listeningAt: 0)
             let a = try await TestHost("a", port: 0, peers: [("b", listener.port)])
             let start = ContinuousClock.now
@@ -207,16 +209,18 @@ extension TransportTests {
             }
             // 50, 100, 200, 400 and four times 500 ms, each less up to a half.
             #expect(ContinuousClock.now - start > .milliseconds(1350))
-            // One of them may have been kept waiting by others on this machine.
-            #expect(gaps.count { $0 >= .milliseconds(1500) } <= 1, "\(gaps)")
-            #expect(min(gaps[1], gaps[2]) < .milliseconds(500), "\(gaps)")
+            for gap in gaps { timeLimit.expect(gap, below: .milliseconds(1500), "a reconnection") }
+            for gap in gaps[1...2] {
+                timeLimit.expect(gap, below: .milliseconds(500), "an early reconnection")
+            }
             try await a.stop()
         }
 
         @Test("a peer that connects is dialled at once, however long it was away")
         func hurry() async throws {
-            var times: [Duration] = []
-            for _ in 1...5 {
+            let timeLimit = TimeLimit()
+            // The extra rounds only serve the time limit, which only the gate enforces.
+            for _ in 1...(Gate.isRunning ? 5 : 1) {
                 let (portA, portB) = try RawSocket.freePorts()
                 let a = try await TestHost("a", port: portA, peers: [("b", portB)])
                 // Until it tries only every half a second.
@@ -226,14 +230,12 @@ extension TransportTests {
                     a.recorder.events.contains(.up("b")) && b.recorder.events.contains(.up("a"))
                 }
                 let start = try #require(b.recorder.time(of: .up("a")))
-                times.append(try #require(a.recorder.time(of: .up("b"))) - start)
+                let took = try #require(a.recorder.time(of: .up("b"))) - start
+                // The regular backoff alone would take up to half a second.
+                timeLimit.expect(took, below: .milliseconds(200), "dialling back")
                 try await a.stop()
                 try await b.stop()
             }
-            // By itself it would be tried at any time within half a second. One round in five may
-            // have been kept waiting by others on this machine.
-            times.sort()
-            #expect(times[3] < .milliseconds(200), "\(times)")
         }
 
         @Test("a peer that never reads costs bounded memory, and is given up after a while")

@@ -11,7 +11,7 @@ final class RawSocket {
 
     /// Connects to a port.
     init(to port: UInt16) throws {
-        self.descriptor = socket(AF_INET, CInt(SOCK_STREAM.rawValue), 0)
+        self.descriptor = socket(AF_INET, CInt(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
         try self.setReadTime(seconds: 30)
         let result = Self.withAddress(port) { connect(self.descriptor, $0, $1) }
         guard result == 0 else { throw Failure() }
@@ -19,7 +19,7 @@ final class RawSocket {
 
     /// Listens on a free port, or on `port`, with a small receive buffer.
     init(listeningAt port: UInt16 = 0) throws {
-        self.descriptor = socket(AF_INET, CInt(SOCK_STREAM.rawValue), 0)
+        self.descriptor = socket(AF_INET, CInt(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
         var one: CInt = 1
         setsockopt(self.descriptor, SOL_SOCKET, SO_REUSEADDR, &one, 4)
         var bytes: CInt = 4096
