@@ -178,6 +178,10 @@ let package = Package(
 
         // Tests, and the programs that they start.
         .target(name: "TestSupport", path: "Tests/TestSupport", swiftSettings: unoptimised),
+        .target(
+            name: "GuardTestSupport",
+            dependencies: ["TestSupport", "HoldfastCore", "HoldfastGuardCore", "HoldfastLinux"],
+            path: "Tests/GuardSupport", swiftSettings: unoptimised),
         tests("TidyTests", []),
         tests("HoldfastCoreTests", ["HoldfastCore"]),
         tests("HoldfastJSONTests", ["HoldfastCore", "HoldfastJSON"]),
@@ -200,7 +204,7 @@ let package = Package(
         tests(
             "HoldfastGuardTests",
             [
-                "TestSupport", "HoldfastGuard", "HoldfastGuardCore",
+                "TestSupport", "GuardTestSupport", "HoldfastGuard", "HoldfastGuardCore",
                 "HoldfastLinux", "HoldfastCore",
                 "holdfast-guard", "holdfast-witness",
             ]),
@@ -308,6 +312,13 @@ let package = Package(
 // Targets that only the release gate builds.
 if Context.environment["HOLDFAST_GATE"] != nil {
     package.targets += [
+        .testTarget(
+            name: "GuardGateTests",
+            dependencies: [
+                "TestSupport", "GuardTestSupport", "HoldfastCore", "HoldfastGuardCore",
+                "HoldfastGuard", "HoldfastLinux", "holdfast-guard",
+            ],
+            path: "Tests/Gate/GuardTests", swiftSettings: unoptimised),
         .executableTarget(
             name: "holdfast-slow-tests",
             dependencies: [

@@ -1,5 +1,7 @@
 import Foundation
+import GuardTestSupport
 import HoldfastLinux
+import TestSupport
 import Testing
 
 @Suite("What /proc says of a process")
@@ -34,8 +36,7 @@ struct ProcessFactsTests {
     @Test("a process whose first thread has ended is alive as long as another one is")
     func headless() throws {
         let process = Process()
-        let folder = URL(fileURLWithPath: GuardHarness.executable).deletingLastPathComponent()
-        process.executableURL = folder.appending(path: "holdfast-witness")
+        process.executableURL = URL(filePath: Programs.buildDirectory + "/holdfast-witness")
         process.arguments = ["/dev/null", "--headless"]
         let mark = RunMark(name: "headless", incarnation: 7)
         let text = mark.text(launch: 3).split(separator: "=", maxSplits: 1).map(String.init)

@@ -1,55 +1,16 @@
 import Foundation
+import GuardTestSupport
 import HoldfastCore
 import HoldfastGuardCore
 import HoldfastLinux
+import TestSupport
 import Testing
 
 /// Real guards with real children.
 ///
 /// One at a time: they measure times.
 @Suite("The guard's process", .serialized)
-struct GuardProcessTests {
-    /// The ways of holding trees that this user has here.
-    static var classes: [Containment] {
-        GuardHarness.canWriteGroups ? Containment.allCases : [.subreaper, .group]
-    }
-
-    /// Runs `body` with a guard and a connected agent, and cleans up whatever happens.
-    func withGuard(
-        _ containment: Containment? = nil, _ arguments: [String] = [],
-        through prefix: [String] = [], _ body: (GuardHarness, Agent) throws -> Void
-    ) throws {
-        let contain = containment.map { one in ["--contain", one.description] } ?? []
-        let harness = try GuardHarness(contain + arguments, through: prefix)
-        defer { harness.end() }
-        do {
-            let agent = try harness.connect()
-            defer { agent.close() }
-            try body(harness, agent)
-        } catch {
-            Issue.record("\(error)\n\(harness.log)")
-        }
-    }
-
-    @Test("a child runs, and its output, status and time arrive", arguments: classes)
-    func runs(_ containment: Containment) throws {
-        try self.withGuard(containment) { _, agent in
-            let hello = try agent.hello()
-            #expect(hello.agentNumber == 1)
-            #expect(hello.containment == containment)
-            #expect(hello.session == nil)
-            try agent.begin()
-            let order = Orders.shell("a", "echo out; echo err >&2; exit 7")
-            try agent.send(.launch(order))
-            let end = try agent.end(of: order.name)
-            #expect(end.status == .exited(code: 7))
-            #expect(end.cause == .itself)
-            #expect(end.ran > .zero && end.ran < .seconds(10))
-            let output = try agent.output(of: order.name, until: "err\n")
-            #expect(output == "out\nerr\n")
-        }
-    }
-
+struct GuardProcessTests: GuardSuite {
     @Test("whoever starts the guard may ignore SIGCHLD, and ends are told", arguments: classes)
     func ignoredBefore(_ containment: Containment) throws {
         let prefix = ["/usr/bin/env", "--ignore-signal=CHLD"]
@@ -235,6 +196,7 @@ struct GuardProcessTests {
 
     @Test("a child that ignores SIGTERM is killed after its grace", arguments: classes)
     func ignoresTerm(_ containment: Containment) throws {
+        let timeLimit = TimeLimit()
         try self.withGuard(containment) { _, agent in
             try agent.begin()
             let order = Orders.shell("a", "trap '' TERM; echo ready; while :; do sleep 1; done")
@@ -246,38 +208,8 @@ struct GuardProcessTests {
             #expect(end.status == .signalled(9, dumpedCore: false))
             #expect(end.cause == .stopped)
             let took = Clocks.read().holderElapsed(since: start)
-            #expect(took > .milliseconds(290) && took < .seconds(5))
-        }
-    }
-
-    @Test("a child that obeys SIGTERM ends by itself", arguments: classes)
-    func obeysTerm(_ containment: Containment) throws {
-        try self.withGuard(containment) { _, agent in
-            try agent.begin()
-            let order = Orders.shell(
-                "a", "trap 'exit 3' TERM; echo ready; while :; do sleep 0.01; done",
-                grace: .seconds(15))
-            try agent.send(.launch(order))
-            _ = try agent.output(of: order.name, until: "ready")
-            try agent.send(.stop(order.name, immediately: false))
-            #expect(try agent.end(of: order.name).status == .exited(code: 3))
-        }
-    }
-
-    @Test(
-        "G6: a daemon that forked twice and left the session is part of its run",
-        arguments: classes.filter { one in one != .group })
-    func doubleFork(_ containment: Containment) throws {
-        try self.withGuard(containment) { harness, agent in
-            try agent.begin()
-            let mark = Processes.newMark()
-            let order = Orders.shell(
-                "a", "(setsid sleep \(mark) &) ; echo forked; exit 5", grace: .seconds(1))
-            try agent.send(.launch(order))
-            _ = try agent.output(of: order.name, until: "forked")
-            // sleep obeys SIGTERM, which what outlives the main process gets at once.
-            #expect(try agent.end(of: order.name).status == .exited(code: 5))
-            #expect(Processes.matching(mark).isEmpty)
+            #expect(took > .milliseconds(290))
+            timeLimit.expect(took, below: .seconds(5), "killing the child")
         }
     }
 
@@ -511,52 +443,6 @@ struct GuardProcessTests {
 
     // MARK: - Tokens
 
-    @Test("C8: a revoked token is not launched, by a later agent neither")
-    func revoke() throws {
-        try self.withGuard { harness, agent in
-            try agent.begin()
-            let order = Orders.shell("a", token: 5, "sleep 100")
-            try agent.send(.revoke(order.name))
-            try agent.wait { report in report == .revoked(order.name) }
-            let next = try harness.connect()
-            defer { next.close() }
-            #expect(try next.hello().agentNumber == 2)
-            try next.send(.launch(order))
-            try next.wait { report in report == .refused(order.name, .staleToken) }
-        }
-    }
-
-    @Test("C8: revoking a live run ends it first")
-    func revokeLive() throws {
-        try self.withGuard { _, agent in
-            try agent.begin()
-            let order = Orders.shell("a", token: 5, "trap '' TERM; sleep 100")
-            try agent.send(.launch(order))
-            let processID = try agent.processID(of: order.name)
-            try agent.send(.revoke(order.name))
-            try agent.wait { report in report == .revoked(order.name) }
-            #expect(!Processes.exists(processID))
-            #expect(try agent.end(of: order.name, within: .zero).cause == .stopped)
-        }
-    }
-
-    @Test("S10: retiring an epoch kills what runs of it, then says so", arguments: classes)
-    func retire(_ containment: Containment) throws {
-        try self.withGuard(containment) { _, agent in
-            try agent.begin()
-            let order = Orders.shell("a", "trap '' TERM; sleep 100")
-            try agent.send(.launch(order))
-            let processID = try agent.processID(of: order.name)
-            try agent.send(.retire(epoch: 1))
-            try agent.wait { report in report == .retired(epoch: 1) }
-            #expect(!Processes.exists(processID))
-            try agent.begin(epoch: 2)
-            let next = Orders.shell("a", token: 2, "exit 0", epoch: 2)
-            try agent.send(.launch(next))
-            #expect(try agent.end(of: next.name).status == .exited(code: 0))
-        }
-    }
-
     // MARK: - Agents
 
     @Test("G7: children and exits survive an agent", arguments: classes)
@@ -595,18 +481,6 @@ struct GuardProcessTests {
             #expect(throws: Agent.Missing.self) {
                 try third.end(of: brief.name, within: .milliseconds(200))
             }
-        }
-    }
-
-    @Test("S11: the newest agent is obeyed, the older one's connection ends")
-    func newestAgent() throws {
-        try self.withGuard { harness, first in
-            try first.begin()
-            let second = try harness.connect()
-            defer { second.close() }
-            _ = try second.hello()
-            #expect(first.isClosed())
-            #expect(!first.connection.guardHasEnded())
         }
     }
 
@@ -676,19 +550,6 @@ struct GuardProcessTests {
         let agent = try harness.connect()
         defer { agent.close() }
         _ = try agent.hello()
-    }
-
-    @Test("a second guard on the same socket is refused, the first goes on")
-    func secondGuard() throws {
-        try self.withGuard { harness, agent in
-            _ = try agent.hello()
-            let second = try GuardHarness(
-                directory: harness.directory, name: harness.name + "-second")
-            #expect(second.waitForEnd() == ExitStatusCode.temporary.rawValue)
-            #expect(harness.log.contains("another guard serves it"))
-            try agent.begin()
-            GuardHarness.removeGroup(second.name)
-        }
     }
 
     @Test("a socket left by a killed guard is replaced, and its children are gone before hello")

@@ -3,25 +3,26 @@ import HoldfastCore
 import HoldfastGuardCore
 import HoldfastLinux
 import Synchronization
+import TestSupport
 import Testing
 
 /// A real guard process in a directory of its own, and everything to speak with it.
 ///
 /// `end` must be called; it ends the guard by its number and removes what it left.
-final class GuardHarness: Sendable {
-    let directory: String
-    let processID: Int32
-    let name: String
+package final class GuardHarness: Sendable {
+    package let directory: String
+    package let processID: Int32
+    package let name: String
     /// The limit of open files that it was started with; two where another test has just raised
     /// that of this process.
-    let openFiles: Set<UInt64>
+    package let openFiles: Set<UInt64>
     private let process: Mutex<Process>
 
-    static let budget = Duration.seconds(30)
+    package static let budget = Duration.seconds(30)
 
     /// Starts one with `arguments` beyond --config and --name, as `user` if that is given, from
     /// the program's file or a copy of it, through a command that becomes it.
-    init(
+    package init(
         _ arguments: [String] = [], user: UInt32? = nil, directory: String? = nil,
         name: String? = nil, executable: String = GuardHarness.executable,
         through prefix: [String] = []
@@ -59,21 +60,9 @@ final class GuardHarness: Sendable {
         return UInt64(limit.rlim_cur)
     }
 
-    /// Beside the test program, in the build folder, unless HOLDFAST_GUARD names another.
-    static let executable: String = {
-        if let other = ProcessInfo.processInfo.environment["HOLDFAST_GUARD"] { return other }
-        let own = ThisProcess.resolve("/proc/self/exe") ?? ""
-        // The test bundle is a program of its own, or is loaded by a helper of the toolchain.
-        let candidates = [own] + CommandLine.arguments
-        let folders = candidates.compactMap { path in
-            path.range(of: "/holdfastPackageTests.xctest").map { range in
-                String(path[..<range.lowerBound])
-            }
-        }
-        return (folders.first ?? ".build/debug") + "/holdfast-guard"
-    }()
+    package static let executable = Programs.directory + "/holdfast-guard"
 
-    static func makeDirectory() throws -> String {
+    package static func makeDirectory() throws -> String {
         let path = "/tmp/hf-guard-\(getpid())x\(UInt32.random(in: 0...UInt32.max))"
         try FileManager.default.createDirectory(atPath: path, withIntermediateDirectories: true)
         for file in ["host.yaml", "log"] {
@@ -87,21 +76,21 @@ final class GuardHarness: Sendable {
     ///
     /// Another process writes it. What this one has open for writing, a child that another test
     /// starts at that moment has open too, and no such file can be executed (`ETXTBSY`).
-    static func install(_ source: String, at path: String) throws {
+    package static func install(_ source: String, at path: String) throws {
         let process = try Process.run(
             URL(fileURLWithPath: "/usr/bin/install"), arguments: ["-m", "755", source, path])
         process.waitUntilExit()
         #expect(process.terminationStatus == 0)
     }
 
-    var socketPath: String { "\(self.directory)/guard.sock" }
+    package var socketPath: String { "\(self.directory)/guard.sock" }
 
-    var log: String {
+    package var log: String {
         (try? String(contentsOfFile: "\(self.directory)/log", encoding: .utf8)) ?? ""
     }
 
     /// Connects as an agent, once the guard listens.
-    func connect() throws -> Agent {
+    package func connect() throws -> Agent {
         let start = Clocks.read()
         while true {
             do {
@@ -115,12 +104,12 @@ final class GuardHarness: Sendable {
         }
     }
 
-    func signal(_ number: Int32) {
+    package func signal(_ number: Int32) {
         kill(self.processID, number)
     }
 
     /// SIGHUP, and waits until the next image of the program has taken over.
-    func replace() throws {
+    package func replace() throws {
         let count = self.takeovers
         self.signal(SIGHUP)
         try self.wait("the next image") { self.takeovers > count }
@@ -130,7 +119,7 @@ final class GuardHarness: Sendable {
         self.log.split(separator: "\n").count { line in line.contains("took over from") }
     }
 
-    func wait(forLog text: String) throws {
+    package func wait(forLog text: String) throws {
         try self.wait("'\(text)'") { self.log.contains(text) }
     }
 
@@ -144,30 +133,30 @@ final class GuardHarness: Sendable {
         }
     }
 
-    struct Missing: Error {
+    package struct Missing: Error {
         var what: String
         var log: String
     }
 
     /// Whether a process of the guard's stands in for its kernel timer.
-    var hasStandIn: Bool {
+    package var hasStandIn: Bool {
         Processes.named("hf-stand-in").contains { number in
             Processes.parent(of: number) == self.processID
         }
     }
 
     /// Waits for its end; its exit status, or the signal that ended it.
-    func waitForEnd() -> Int32 {
+    package func waitForEnd() -> Int32 {
         self.process.withLock { process in
             process.waitUntilExit()
             return process.terminationStatus
         }
     }
 
-    var isRunning: Bool { self.process.withLock { process in process.isRunning } }
+    package var isRunning: Bool { self.process.withLock { process in process.isRunning } }
 
     /// Ends the guard and its children, and removes its directory and control group.
-    func end() {
+    package func end() {
         if self.isRunning {
             self.signal(SIGCONT)
             self.signal(SIGKILL)
@@ -189,7 +178,7 @@ final class GuardHarness: Sendable {
         Issue.record("children of \(self.name) could not be ended")
     }
 
-    static func removeGroup(_ name: String) {
+    package static func removeGroup(_ name: String) {
         guard let own = ControlGroupPlace.find(), let parent = try? ControlGroup.open(own),
             let group = try? parent.open(name)
         else { return }
@@ -203,10 +192,10 @@ final class GuardHarness: Sendable {
         }
     }
 
-    static var canWriteGroups: Bool {
+    package static var canWriteGroups: Bool {
         guard let own = ControlGroupPlace.find() else { return false }
         return access(own, W_OK) == 0
     }
 
-    static var isRoot: Bool { geteuid() == 0 }
+    package static var isRoot: Bool { geteuid() == 0 }
 }

@@ -1,23 +1,23 @@
 import Foundation
 import Glibc
-import HoldfastCore
-import HoldfastGuardCore
-import HoldfastLinux
+package import HoldfastCore
+package import HoldfastGuardCore
+package import HoldfastLinux
 import Synchronization
 import Testing
 
 /// An agent reduced to its connection: sends requests and remembers all reports.
-final class Agent: Sendable {
+package final class Agent: Sendable {
     private struct Inbox: Sendable {
         var reports: [(report: GuardReport, at: Moment)] = []
         var pipes: [RunName: OwnedDescriptor] = [:]
         var isClosed = false
     }
 
-    let connection: GuardConnection
+    package let connection: GuardConnection
     private let inbox: Mutex<Inbox>
 
-    init(_ connection: GuardConnection) {
+    package init(_ connection: GuardConnection) {
         self.connection = connection
         self.inbox = Mutex(Inbox())
         let reader = Thread { [self] in self.read() }
@@ -41,12 +41,13 @@ final class Agent: Sendable {
         self.inbox.withLock { inbox in inbox.isClosed = true }
     }
 
-    func send(_ request: GuardRequest) throws {
+    package func send(_ request: GuardRequest) throws {
         try self.connection.send(request)
     }
 
     /// A lease that ends after `hard`, and no new launches in the last tenth of it.
-    func renew(epoch: Epoch = 1, sequence: UInt64 = 1, hard: Duration = .seconds(50)) throws {
+    package func renew(epoch: Epoch = 1, sequence: UInt64 = 1, hard: Duration = .seconds(50)) throws
+    {
         let now = Clocks.read()
         try self.send(
             .renew(
@@ -55,14 +56,16 @@ final class Agent: Sendable {
                     soft: now.advanced(by: hard * 9 / 10), hard: now.advanced(by: hard))))
     }
 
-    static func session(epoch: Epoch = 1, wakeUpDelay: Duration = .seconds(2)) -> GuardSession {
+    package static func session(epoch: Epoch = 1, wakeUpDelay: Duration = .seconds(2))
+        -> GuardSession
+    {
         GuardSession(
             epoch: epoch, nonce: Nonce(high: 1, low: epoch), owner: AcceptorID(high: 1, low: 1),
             fencingBudget: .seconds(60), wakeUpDelay: wakeUpDelay)
     }
 
     /// Adopts a session and renews it.
-    func begin(
+    package func begin(
         epoch: Epoch = 1, hard: Duration = .seconds(50), wakeUpDelay: Duration = .seconds(2)
     ) throws {
         // Before that it isn't known what the guard understands.
@@ -75,13 +78,13 @@ final class Agent: Sendable {
     }
 
     /// The first report, of all so far and to come, that `body` makes something of.
-    func find<T>(
+    package func find<T>(
         within limit: Duration = .seconds(20), _ body: (GuardReport) -> T?
     ) throws -> T {
         try self.findTimed(within: limit, body).found
     }
 
-    func findTimed<T>(
+    package func findTimed<T>(
         within limit: Duration = .seconds(20), _ body: (GuardReport) -> T?
     ) throws -> (found: T, at: Moment) {
         let start = Clocks.read()
@@ -102,44 +105,44 @@ final class Agent: Sendable {
     }
 
     @discardableResult
-    func wait(
+    package func wait(
         within limit: Duration = .seconds(20), _ isWanted: (GuardReport) -> Bool
     ) throws -> GuardReport {
         try self.find(within: limit) { report in isWanted(report) ? report : nil }
     }
 
     /// How many reports so far are of a kind.
-    func count(_ isCounted: (GuardReport) -> Bool) -> Int {
+    package func count(_ isCounted: (GuardReport) -> Bool) -> Int {
         self.inbox.withLock { inbox in inbox.reports.map { each in each.report } }
             .count(where: isCounted)
     }
 
     /// Lets the guard forget a run whose end it has told.
-    func settleIfEnded(_ name: RunName) {
+    package func settleIfEnded(_ name: RunName) {
         guard (try? self.end(of: name, within: .zero)) != nil else { return }
         try? self.send(.acknowledge(name))
     }
 
-    func hello() throws -> GuardHello {
+    package func hello() throws -> GuardHello {
         try self.find { report in
             if case .hello(let hello) = report { hello } else { nil }
         }
     }
 
-    func processID(of name: RunName) throws -> Int32 {
+    package func processID(of name: RunName) throws -> Int32 {
         try self.find { report in
             if case .launched(name, let processID) = report { processID } else { nil }
         }
     }
 
-    func end(of name: RunName, within limit: Duration = .seconds(20)) throws -> RunEnd {
+    package func end(of name: RunName, within limit: Duration = .seconds(20)) throws -> RunEnd {
         try self.find(within: limit) { report in
             if case .exited(name, let end) = report { end } else { nil }
         }
     }
 
     /// Whether the guard ended the connection.
-    func isClosed(within limit: Duration = .seconds(10)) -> Bool {
+    package func isClosed(within limit: Duration = .seconds(10)) -> Bool {
         let start = Clocks.read()
         while Clocks.read().holderElapsed(since: start) < limit {
             if self.inbox.withLock({ inbox in inbox.isClosed }) { return true }
@@ -149,7 +152,7 @@ final class Agent: Sendable {
     }
 
     /// What a run wrote, until `text` is in it.
-    func output(
+    package func output(
         of name: RunName, until text: String, within limit: Duration = .seconds(20)
     ) throws -> String {
         let start = Clocks.read()
@@ -167,12 +170,12 @@ final class Agent: Sendable {
         throw MissingOutput(output: output, wanted: text)
     }
 
-    func pipe(of name: RunName) -> Int32? {
+    package func pipe(of name: RunName) -> Int32? {
         self.inbox.withLock { inbox in inbox.pipes[name]?.number }
     }
 
     /// Whether nobody is left who could write, once what was written is read.
-    func outputHasEnded(of name: RunName) -> Bool {
+    package func outputHasEnded(of name: RunName) -> Bool {
         var buffer = [UInt8](repeating: 0, count: 65536)
         guard let number = self.pipe(of: name) else { return false }
         while true {
@@ -181,25 +184,25 @@ final class Agent: Sendable {
         }
     }
 
-    func close() {
+    package func close() {
         self.connection.close()
         _ = self.isClosed()
     }
 
-    struct Missing: Error {
+    package struct Missing: Error {
         var reports: [GuardReport]
         var isClosed: Bool
     }
 
-    struct MissingOutput: Error {
+    package struct MissingOutput: Error {
         var output: String
         var wanted: String
     }
 }
 
 /// Orders that run scripts of the shell as the present user.
-enum Orders {
-    static func shell(
+package enum Orders {
+    package static func shell(
         _ key: String, token: Token = 1, _ script: String, epoch: Epoch = 1,
         grace: Duration = .milliseconds(300), onDeadline: DeadlineAction = .freeze,
         freezeLimit: Duration? = nil, user: UInt32? = nil
@@ -214,7 +217,7 @@ enum Orders {
 }
 
 /// Waits until something is true, and returns whether it came to be.
-func comesTrue(within limit: Duration = .seconds(20), _ condition: () -> Bool) -> Bool {
+package func comesTrue(within limit: Duration = .seconds(20), _ condition: () -> Bool) -> Bool {
     let start = Clocks.read()
     while !condition() {
         guard Clocks.read().holderElapsed(since: start) < limit else { return false }
@@ -224,29 +227,29 @@ func comesTrue(within limit: Duration = .seconds(20), _ condition: () -> Bool) -
 }
 
 /// What the tests ask of /proc.
-enum Processes {
+package enum Processes {
     /// Weeks for sleep(1), in seconds, that no other command line holds, not even by chance.
-    static func newMark() -> String {
+    package static func newMark() -> String {
         "\(Int.random(in: 1_000_000...9_999_999)).\(Int.random(in: 1_000_000...9_999_999))"
     }
 
-    static func exists(_ processID: Int32) -> Bool {
+    package static func exists(_ processID: Int32) -> Bool {
         guard let state = Self.state(processID) else { return false }
         return state != "Z" && state != "X"
     }
 
     /// Whether a process has a program, also in an exec; one that is ending has given it back.
-    static func hasMemory(_ processID: Int32) -> Bool {
+    package static func hasMemory(_ processID: Int32) -> Bool {
         let sizes = try? String(contentsOfFile: "/proc/\(processID)/statm", encoding: .utf8)
         return sizes.map { !$0.isEmpty && !$0.hasPrefix("0 ") } ?? false
     }
 
     /// Waits until it is.
-    static func isGone(_ processID: Int32, within limit: Duration = .seconds(10)) -> Bool {
+    package static func isGone(_ processID: Int32, within limit: Duration = .seconds(10)) -> Bool {
         comesTrue(within: limit) { !Self.exists(processID) }
     }
 
-    static func state(_ processID: Int32) -> Character? {
+    package static func state(_ processID: Int32) -> Character? {
         guard let stat = try? String(contentsOfFile: "/proc/\(processID)/stat", encoding: .utf8),
             let bracket = stat.lastIndex(of: ")")
         else { return nil }
@@ -254,10 +257,10 @@ enum Processes {
     }
 
     /// Processes whose command line contains `text`, living ones only.
-    static func matching(_ text: String) -> [Int32] { self.living("cmdline", text) }
+    package static func matching(_ text: String) -> [Int32] { self.living("cmdline", text) }
 
     /// Processes whose environment contains `text`, living ones only.
-    static func marked(_ text: String) -> [Int32] { self.living("environ", text) }
+    package static func marked(_ text: String) -> [Int32] { self.living("environ", text) }
 
     private static func living(_ file: String, _ text: String) -> [Int32] {
         let names = (try? FileManager.default.contentsOfDirectory(atPath: "/proc")) ?? []
@@ -271,22 +274,22 @@ enum Processes {
     }
 
     /// Processes of that name, as the kernel keeps it.
-    static func named(_ name: String) -> [Int32] { self.living("comm", name + "\n") }
+    package static func named(_ name: String) -> [Int32] { self.living("comm", name + "\n") }
 
-    static func children(of processID: Int32) -> [Int32] {
+    package static func children(of processID: Int32) -> [Int32] {
         let list = try? String(
             contentsOfFile: "/proc/\(processID)/task/\(processID)/children", encoding: .utf8)
         return (list ?? "").split(separator: " ").compactMap { Int32($0) }
     }
 
     /// How often it gave the processor away: it rises while a process executes.
-    static func switches(of processID: Int32) -> Int? {
+    package static func switches(of processID: Int32) -> Int? {
         let status = try? String(contentsOfFile: "/proc/\(processID)/status", encoding: .utf8)
         let line = status?.split(separator: "\n").first { line in line.hasPrefix("voluntary_ctxt") }
         return line?.split(separator: "\t").last.flatMap { Int($0) }
     }
 
-    static func parent(of processID: Int32) -> Int32? {
+    package static func parent(of processID: Int32) -> Int32? {
         guard let stat = try? String(contentsOfFile: "/proc/\(processID)/stat", encoding: .utf8),
             let bracket = stat.lastIndex(of: ")")
         else { return nil }
@@ -294,7 +297,7 @@ enum Processes {
     }
 
     /// Numbers of open descriptors, and whether each is closed by execve(2).
-    static func descriptors(of processID: Int32) -> [Int32: Bool] {
+    package static func descriptors(of processID: Int32) -> [Int32: Bool] {
         let folder = "/proc/\(processID)/fdinfo"
         var found: [Int32: Bool] = [:]
         for name in (try? FileManager.default.contentsOfDirectory(atPath: folder)) ?? [] {

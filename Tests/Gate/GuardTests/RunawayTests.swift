@@ -1,4 +1,5 @@
 import Foundation
+import GuardTestSupport
 import HoldfastCore
 import HoldfastGuardCore
 import HoldfastLinux
@@ -8,7 +9,7 @@ import Testing
 @Suite(
     "Runaways", .serialized,
     .enabled(if: GuardHarness.canWriteGroups && GuardHarness.isRoot, "only root may move itself"))
-struct RunawayTests {
+struct RunawayTests: GuardSuite {
     /// Where everybody is who is in nobody's hands.
     private static let elsewhere = ControlGroupPlace.find() ?? "/nonexistent"
 
@@ -25,7 +26,7 @@ struct RunawayTests {
         "G6: a run is not over while something of it lives outside of its group",
         arguments: prefixes, [false, true])
     func isEnded(prefix: String, isStopped: Bool) throws {
-        try GuardProcessTests().withGuard(.cgroup) { _, agent in
+        try self.withGuard(.cgroup) { _, agent in
             try agent.begin()
             let mark = Processes.newMark()
             let last = isStopped ? "exec sleep 100" : "sleep 0.5; exit 4"
@@ -43,14 +44,14 @@ struct RunawayTests {
 
     @Test("G3: a run of which something cannot be frozen is killed at the deadline")
     func isKilledAtDeadline() throws {
-        try GuardProcessTests().withGuard(.cgroup) { _, agent in
+        try self.withGuard(.cgroup) { _, agent in
             let mark = Processes.newMark()
             let order = Orders.shell("a", "\(Self.escape(mark)); sleep 0.2; echo on; sleep 100")
             let tame = Orders.shell("tame", "echo on; sleep 100")
             try agent.begin(wakeUpDelay: .seconds(10))
             try agent.send(.launch(tame))
             _ = try agent.output(of: tame.name, until: "on")
-            _ = try GuardFencingTests.launch(order, by: agent, hard: .milliseconds(300))
+            _ = try Self.launch(order, by: agent, hard: .milliseconds(300))
             #expect(try agent.end(of: order.name).cause == .fenced)
             #expect(Processes.matching("sleep\0\(mark)").isEmpty)
             try agent.renew(sequence: 3)
@@ -65,12 +66,12 @@ struct RunawayTests {
         "G3: at the deadline nothing goes on outside, either, of what is left and waited for",
         arguments: [false, true])
     func isKilledAfterItsMain(isAlone: Bool) throws {
-        try GuardProcessTests().withGuard(.cgroup) { harness, agent in
+        try self.withGuard(.cgroup) { harness, agent in
             let mark = Processes.newMark()
             let rest = isAlone ? "" : "sleep 100 &"
             var order = Orders.shell("a", "\(Self.escape(mark)); \(rest) sleep 0.2; echo on")
             order.awaitsLeftOvers = true
-            let (processID, _) = try GuardFencingTests.launch(
+            let (processID, _) = try Self.launch(
                 order, by: agent, hard: .milliseconds(800), wakeUpDelay: .seconds(2))
             #expect(Processes.isGone(processID))
             let end = try agent.end(of: order.name)
@@ -84,7 +85,7 @@ struct RunawayTests {
         "G8: what left its group is ended after its guard's death, by the agent or the next guard",
         arguments: [false, true], [false, true])
     func isEndedAfterItsGuard(byAgent: Bool, areGroupsGone: Bool) throws {
-        try GuardProcessTests().withGuard(.cgroup) { harness, agent in
+        try self.withGuard(.cgroup) { harness, agent in
             try agent.begin()
             let mark = Processes.newMark()
             let order = Orders.shell("a", "\(Self.escape(mark)); exec sleep 100")
@@ -113,7 +114,7 @@ struct RunawayTests {
     /// Method: some are executed all the time, and are looked at often.
     @Test("G8: who looks for what a dead guard left spares strangers that are just being executed")
     func sparesTheRestless() throws {
-        try GuardProcessTests().withGuard(.cgroup) { harness, agent in
+        try self.withGuard(.cgroup) { harness, agent in
             try agent.begin()
             let script = GuardProcessTests.restless(harness.directory) + "; exec sh -c \"$S\""
             let strangers = try (0..<4).map { _ in

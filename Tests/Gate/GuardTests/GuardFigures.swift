@@ -1,4 +1,5 @@
 import Foundation
+import GuardTestSupport
 import HoldfastCore
 import HoldfastGuardCore
 import HoldfastLinux
@@ -6,16 +7,12 @@ import Testing
 
 /// Memory and latency of a guard with many children.
 ///
-/// HOLDFAST_GUARD_FIGURES=1 HOLDFAST_GUARD=.build/release/holdfast-guard
-/// swift test --filter GuardFigures
+/// The memory limits are for the shipped guard, so `HOLDFAST_PROGRAMS` must name its directory.
 @Suite("Figures of the guard", .serialized)
 struct GuardFigures {
-    static let isWanted = ProcessInfo.processInfo.environment["HOLDFAST_GUARD_FIGURES"] != nil
     static let count = 1000
 
-    @Test(
-        "a thousand children cost little memory and no time",
-        .enabled(if: isWanted, "only where HOLDFAST_GUARD_FIGURES is set: it measures"))
+    @Test("a thousand children cost little memory and no time")
     func thousand() throws {
         let harness = try GuardHarness()
         defer { harness.end() }

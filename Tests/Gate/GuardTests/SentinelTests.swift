@@ -1,7 +1,9 @@
 import Foundation
+import GuardTestSupport
 import HoldfastCore
 import HoldfastGuardCore
 import HoldfastLinux
+import TestSupport
 import Testing
 
 /// Who stands behind those that hold a lock, when there are many.
@@ -113,9 +115,10 @@ struct SentinelTests {
             }
             throw POSIXError(.ENOBUFS)
         }
-        // Some of them may have been kept waiting by others on this machine.
-        let waits = try (1...9).map { _ in try fill(.zero) }
-        #expect(waits.contains { wait in wait < .milliseconds(50) }, "\(waits)")
+        let timeLimit = TimeLimit()
+        for _ in 1...9 {
+            timeLimit.expect(try fill(.zero), below: .milliseconds(50), "a call with zero timeout")
+        }
         #expect(try fill(.milliseconds(200)) >= .milliseconds(200))
         kill(sentinel.processID, SIGCONT)
         try sentinel.watch(number, 1, isGroup: false, timeout: .seconds(10))

@@ -1,4 +1,5 @@
 import Glibc
+import GuardTestSupport
 import HoldfastCore
 import HoldfastGuardCore
 import Testing
@@ -33,7 +34,6 @@ extension GuardProcessTests {
                 try agent.send(.launch(order))
                 #expect(try agent.output(of: order.name, until: "\n") == "\(value)\n")
             }
-            try Self.checkSession(agent)
             var order = Orders.shell("c", "nice", user: 65534)
             order.attributes = [ProcessAttribute.nice.number: -1]
             try agent.send(.launch(order))
@@ -43,12 +43,18 @@ extension GuardProcessTests {
         }
     }
 
-    /// Between jobs the number counts, too, where the kernel has groups of process sessions.
-    private static func checkSession(_ agent: Agent) throws {
-        guard access("/proc/self/autogroup", F_OK) == 0 else { return }
-        var order = Orders.shell("d", "sleep 0.2; cat /proc/self/autogroup", user: 65_534)
-        order.attributes = [ProcessAttribute.nice.number: 9]
-        try agent.send(.launch(order))
-        #expect(try agent.output(of: order.name, until: "\n").hasSuffix(" nice 9\n"))
+    @Test(
+        "'nice' also applies to the child's autogroup, so that it counts between jobs",
+        .enabled(
+            if: GuardHarness.isRoot && access("/proc/self/autogroup", F_OK) == 0,
+            "requires root and a kernel with autogroups"))
+    func autogroup() throws {
+        try self.withGuard(nil, ["--users", "any"]) { _, agent in
+            try agent.begin()
+            var order = Orders.shell("d", "sleep 0.2; cat /proc/self/autogroup", user: 65_534)
+            order.attributes = [ProcessAttribute.nice.number: 9]
+            try agent.send(.launch(order))
+            #expect(try agent.output(of: order.name, until: "\n").hasSuffix(" nice 9\n"))
+        }
     }
 }

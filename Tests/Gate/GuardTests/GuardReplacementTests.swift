@@ -1,22 +1,16 @@
 import Foundation
+import GuardTestSupport
 import HoldfastCore
 import HoldfastGuardCore
 import HoldfastLinux
+import TestSupport
 import Testing
 
 /// SIGHUP: another image of the program takes over in the same process (G7).
 @Suite("The guard replaces itself", .serialized)
-struct GuardReplacementTests {
-    static var classes: [Containment] { GuardProcessTests.classes }
-
+struct GuardReplacementTests: GuardSuite {
     /// Counts up, a line for each number.
     static let counter = "i=0; while :; do i=$((i+1)); echo $i; sleep 0.002; done"
-
-    func withGuard(
-        _ containment: Containment, _ body: (GuardHarness, Agent) throws -> Void
-    ) throws {
-        try GuardProcessTests().withGuard(containment, [], body)
-    }
 
     @Test("process, children, session, tokens, exits and output stay", arguments: classes)
     func everythingStays(_ containment: Containment) throws {
@@ -97,16 +91,17 @@ struct GuardReplacementTests {
         try self.withGuard(containment) { harness, first in
             try first.begin(hard: .seconds(50))
             first.close()
+            var random = Randomness(seed: 1)
             for index in 1...50 {
                 let agent = try harness.connect()
                 let code = UInt8(index)
-                let milliseconds = Int.random(in: 0...40)
+                let milliseconds = Int.random(in: 0...40, using: &random)
                 let seconds = Double(milliseconds) / 1000
                 let order = Orders.shell("job-\(index)", "sleep \(seconds); exit \(code)")
                 try agent.renew(sequence: UInt64(index), hard: .seconds(50))
                 try agent.send(.launch(order))
                 _ = try agent.processID(of: order.name)
-                usleep(UInt32.random(in: 0...30_000))
+                usleep(UInt32.random(in: 0...30_000, using: &random))
                 try harness.replace()
                 let next = try harness.connect()
                 #expect(try next.end(of: order.name).status == .exited(code: code))
@@ -239,9 +234,10 @@ struct GuardReplacementTests {
         "G3: the deadline is kept by the image that follows, right after the exec too",
         arguments: classes, [400, 130, 60])
     func deadline(_ containment: Containment, _ remaining: Int) throws {
+        let timeLimit = TimeLimit()
         try self.withGuard(containment) { harness, first in
-            let order = Orders.shell("a", GuardFencingTests.ticker)
-            let (_, start) = try GuardFencingTests.launch(
+            let order = Orders.shell("a", Self.ticker)
+            let (_, start) = try Self.launch(
                 order, by: first, hard: .milliseconds(700))
             try first.wait { report in
                 report == .renewed(epoch: 1, sequence: 2, isFenced: false)
@@ -256,11 +252,12 @@ struct GuardReplacementTests {
                 try second.wait { report in report == .fenced(epoch: 1) }
             }
             let took = Clocks.read().holderElapsed(since: start)
-            #expect(took > .milliseconds(690) && took < .seconds(4))
+            #expect(took > .milliseconds(690))
+            timeLimit.expect(took, below: .seconds(4), "fencing")
             _ = try second.processID(of: order.name)
-            _ = GuardFencingTests.drain(second, order.name)
+            _ = Self.drain(second, order.name)
             usleep(100_000)
-            #expect(GuardFencingTests.drain(second, order.name) == 0)
+            #expect(Self.drain(second, order.name) == 0)
             try second.renew(sequence: 3)
             _ = try second.output(of: order.name, until: "t\nt\n")
         }
@@ -269,8 +266,8 @@ struct GuardReplacementTests {
     @Test("G4: the new image's kernel timer stands where the old one's did", arguments: classes)
     func kernelTimer(_ containment: Containment) throws {
         try self.withGuard(containment) { harness, agent in
-            let order = Orders.shell("a", GuardFencingTests.ticker)
-            let (processID, start) = try GuardFencingTests.launch(
+            let order = Orders.shell("a", Self.ticker)
+            let (processID, start) = try Self.launch(
                 order, by: agent, hard: .seconds(4), wakeUpDelay: .milliseconds(200))
             try agent.wait { report in
                 report == .renewed(epoch: 1, sequence: 2, isFenced: false)
@@ -311,9 +308,9 @@ struct GuardReplacementTests {
         throws
     {
         try self.withCopy(containment) { harness, agent, program in
-            let order = Orders.shell("a", GuardFencingTests.ticker)
+            let order = Orders.shell("a", Self.ticker)
             try Self.replaceFile(program, by: stuck.script)
-            let (processID, start) = try GuardFencingTests.launch(
+            let (processID, start) = try Self.launch(
                 order, by: agent, hard: .seconds(2), wakeUpDelay: .milliseconds(200))
             try agent.wait { report in
                 report == .renewed(epoch: 1, sequence: 2, isFenced: false)
@@ -348,8 +345,8 @@ struct GuardReplacementTests {
     @Test("without a program to execute it goes on as before", arguments: 0..<noPrograms.count)
     func noProgram(_ index: Int) throws {
         try self.withCopy(Self.classes[0]) { harness, agent, program in
-            let order = Orders.shell("a", GuardFencingTests.ticker)
-            let (processID, start) = try GuardFencingTests.launch(
+            let order = Orders.shell("a", Self.ticker)
+            let (processID, start) = try Self.launch(
                 order, by: agent, hard: .milliseconds(1500), wakeUpDelay: .seconds(4))
             try Self.noPrograms[index].1(program)
             let before = Processes.descriptors(of: harness.processID)

@@ -1,7 +1,9 @@
 import Foundation
+import GuardTestSupport
 import HoldfastCore
 import HoldfastGuardCore
 import HoldfastLinux
+import TestSupport
 import Testing
 
 @Suite("Launching a child", .serialized)
@@ -119,15 +121,18 @@ struct ChildLauncherTests {
             if: GuardHarness.isRoot && access("/dev/fuse", R_OK | W_OK) == 0,
             "mounts a file system by /dev/fuse"))
     func hungFileSystem() throws {
+        let timeLimit = TimeLimit()
         try self.withHungDirectory { directory in
             var order = Self.order("exit 0")
             order.directory = directory
-            let deadline = Clocks.read().advanced(by: .seconds(6))
+            let start = Clocks.read()
+            let deadline = start.advanced(by: .seconds(6))
             #expect(throws: ChildLauncher.Failure.step(.directory, errorNumber: ETIMEDOUT)) {
                 try self.launcher.launch(
                     order, in: .here, output: self.pipe.writing, before: deadline)
             }
-            #expect(!Clocks.read().hasReached(deadline))
+            timeLimit.expect(
+                Clocks.read().holderElapsed(since: start), below: .seconds(6), "the launch")
             order = Self.order("")
             order.executable = "\(directory)/command"
             let child = try self.launcher.launch(
