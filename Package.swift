@@ -183,6 +183,15 @@ let package = Package(
             dependencies: ["TestSupport", "HoldfastCore", "HoldfastGuardCore", "HoldfastLinux"],
             path: "Tests/GuardSupport", swiftSettings: unoptimised),
         tests("TidyTests", []),
+        tests(
+            "GoldenTests",
+            [
+                "TestSupport", "HoldfastCore", "HoldfastJSON", "HoldfastPaxos", "HoldfastSessions",
+                "HoldfastRecords", "HoldfastSequences", "HoldfastNode", "HoldfastSimulation",
+                "HoldfastGuardCore", "HoldfastGuard", "HoldfastLinux", "HoldfastStorage",
+                "HoldfastTrust", "HoldfastAPI", "HoldfastServer", "HoldfastDaemon", "CSQLite",
+                "holdfast", "holdfastd", "holdfast-guard",
+            ]),
         tests("HoldfastCoreTests", ["HoldfastCore"]),
         tests("HoldfastJSONTests", ["HoldfastCore", "HoldfastJSON"]),
         tests("HoldfastPaxosTests", ["HoldfastCore", "HoldfastPaxos"]),

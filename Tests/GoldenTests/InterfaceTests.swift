@@ -1,0 +1,51 @@
+import Foundation
+import TestSupport
+import Testing
+
+@testable import HoldfastServer
+
+@Suite("Golden files: user interfaces")
+struct InterfaceTests {
+    /// A command in the output of ArgumentParser's `--experimental-dump-help`.
+    private struct Command: Decodable {
+        var commandName: String
+        var subcommands: [Command]?
+
+        /// The words that invoke this command, and each command below it.
+        var invocations: [[String]] {
+            let below = (self.subcommands ?? []).flatMap(\.invocations)
+            return ([[]] + below).map { [self.commandName] + $0 }
+        }
+    }
+
+    private struct HelpDump: Decodable {
+        var command: Command
+    }
+
+    @Test("every --help is unchanged")
+    func help() throws {
+        let dump = try Self.output(of: ["holdfast", "--experimental-dump-help"])
+        let commands = try JSONDecoder().decode(HelpDump.self, from: Data(dump.utf8))
+            .command.invocations
+        try #require(commands.contains { $0.count > 2 }, "nested subcommands were not discovered")
+        var files: [String: String] = [:]
+        for words in commands + [["holdfastd"], ["holdfast-guard"]] {
+            let path = "help/\(words.joined(separator: "/")).txt"
+            files[path] = try Self.output(of: words + ["--help"])
+        }
+        try GoldenSet.help.check(files)
+    }
+
+    @Test("the OpenAPI document is unchanged")
+    func openAPI() throws {
+        let text = String(decoding: OpenAPI.document, as: UTF8.self)
+        try GoldenSet.openAPI.check(["openapi.json": text.hasSuffix("\n") ? text : text + "\n"])
+    }
+
+    private static func output(of words: [String]) throws -> String {
+        let output = try ProgramOutput(
+            Programs.directory + "/" + words[0], Array(words.dropFirst()))
+        try #require(output.status == 0, "\(words.joined(separator: " ")): \(output.text)")
+        return output.text
+    }
+}

@@ -1,0 +1,67 @@
+import HoldfastCore
+import HoldfastPaxos
+import HoldfastRecords
+import HoldfastSessions
+
+@testable import HoldfastNode
+
+/// Records of sessions, hosts and cluster membership.
+extension RecordSamples {
+    func sessions() throws -> [Sample] {
+        let details = SessionDetails(
+            labels: [SessionLabel(name: "zone", value: "eu")], address: "10.0.0.1:7411",
+            term: .seconds(6), release: "1.2.3")
+        let phases: [(String, SessionRecord.Phase)] = [
+            ("open", .open(details)), ("expired", .closed(.expired)),
+            ("closed-by-holder", .closed(.byHolder)),
+        ]
+        return phases.map { name, phase in
+            let record = SessionRecord(epoch: 3, nonce: self.nonce, phase: phase)
+            return Sample(name, record, record.bytes, SessionRecord.init(bytes:))
+        }
+    }
+
+    func hosts() throws -> [Sample] {
+        let member = HostRecord(
+            acceptor: self.identifier, standing: .member, address: "10.0.0.1:7411",
+            since: self.time(0), lastRequest: self.nonce)
+        var (rekeyed, drained, drainedUntil, removed) = (member, member, member, member)
+        rekeyed.key = Identifier128(high: 5, low: 6)
+        drained.drain = HostRecord.Drain(until: nil)
+        drainedUntil.drain = HostRecord.Drain(until: self.time(60))
+        removed.standing = .removed
+        return [
+            ("member", member), ("rekeyed", rekeyed), ("drained", drained),
+            ("drained-until", drainedUntil), ("removed", removed),
+        ].map { Sample($0, $1, $1.bytes, HostRecord.init(bytes:)) }
+    }
+
+    func configurations() throws -> [Sample] {
+        let voters = [
+            ClusterConfiguration.Voter(host: self.host, acceptor: self.identifier),
+            ClusterConfiguration.Voter(host: self.otherHost, acceptor: self.nonce),
+        ]
+        let first = ClusterConfiguration(
+            cluster: Identifier128(high: 1, low: 2), name: "prod", version: 1, voters: [voters[0]],
+            term: .seconds(6))
+        var changed = first
+        (changed.version, changed.voters, changed.before) = (2, voters, first.voters)
+        (changed.seats, changed.longest) = (3, .seconds(9))
+        var recovered = first
+        recovered.origin = .init(cluster: Identifier128(high: 3, low: 4), lost: [voters[1]])
+        return [("first", first), ("changed", changed), ("recovered", recovered)].map {
+            Sample($0, $1, $1.bytes, ClusterConfiguration.init(bytes:))
+        }
+    }
+
+    func members() -> [Sample] {
+        let plain = Member(host: self.host, acceptor: self.identifier, address: "10.0.0.1:7411")
+        let leaving = Member(
+            host: self.otherHost, acceptor: self.nonce, key: Identifier128(high: 5, low: 6),
+            address: "10.0.0.2:7411", isLeaving: true)
+        return [
+            Sample("one", Member.bytes(of: [plain])),
+            Sample("rekeyed-and-leaving", Member.bytes(of: [plain, leaving])),
+        ]
+    }
+}

@@ -1,0 +1,128 @@
+import CSQLite
+import Foundation
+import HoldfastAPI
+import HoldfastCore
+import HoldfastPaxos
+import HoldfastStorage
+import Testing
+
+@testable import HoldfastDaemon
+@testable import HoldfastSequences
+
+/// The rows and files that a host writes to its own disk.
+extension RecordSamples {
+    /// One row of each kind in the ledger of sequences, as its key followed by its value.
+    func ledgerRows() throws -> [Sample] {
+        let name = try SequenceName("orders")
+        let ballots = (1...3).map { Ballot(counter: $0, incarnation: 77) }
+        var ledger = Ledger(host: self.host, memory: SequenceMemory(), newDisk: 42)
+        ledger.promise(ballots[2])
+        ledger.own(name, [1...5], ballots[1])
+        ledger.setMine(name, SequenceRecord.Mine(number: 1, isKnown: true))
+        // Another host had 4 and 5 first. This host replaces 4, while 5 stays lost.
+        let span = NumberMap.Span(first: 4, last: 5, ballot: ballots[0])
+        ledger.join([SequenceFacts(name: name, spans: [span])])
+        ledger.renumber(name, [4], by: [6...6], ballots[2], at: self.time(0))
+        ledger.releaseRenumberings(of: name)
+        ledger.acknowledge(name, SequenceReader("billing"), through: 1)
+        let rows: [(String, RowName)] = [
+            ("promise", .promise), ("span", .span(name, first: 4)),
+            ("owner", .owner(name, OwnerRecord.ID(host: self.host, disk: 42))),
+            ("own", .own(name, chunk: 0)), ("lost", .lost(name, chunk: 0)), ("mine", .mine(name)),
+            ("renumbering", .renumbering(name, through: 1)),
+            ("reader", .reader(name, SequenceReader("billing"))), ("tellable", .tellable(name)),
+        ]
+        return try rows.flatMap { name, row in
+            let value = try #require(ledger.value(of: row), "the ledger has no row '\(name)'")
+            return [Sample("\(name).key", row.bytes), Sample("\(name).value", value)]
+        }
+    }
+
+    /// Every column of the SQLite databases after one write of each kind, and the operation mark.
+    func storeRows() throws -> [Sample] {
+        try withTemporaryDirectory { directory in
+            try self.writeStores(in: directory)
+            let store = directory + "/data/store.db"
+            // The fact 'file' holds the inode of the database, which differs from run to run.
+            return try Self.columns(
+                store, "facts", key: "name", where: "CAST(name AS TEXT) != 'file'")
+                + Self.columns(store, "registers", key: "key")
+                + Self.columns(store, "peers", key: "operation")
+                + Self.columns(directory + "/rows.db", "rows", key: "key")
+                + [Sample("store.mark", try Self.contents(of: directory + "/data/store.mark"))]
+        }
+    }
+
+    func backup() -> [Sample] {
+        var writer = BackupWriter()
+        let head = BackupFile.Head(
+            cluster: self.identifier, name: "prod", host: self.host, release: "1.2.3",
+            at: self.time(0), longest: .seconds(6))
+        let row = BackupFile.Row(
+            register: .key(self.key), counter: 5, incarnation: 77, value: [1, 2, 3])
+        return [
+            Sample("head", writer.head(head)), Sample("rows", writer.rows([row])),
+            Sample("end", writer.end()),
+        ]
+    }
+
+    func logIndex() throws -> [Sample] {
+        try withTemporaryDirectory { directory in
+            let path = directory + "/marks"
+            let marks = LogMarks(open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o600))
+            let mark = LogMarks.Mark(offset: 4096, run: 5, time: self.time(0), goesOn: true)
+            try #require(marks.add(mark))
+            return [Sample("mark", try Self.contents(of: path))]
+        }
+    }
+
+    private func writeStores(in directory: String) throws {
+        let accepted = Accepted(ballot: Ballot(counter: 5, incarnation: 77), value: [1, 2, 3])
+        let store = try AcceptorStore(
+            directory: directory + "/data", host: self.host, freshIdentity: self.identifier)
+        try store.commit(
+            [
+                .accepted(.key(self.key), accepted), .ceiling(1000), .configuration([4, 5]),
+                .members([6, 7]), .serving(Serving(version: 2, base: 3)),
+                .heard(self.nonce, operation: 8), .amnesia(Amnesia(seen: 10, held: 9)),
+                .unvoted(Unvoted(held: 11, through: 12)),
+                .machine(MachineImage(boot: self.nonce, generation: 13)), .copy,
+            ], operation: 14)
+        try RowStore(path: directory + "/rows.db")
+            .commit([RowStore.Row(key: Array("key".utf8), value: [1, 2, 3])])
+    }
+
+    /// Returns a sample named `table.key.column` for each cell.
+    ///
+    /// Integers appear as decimal text.
+    private static func columns(
+        _ path: String, _ table: String, key: String, where condition: String = "true"
+    ) throws -> [Sample] {
+        var database: OpaquePointer?
+        defer { sqlite3_close(database) }
+        try #require(sqlite3_open(path, &database) == SQLITE_OK)
+        var statement: OpaquePointer?
+        defer { sqlite3_finalize(statement) }
+        let query = "SELECT \(key), * FROM \(table) WHERE \(condition) ORDER BY 1"
+        try #require(sqlite3_prepare_v2(database, query, -1, &statement, nil) == SQLITE_OK)
+        func bytes(_ column: Int32) -> [UInt8] {
+            let start = sqlite3_column_blob(statement, column)
+            let count = Int(sqlite3_column_bytes(statement, column))
+            return Array(UnsafeRawBufferPointer(start: start, count: count))
+        }
+        var samples: [Sample] = []
+        while sqlite3_step(statement) == SQLITE_ROW {
+            let row = String(decoding: bytes(0), as: UTF8.self)
+            for column in 1..<sqlite3_column_count(statement) {
+                let name = String(cString: sqlite3_column_name(statement, column))
+                samples.append(Sample("\(table).\(row).\(name)", bytes(column)))
+            }
+        }
+        try #require(!samples.isEmpty, "the table '\(table)' is empty")
+        return samples
+    }
+
+    private static func contents(of path: String) throws -> [UInt8] {
+        Array(try Data(contentsOf: URL(filePath: path)))
+    }
+}

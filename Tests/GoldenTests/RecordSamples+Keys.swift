@@ -1,0 +1,194 @@
+import HoldfastCore
+
+@testable import HoldfastRecords
+
+/// Key records, with the job specifications and schedules that they contain.
+extension RecordSamples {
+    func keys() throws -> [Sample] {
+        var samples = [
+            self.keyRecord("empty") { _ in },
+            self.keyRecord("starting") { $0.holder = self.holder(.starting) },
+            self.keyRecord("running") {
+                $0.token = 1 << 40
+                $0.holder = self.holder(.running(processID: 4321))
+                $0.job = Declaration(
+                    spec: JobSpec(command: ["/bin/true"]), generation: 4, isWanted: true,
+                    isTransient: true, ownRunsAbove: 1 << 39)
+                $0.last = self.ending()
+                $0.restarts = 6
+                $0.delay = .seconds(8)
+                $0.recentEnds = [self.time(1), self.time(2)]
+                $0.lastRequest = self.identifier
+            },
+            self.keyRecord("moving") { $0.destination = self.otherHost },
+            self.keyRecord("locked") {
+                let places = (1...2).map {
+                    LockPlace(
+                        session: self.session, nonce: Nonce(high: 7, low: UInt64($0)),
+                        processID: Int32(4320 + $0), since: self.time(Int64($0)))
+                }
+                $0.token = 9
+                $0.lock = LockState(
+                    permits: 1,
+                    holders: [LockHolder(place: places[0], token: 9, since: self.time(3))],
+                    waiters: [places[1]])
+            },
+            self.keyRecord("ended-with-leftovers") {
+                $0.last = self.ending()
+                $0.last?.leftOverCount = 7
+            },
+        ]
+        for (name, how) in self.outcomes {
+            samples.append(self.keyRecord("ended-\(name)") { $0.last = self.ending(how) })
+        }
+        for cause in Ending.Cause.allCases {
+            samples.append(
+                self.keyRecord("cause-\(cause)") {
+                    $0.last = self.ending()
+                    $0.last?.cause = cause
+                })
+        }
+        return samples
+            + Rest.allCases.map { rest in self.keyRecord("rest-\(rest)") { $0.rest = rest } }
+    }
+
+    func jobs() throws -> [Sample] {
+        let sequence = try SequenceName("workers")
+        var queue = QueuePolicy()
+        (queue.atOnce, queue.retries) = (4, 5)
+        (queue.timeout, queue.delivery) = (.seconds(60), .atMostOnce)
+        return [
+            self.job("minimal") { _ in },
+            self.job("service") {
+                $0.command = ["/bin/sh", "-c", "echo ä"]
+                $0.environment = [EnvironmentVariable(name: "A", value: "x=y")]
+                ($0.directory, $0.user, $0.group) = ("/srv", "billing", "staff")
+                $0.placement = Placement(
+                    require: [Label(name: "zone", value: "eu")],
+                    prefer: [Label(name: "disk", value: "ssd")])
+                $0.start = .onDemand
+                $0.restart = RestartPolicy(
+                    condition: .onFailure, delay: .milliseconds(50), maximumDelay: .seconds(9),
+                    giveUp: RestartPolicy.GiveUp(count: 10, within: .seconds(900)))
+                $0.stop = StopPolicy(signal: 2, grace: .seconds(3))
+                $0.onQuorumLoss = .stop
+                $0.freezeLimit = .seconds(60)
+                $0.logs = LogPolicy(fileBytes: 4096, fileCount: 7)
+                $0.leftOvers = .wait
+                $0.attributes = [.umask: 0o27, .nice: -5]
+                $0.watch = JobWatch(
+                    onFailure: ["/bin/page"], onRecovery: ["/bin/clear"],
+                    expectedEvery: .seconds(3600))
+            },
+            self.job("journal") { $0.logs.target = .journal },
+            self.job("number-restart") { $0.number = HostNumber(of: sequence, isAgreed: true) },
+            self.job("number-signal") {
+                $0.number = HostNumber(of: sequence, response: .signal(1))
+            },
+            self.job("number-run") {
+                $0.number = HostNumber(of: sequence, response: .run([ExactText("/bin/reload")]))
+            },
+            self.job("port") { $0.port = JobPort(.port(80, to: nil)) },
+            self.job("port-mapped") {
+                $0.port = JobPort(.port(80, to: 8080))
+                $0.port?.hasProxyHeader = true
+            },
+            self.job("port-socket") { $0.port = JobPort(.socket(ExactText("/run/app.sock"))) },
+            self.job("queue-minimal") { $0.queue = QueuePolicy() },
+            self.job("queue") { $0.queue = queue },
+            self.job("queue-slot") {
+                $0.task = SlotTask(
+                    id: self.key, assignment: .init(slot: 2, turn: 3, ticket: 4), floor: 5,
+                    timeout: .seconds(60), isCalledOff: true)
+            },
+        ]
+    }
+
+    func schedules() throws -> [Sample] {
+        let rules: [(String, JobSchedule)] = [
+            ("cron", JobSchedule(.cron("* * * * *"))),
+            (
+                "calendar",
+                JobSchedule(
+                    .calendar("Mon..Fri *-*-* 09:00"), zone: "Europe/Berlin", gap: .skip,
+                    repeated: .both, jitter: .seconds(30), between: .init(start: 3600, end: 7200),
+                    until: self.time(1),
+                    missed: MissedPolicy(run: .all, within: .seconds(60), most: 100),
+                    overlap: .queue(count: 3, maximumAge: .seconds(9)), onLost: .retry(2),
+                    retries: RetryPolicy(count: 4, delay: .seconds(1), maximumDelay: .seconds(2)),
+                    timeout: .seconds(77), keep: 1000, late: .seconds(5))
+            ),
+            (
+                "every",
+                JobSchedule(
+                    .every(.seconds(90), anchor: self.time(2)), gap: .shift, repeated: .last,
+                    missed: MissedPolicy(run: .once), overlap: .replace, onLost: .hold)
+            ),
+        ]
+        return rules.map { name, rule in self.job("rule-\(name)") { $0.schedule = rule } } + [
+            self.schedule("state-minimal") { _ in },
+            self.schedule("state") {
+                var run = TickRun(tick: self.time(2), isByHand: true)
+                (run.attempt, run.losses, run.token, run.started) = (4, 2, 8, self.time(3))
+                (run.isReplaced, run.wasQueued) = (true, true)
+                run.lastEnding = self.tickEnding(.exited(code: 1))
+                $0.run = run
+                $0.decided = self.time(4)
+                $0.queue = [self.time(5), self.time(6)]
+                $0.held = HeldTick(run: TickRun(tick: self.time(7)), ending: self.tickEnding(.lost))
+                $0.pause = Pause(since: self.time(8), until: self.time(9), note: "maintenance")
+                $0.forgotten = self.time(1)
+            },
+            self.schedule("fates") { $0.fates = self.fates },
+            // Long lists use a packed encoding.
+            self.schedule("fates-many") {
+                $0.fates =
+                    self.fates + (1...50).map { TickFate(self.time($0 * 60), self.fates[0].how) }
+            },
+        ]
+    }
+
+    private var fates: [TickFate] {
+        var fates = self.outcomes.map { TickFate(self.time(1), .ended(self.tickEnding($0.how))) }
+        fates += TickFate.Skip.allCases.map { TickFate(self.time(2), isByHand: true, .skipped($0)) }
+        fates += TickFate.Miss.allCases.map {
+            TickFate(first: self.time(3), last: self.time(4), count: 7, how: .missed($0))
+        }
+        return fates + [
+            TickFate(first: self.time(5), last: self.time(6), count: 0, how: .redeclared)
+        ]
+    }
+
+    private func tickEnding(_ how: Ending.How) -> TickEnding {
+        TickEnding(
+            host: self.host, token: 9, how: how, cause: .timedOut, attempts: 3,
+            started: self.time(10), ended: self.time(11), wasReplaced: how == .lost,
+            leftOverCount: how == .lost ? 0 : 2)
+    }
+
+    private func holder(_ phase: Holder.Phase) -> Holder {
+        Holder(
+            session: self.session, nonce: self.nonce, phase: phase, generation: 3,
+            since: self.time(0))
+    }
+
+    private func keyRecord(_ name: String, _ change: (inout KeyRecord) -> Void) -> Sample {
+        var record = KeyRecord()
+        change(&record)
+        return Sample(name, record, record.bytes, KeyRecord.init(bytes:))
+    }
+
+    private func job(_ name: String, _ change: (inout JobSpec) -> Void) -> Sample {
+        var spec = JobSpec(command: ["/bin/true"])
+        change(&spec)
+        return self.keyRecord(name) {
+            $0.job = Declaration(spec: spec, generation: 1, isWanted: true, isTransient: false)
+        }
+    }
+
+    private func schedule(_ name: String, _ change: (inout ScheduleState) -> Void) -> Sample {
+        var state = ScheduleState(since: self.time(0))
+        change(&state)
+        return self.keyRecord(name) { $0.schedule = state }
+    }
+}

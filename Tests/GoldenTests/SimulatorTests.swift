@@ -1,0 +1,111 @@
+import Foundation
+import HoldfastSimulation
+import Synchronization
+import Testing
+
+/// Records the trace hashes of fixed seeds.
+///
+/// A refactoring must not change them.
+///
+/// Each line of the golden files holds a hash and the `holdfast-simulate` options that replay it.
+@Suite("Golden files: simulator")
+struct SimulatorTests {
+    private static let mixedSeconds = 20
+    private static let sequenceSeeds: [UInt64] = [1, 2, 3, 4, 5, 6]
+
+    /// The seeds of a fault profile, and the counters that prove that its faults occurred.
+    ///
+    /// Multiples of four give larger clusters, so they take longer.
+    private static func plan(
+        for weather: Weather
+    ) -> (seeds: [UInt64], faults: [KeyPath<Figures, Int>]) {
+        switch weather {
+        case .mixed: ([2, 3], [\.lost, \.agentCrashes])
+        case .crowd: ([1], [\.lost, \.repeated, \.late, \.conflicts])
+        case .crashes: ([1], [\.agentCrashes])
+        case .partitions: ([2, 4], [\.oneWayCuts, \.partialCuts, \.isolations, \.failovers])
+        case .guards: ([2], [\.guardKills, \.guardStops, \.guardDisconnections])
+        case .forgetful: ([1], [\.stepsBack, \.amnesias])
+        case .schedules: ([1], [\.wallSteps, \.powerCuts, \.launches])
+        case .entries: ([1], [\.agentCrashes, \.isolations, \.endings])
+        case .locks: ([1], [\.agentCrashes, \.isolations, \.locks])
+        case .members: ([1, 2], [\.admissions, \.removals, \.voteChanges])
+        case .undying: ([5], [\.undying])
+        }
+    }
+
+    @Test("fixed seeds keep their invariants and their trace hashes")
+    func hashes() throws {
+        try GoldenSet.simulator.check([
+            "simulator/weather.txt": Self.weatherHashes(),
+            "simulator/sequences.txt": Self.sequenceHashes(),
+        ])
+    }
+
+    private static func weatherHashes() -> String {
+        let cases = Weather.allCases.flatMap { weather in
+            Self.plan(for: weather).seeds.map { (weather: weather, seed: $0) }
+        }
+        let worlds = Self.mapConcurrently(cases) { weather, seed in
+            var settings = weather.settings(seed: seed)
+            if weather == .mixed { settings.faultPhase = .seconds(Self.mixedSeconds) }
+            var world = World(settings)
+            world.runToEnd()
+            return world
+        }
+        var text = ""
+        var totals: [Weather: Figures] = [:]
+        for ((weather, seed), world) in zip(cases, worlds) {
+            let profile =
+                weather == .mixed ? "--seconds \(Self.mixedSeconds)" : "--weather \(weather)"
+            let options = "--seed \(seed) \(profile)"
+            if weather == .undying {
+                // This profile breaks an assumption of the protocol, and the checker must notice.
+                #expect(world.violation != nil, "holdfast-simulate \(options)")
+            } else {
+                #expect(world.violation == nil, "holdfast-simulate \(options)")
+            }
+            totals[weather, default: Figures()].add(world.figures)
+            text += Self.line(world.transcript.hash, options)
+        }
+        for weather in Weather.allCases {
+            let counts = Self.plan(for: weather).faults.map { totals[weather]?[keyPath: $0] ?? 0 }
+            #expect(!counts.contains(0), "a fault of '\(weather)' never occurred: \(counts)")
+        }
+        return text
+    }
+
+    private static func sequenceHashes() -> String {
+        let worlds = Self.mapConcurrently(Self.sequenceSeeds) { seed in
+            var world = SequenceWorld(SequenceWorldSettings(seed: seed))
+            world.runToEnd()
+            return world
+        }
+        var text = ""
+        var total = SequenceFigures()
+        for world in worlds {
+            let options = "sequences --seed \(world.settings.seed)"
+            #expect(world.violation == nil, "holdfast-simulate \(options)")
+            total.add(world.figures)
+            text += Self.line(world.transcript.hash, options)
+        }
+        #expect(total.splits > 0 && total.restarts > 0 && total.renumberings > 0)
+        return text
+    }
+
+    private static func line(_ hash: UInt64, _ options: String) -> String {
+        "\(String(format: "%016lx", hash)) \(options)\n"
+    }
+
+    /// Maps `inputs` on all cores, without occupying the cooperative thread pool.
+    private static func mapConcurrently<Input: Sendable, Output: Sendable>(
+        _ inputs: [Input], _ transform: @Sendable (Input) -> Output
+    ) -> [Output] {
+        let outputs = Mutex([Output?](repeating: nil, count: inputs.count))
+        DispatchQueue.concurrentPerform(iterations: inputs.count) { index in
+            let output = transform(inputs[index])
+            outputs.withLock { $0[index] = output }
+        }
+        return outputs.withLock { $0.compactMap(\.self) }
+    }
+}
