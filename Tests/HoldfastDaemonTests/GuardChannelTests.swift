@@ -4,6 +4,7 @@ import HoldfastDaemon
 import HoldfastGuardCore
 import HoldfastLinux
 import Logging
+import TestSupport
 import Testing
 
 /// The test's own process listens as the guard would.
@@ -60,8 +61,9 @@ struct GuardChannelTests {
 
     @Test("G7: a guard that replaces its program soon after we came is connected with at once")
     func briefOnce() throws {
-        // Looking whether it is dead takes longer. So may a busy machine, but not every time.
-        #expect(try (0..<10).contains { _ in try Self.returnTime(after: 1) < .seconds(1) })
+        // Waiting to see whether the guard is dead would take longer than the limit.
+        let timing = TimeLimit()
+        timing.expect(try Self.returnTime(after: 1), below: .seconds(1), "reconnection")
     }
 
     @Test("a guard that ends one connection after the other is not pressed")

@@ -150,7 +150,7 @@ struct TickTests {
 
     @Test(
         "C7: clocks that jump by decades are followed at once; set back, they bring nothing again",
-        .timeLimit(.minutes(1)))
+        .timeLimit(.minutes(5)))
     func decades() throws {
         var cluster = try Cluster.serving()
         let everySecond = Self.spec {

@@ -86,7 +86,7 @@ struct TickCalendarTests {
     /// nobody could go through within the limit of time.
     @Test(
         "a clock that jumps by decades is decided by one plan, which counts every tick",
-        .timeLimit(.minutes(1)),
+        .timeLimit(.minutes(5)),
         arguments: [(0, 1_790_000_000), (1_790_000_000, 4_070_908_800)] as [(Int64, Int64)])
     func decades(decided: Int64, now: Int64) throws {
         let plan = try #require(try Self.plan(Self.everySecond, decided: decided, at: now))

@@ -274,18 +274,15 @@ struct LockTests {
                 await mayEnd.wait()
             }
             await isHeld.wait()
-            // On a busy machine nothing is heard within a short time: then for longer.
-            for wait in [Duration.zero, .milliseconds(100), .seconds(2), .seconds(30)] {
+            // The error names the holder only if the server replies within the wait.
+            for wait in [Duration.zero, Gate.isRunning ? .milliseconds(100) : .seconds(3)] {
                 let failure = await #expect(throws: HoldfastError.self) {
                     try await holdfast.withLock("k", wait: wait) { _ in }
                 }
                 #expect(failure?.code == .busy)
                 #expect(failure?.outcome == .notChosen)
                 try await server.until("it to be gone") { $0.backend.contenders.count == 1 }
-                let isHeard = failure?.why != "nothing was heard in time"
-                if wait == .zero || !isHeard, wait < .seconds(30) { continue }
-                #expect(failure?.why == "process \(getpid()) on h1 holds it")
-                break
+                if wait > .zero { #expect(failure?.why == "process \(getpid()) on h1 holds it") }
             }
             mayEnd.happen()
             try await holder
