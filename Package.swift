@@ -7,40 +7,49 @@ let settings: [SwiftSetting] = [
     .treatAllWarnings(as: .error),
 ]
 
-/// Which tests are built: `HOLDFAST_TESTS=HoldfastNodeTests,TidyTests`, or `all`.
-///
-/// After a change of one core few of them, and what they need, are a fifth of the time.
-let wantedTests = Context.environment["HOLDFAST_TESTS"]
-
-/// How programs are linked in release; a test bundle with programs in it would be linked so too.
-func released(_ flags: [String]) -> [LinkerSetting] {
-    wantedTests == nil ? [.unsafeFlags(flags, .when(configuration: .release))] : []
-}
-
-/// A module left of the line (pure) or right of it; both are built alike.
 func module(
-    _ name: String, _ dependencies: [Target.Dependency] = [], exclude: [String] = []
+    _ name: String, _ dependencies: [Target.Dependency] = [], path: String? = nil,
+    exclude: [String] = []
 ) -> Target {
-    .target(name: name, dependencies: dependencies, exclude: exclude, swiftSettings: settings)
+    .target(
+        name: name, dependencies: dependencies, path: path, exclude: exclude,
+        swiftSettings: settings)
 }
 
-/// In release without symbols, which are more than half of it.
-func program(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
+/// A shipped program.
+///
+/// Release builds are stripped, which more than halves their size.
+func program(
+    _ name: String, _ dependencies: [Target.Dependency], releaseLinkerFlags: [String] = []
+) -> Target {
     .executableTarget(
         name: name, dependencies: dependencies, swiftSettings: settings,
-        linkerSettings: released(["-Xlinker", "-s"]))
+        linkerSettings: [
+            .unsafeFlags(releaseLinkerFlags + ["-Xlinker", "-s"], .when(configuration: .release))
+        ])
 }
 
-/// For tests and their helpers: optimising them would take longer than they run.
-///
-/// Little waits for their modules, so no second compiler has to read them for that.
-let unoptimised = settings + [.unsafeFlags(["-Onone", "-no-emit-module-separately-wmo"])]
+/// A program that only tests and developers run.
+func tool(
+    _ name: String, _ dependencies: [Target.Dependency] = [], path: String? = nil,
+    exclude: [String] = []
+) -> Target {
+    .executableTarget(
+        name: name, dependencies: dependencies, path: path, exclude: exclude,
+        swiftSettings: settings)
+}
 
+/// A test target.
+///
+/// It must not depend on a shipped program, because the test bundle would inherit that program's
+/// linker flags. `swift test` builds the programs in any case.
 func tests(
-    _ name: String, _ dependencies: [Target.Dependency], exclude: [String] = []
+    _ name: String, _ dependencies: [Target.Dependency], path: String? = nil,
+    exclude: [String] = []
 ) -> Target {
     .testTarget(
-        name: name, dependencies: dependencies, exclude: exclude, swiftSettings: unoptimised)
+        name: name, dependencies: dependencies + ["TestSupport"], path: path, exclude: exclude,
+        swiftSettings: settings)
 }
 
 let argumentParser = Target.Dependency.product(
@@ -61,7 +70,9 @@ let package = Package(
         .executable(name: "holdfast-guard", targets: ["holdfast-guard"]),
     ],
     dependencies: [
-        .package(url: "https://github.com/apple/swift-argument-parser", from: "1.8.2"),
+        // One minor version, because the golden files record its help output.
+        .package(
+            url: "https://github.com/apple/swift-argument-parser", .upToNextMinor(from: "1.8.2")),
         .package(url: "https://github.com/apple/swift-log", from: "1.16.2"),
         .package(url: "https://github.com/apple/swift-nio", from: "2.101.2"),
         .package(url: "https://github.com/apple/swift-nio-ssl", from: "2.37.0"),
@@ -165,87 +176,68 @@ let package = Package(
         // Executables, thin.
         program("holdfast", ["HoldfastCommand"]),
         program("holdfastd", ["HoldfastCore", "HoldfastDaemon", argumentParser]),
+        // The guard is linked statically, so it has nothing to load when memory is short.
         program(
+            "holdfast-guard", ["HoldfastGuard", "HoldfastLinux"],
+            releaseLinkerFlags: ["-static-executable", "-Xlinker", "--gc-sections"]),
+        module(
+            "HoldfastPrograms", ["holdfast", "holdfastd", "holdfast-guard"], path: "units/Programs"),
+        tool(
             "holdfast-simulate",
             ["HoldfastCore", "HoldfastSimulation", "HoldfastExploration", argumentParser]),
-        // In release without any shared library: small, and nothing to load when memory is short.
-        .executableTarget(
-            name: "holdfast-guard", dependencies: ["HoldfastGuard", "HoldfastLinux"],
-            swiftSettings: settings,
-            linkerSettings: released([
-                "-static-executable", "-Xlinker", "--gc-sections", "-Xlinker", "-s",
-            ])),
 
-        // Tests, and the programs that they start.
-        .target(name: "TestSupport", path: "Tests/TestSupport", swiftSettings: unoptimised),
-        .target(
-            name: "GuardTestSupport",
-            dependencies: ["TestSupport", "HoldfastCore", "HoldfastGuardCore", "HoldfastLinux"],
-            path: "Tests/GuardSupport", swiftSettings: unoptimised),
+        // The everyday tests, and the tools that they start.
         tests("TidyTests", []),
         tests(
             "GoldenTests",
             [
-                "TestSupport", "HoldfastCore", "HoldfastJSON", "HoldfastPaxos", "HoldfastSessions",
+                "HoldfastCore", "HoldfastJSON", "HoldfastPaxos", "HoldfastSessions",
                 "HoldfastRecords", "HoldfastSequences", "HoldfastNode", "HoldfastSimulation",
                 "HoldfastGuardCore", "HoldfastGuard", "HoldfastLinux", "HoldfastStorage",
                 "HoldfastTrust", "HoldfastAPI", "HoldfastServer", "HoldfastDaemon", "CSQLite",
-                "holdfast", "holdfastd", "holdfast-guard",
             ]),
         tests("HoldfastCoreTests", ["HoldfastCore"]),
         tests("HoldfastJSONTests", ["HoldfastCore", "HoldfastJSON"]),
         tests("HoldfastPaxosTests", ["HoldfastCore", "HoldfastPaxos"]),
         tests("HoldfastSessionsTests", ["HoldfastCore", "HoldfastSessions"]),
-        tests("HoldfastRecordsTests", ["TestSupport", "HoldfastCore", "HoldfastRecords"]),
+        tests("HoldfastRecordsTests", ["HoldfastCore", "HoldfastRecords"]),
         tests(
             "HoldfastNodeTests",
             [
-                "TestSupport", "HoldfastCore", "HoldfastPaxos", "HoldfastSessions",
-                "HoldfastCalendar",
+                "HoldfastCore", "HoldfastPaxos", "HoldfastSessions", "HoldfastCalendar",
                 "HoldfastRecords", "HoldfastGuardCore", "HoldfastNode",
             ]),
         tests(
             "HoldfastSequencesTests", ["HoldfastCore", "HoldfastPaxos", "HoldfastSequences"]),
         tests(
-            "HoldfastCalendarTests", ["TestSupport", "HoldfastCalendar", "HoldfastCore"],
+            "HoldfastCalendarTests", ["HoldfastCalendar", "HoldfastCore"],
             exclude: ["Fixtures", "make-fixtures"]),
         tests("HoldfastGuardCoreTests", ["HoldfastGuardCore", "HoldfastCore"]),
         tests(
             "HoldfastGuardTests",
             [
-                "TestSupport", "GuardTestSupport", "HoldfastGuard", "HoldfastGuardCore",
-                "HoldfastLinux", "HoldfastCore",
-                "holdfast-guard", "holdfast-witness",
+                "HoldfastGuard", "HoldfastGuardCore", "HoldfastLinux", "HoldfastCore",
+                "GuardTestSupport",
             ]),
         tests(
             "HoldfastSpecTests",
             [
-                "TestSupport", "HoldfastSpec", "HoldfastCore", "HoldfastJSON", "HoldfastSessions",
+                "HoldfastSpec", "HoldfastCore", "HoldfastJSON", "HoldfastSessions",
                 "HoldfastRecords",
             ]),
-        .executableTarget(
-            name: "holdfast-planted",
-            dependencies: [
-                "HoldfastCore", "HoldfastPaxos", "HoldfastSessions", "HoldfastRecords",
-                "HoldfastGuardCore", "HoldfastNode",
-                "HoldfastSimulation", "HoldfastExploration",
-            ],
-            path: "Tests/Planted", swiftSettings: settings),
-        .executableTarget(
-            name: "holdfast-store-writer",
-            dependencies: ["HoldfastCore", "HoldfastPaxos", "HoldfastStorage"],
-            path: "Tests/StoreWriter", swiftSettings: settings),
+        tool(
+            "holdfast-store-writer", ["HoldfastCore", "HoldfastPaxos", "HoldfastStorage"],
+            path: "Tests/StoreWriter"),
         tests(
             "HoldfastStorageTests",
             [
-                "TestSupport", "HoldfastCore", "HoldfastPaxos", "HoldfastStorage", "CSQLite",
+                "HoldfastCore", "HoldfastPaxos", "HoldfastStorage", "CSQLite",
                 "holdfast-store-writer",
             ]),
         tests(
             "HoldfastDaemonTests",
             [
-                "TestSupport", "HoldfastCore", "HoldfastPaxos", "HoldfastSessions",
-                "HoldfastCalendar",
+                "HoldfastCore", "HoldfastPaxos", "HoldfastSessions", "HoldfastCalendar",
                 "HoldfastRecords", "HoldfastGuardCore", "HoldfastNode", "HoldfastLinux",
                 "HoldfastSpec",
                 "HoldfastStorage", "HoldfastJSON", "HoldfastAPI", "HoldfastServer",
@@ -255,79 +247,69 @@ let package = Package(
         tests(
             "HoldfastTransportTests",
             [
-                "TestSupport", "HoldfastCore", "HoldfastTrust", "HoldfastTransport", nioCore,
-                nioPosix, nioTLS, nioSSL,
+                "HoldfastCore", "HoldfastTrust", "HoldfastTransport", nioCore, nioPosix, nioTLS,
+                nioSSL,
             ]),
         tests("HoldfastTrustTests", ["HoldfastCore", "HoldfastTrust"]),
-        .target(
-            name: "HoldfastAPISupport",
-            dependencies: [
+        module(
+            "HoldfastAPISupport",
+            [
                 "HoldfastCore", "HoldfastRecords", "HoldfastSpec", "HoldfastAPI",
                 "HoldfastServer", "HoldfastCommand", nioCore, nioPosix,
-            ],
-            path: "Tests/APISupport", swiftSettings: unoptimised),
-        tests(
-            "EndToEndTests",
-            [
-                "HoldfastCore", "HoldfastJSON", "HoldfastHistory", "HoldfastRecords",
-                "HoldfastLinux", "HoldfastSpec", "HoldfastAPI", "Holdfast", "HoldfastCommand",
-                "holdfast",
-                "holdfastd", "holdfast-guard", "holdfast-witness", "holdfast-locker",
-                "example-migration",
-            ]),
+            ], path: "Tests/APISupport"),
         tests(
             "HoldfastAPITests",
             [
-                "TestSupport", "HoldfastCore", "HoldfastJSON", "HoldfastRecords", "HoldfastSpec",
+                "HoldfastCore", "HoldfastJSON", "HoldfastRecords", "HoldfastSpec",
                 "HoldfastAPI", "HoldfastServer", "Holdfast", "HoldfastAPISupport", nioCore,
                 nioPosix,
             ]),
         tests(
             "HoldfastTests",
             [
-                "TestSupport", "Holdfast", "HoldfastCore", "HoldfastRecords", "HoldfastAPI",
+                "Holdfast", "HoldfastCore", "HoldfastRecords", "HoldfastAPI",
                 "HoldfastAPISupport",
             ]),
         tests(
             "HoldfastCommandTests",
             [
-                "TestSupport", "HoldfastCore", "HoldfastJSON", "HoldfastRecords", "HoldfastSpec",
-                "HoldfastAPI",
+                "HoldfastCore", "HoldfastJSON", "HoldfastRecords", "HoldfastSpec", "HoldfastAPI",
                 "HoldfastCommand",
-                "HoldfastAPISupport", "holdfast", nioPosix,
+                "HoldfastAPISupport", nioPosix,
             ]),
-        .executableTarget(
-            name: "holdfast-witness", path: "Tests/Witness", swiftSettings: settings),
-        .executableTarget(
-            name: "holdfast-locker", dependencies: ["Holdfast"], path: "Tests/Locker",
-            swiftSettings: settings),
-        // Built here too, so that the tests can run it; it has a manifest of its own for whoever
-        // takes it as a beginning.
-        .executableTarget(
-            name: "example-migration", dependencies: ["Holdfast"],
-            path: "examples/migration/Sources/migration", swiftSettings: settings),
-        .executableTarget(
-            name: "holdfast-benchmark",
-            dependencies: [
-                "HoldfastCore", "HoldfastJSON", "HoldfastGuardCore", "HoldfastLinux",
-                "HoldfastSpec", "HoldfastAPI", "HoldfastCommand",
-            ],
-            path: "Tests/Benchmark", exclude: ["README.md"],
-            // Beside the tests it is only compiled.
-            swiftSettings: wantedTests == nil ? settings : unoptimised),
+        tool("holdfast-witness", path: "Tests/Witness"),
+        module("TestSupport", path: "Tests/TestSupport"),
+        module(
+            "GuardTestSupport",
+            ["TestSupport", "HoldfastCore", "HoldfastGuardCore", "HoldfastLinux"],
+            path: "Tests/GuardSupport"),
+        module(
+            "ClusterHarness",
+            [
+                "HoldfastCore", "HoldfastJSON", "HoldfastLinux", "HoldfastSpec", "HoldfastAPI",
+                "HoldfastCommand", "TestSupport",
+            ], path: "Tests/ClusterHarness"),
+        tests("SmokeTests", ["ClusterHarness", "HoldfastCore", "HoldfastAPI"]),
     ]
 )
 
-// Targets that only the release gate builds.
+// `Tests/gate` sets this variable. It adds the targets of the release gate and changes no others.
 if Context.environment["HOLDFAST_GATE"] != nil {
     package.targets += [
-        .testTarget(
-            name: "GuardGateTests",
-            dependencies: [
-                "TestSupport", "GuardTestSupport", "HoldfastCore", "HoldfastGuardCore",
-                "HoldfastGuard", "HoldfastLinux", "holdfast-guard",
-            ],
-            path: "Tests/Gate/GuardTests", swiftSettings: unoptimised),
+        tests(
+            "EndToEndTests",
+            [
+                "HoldfastCore", "HoldfastJSON", "HoldfastHistory", "HoldfastRecords",
+                "HoldfastLinux", "HoldfastSpec", "HoldfastAPI", "Holdfast", "HoldfastCommand",
+                "ClusterHarness",
+            ], path: "Tests/Gate/EndToEndTests"),
+        tests(
+            "GuardGateTests",
+            [
+                "GuardTestSupport", "HoldfastCore", "HoldfastGuardCore", "HoldfastGuard",
+                "HoldfastLinux",
+            ], path: "Tests/Gate/GuardTests"),
+        // It shares the optimised modules of the package, but Swift Testing has no static library.
         .executableTarget(
             name: "holdfast-slow-tests",
             dependencies: [
@@ -335,31 +317,18 @@ if Context.environment["HOLDFAST_GATE"] != nil {
                 "HoldfastGuardCore", "HoldfastHistory", "HoldfastNode", "HoldfastSequences",
                 "HoldfastSimulation", "HoldfastExploration",
             ],
-            path: "Tests/Gate/SlowTests", swiftSettings: unoptimised)
-    ]
-}
-
-if let wantedTests, wantedTests != "all" {
-    let wanted = Set(wantedTests.split(separator: ",").map(String.init))
-    package.targets.removeAll { $0.type == .test && !wanted.contains($0.name) }
-}
-
-// Only Tests/mutants has a use for it, in a build of its own.
-if wantedTests != "none" { package.targets.removeAll { $0.name == "holdfast-planted" } }
-
-// The three programs in one build: `--product` takes one, and each build ends with an idle processor.
-if Context.environment["HOLDFAST_ONLY_PROGRAMS"] != nil {
-    var needed: Set = ["holdfast", "holdfastd", "holdfast-guard"]
-    // A target stands below those that it needs.
-    for target in package.targets.reversed() where needed.contains(target.name) {
-        for case .byNameItem(let name, _) in target.dependencies { needed.insert(name) }
-    }
-    package.targets.removeAll { !needed.contains($0.name) }
-}
-
-// Built alone, with flags of its own, by Tests/fuzz.
-if Context.environment["HOLDFAST_FUZZ"] != nil {
-    package.targets.append(
+            path: "Tests/Gate/SlowTests",
+            swiftSettings: settings + [.unsafeFlags(["-Onone", "-no-static-stdlib"])],
+            linkerSettings: [.unsafeFlags(["-no-static-stdlib"])]),
+        tool("holdfast-locker", ["Holdfast"], path: "Tests/Locker"),
+        // The example has its own manifest for users. This target lets the tests run it.
+        tool("example-migration", ["Holdfast"], path: "examples/migration/Sources/migration"),
+        tool(
+            "holdfast-planted",
+            [
+                "HoldfastCore", "HoldfastPaxos", "HoldfastSessions", "HoldfastRecords",
+                "HoldfastGuardCore", "HoldfastNode", "HoldfastSimulation", "HoldfastExploration",
+            ], path: "Tests/Planted"),
         .executableTarget(
             name: "holdfast-fuzz",
             dependencies: [
@@ -368,5 +337,13 @@ if Context.environment["HOLDFAST_FUZZ"] != nil {
                 "HoldfastSpec", "HoldfastCalendar", "HoldfastTrust", "HoldfastAPI",
                 "HoldfastServer", nioCore,
             ],
-            path: "Tests/Fuzz", exclude: ["Found"], swiftSettings: settings))
+            path: "Tests/Fuzz", exclude: ["Found", "Borrowed/README.md"], swiftSettings: settings,
+            linkerSettings: [.unsafeFlags(["-sanitize=fuzzer", "-use-ld=lld"])]),
+        tool(
+            "holdfast-benchmark",
+            [
+                "HoldfastCore", "HoldfastJSON", "HoldfastGuardCore", "HoldfastLinux",
+                "HoldfastSpec", "HoldfastAPI", "HoldfastCommand",
+            ], path: "Tests/Benchmark", exclude: ["README.md"]),
+    ]
 }

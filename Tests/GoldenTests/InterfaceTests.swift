@@ -44,7 +44,7 @@ struct InterfaceTests {
 
     private static func output(of words: [String]) throws -> String {
         let output = try ProgramOutput(
-            Programs.directory + "/" + words[0], Array(words.dropFirst()))
+            ProgramDirectory.underTest + "/" + words[0], Array(words.dropFirst()))
         try #require(output.status == 0, "\(words.joined(separator: " ")): \(output.text)")
         return output.text
     }

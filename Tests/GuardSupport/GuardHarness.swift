@@ -60,7 +60,7 @@ package final class GuardHarness: Sendable {
         return UInt64(limit.rlim_cur)
     }
 
-    package static let executable = Programs.directory + "/holdfast-guard"
+    package static let executable = ProgramDirectory.underTest + "/holdfast-guard"
 
     package static func makeDirectory() throws -> String {
         let path = "/tmp/hf-guard-\(getpid())x\(UInt32.random(in: 0...UInt32.max))"

@@ -10,7 +10,7 @@ struct Command {
     var status: Int32
 
     /// The directory of the programs under test.
-    static var folder: String { Programs.directory }
+    static var folder: String { ProgramDirectory.underTest }
 
     /// Runs `holdfast` to its end; ends it itself after a minute.
     static func holdfast(

@@ -36,7 +36,7 @@ struct ProcessFactsTests {
     @Test("a process whose first thread has ended is alive as long as another one is")
     func headless() throws {
         let process = Process()
-        process.executableURL = URL(filePath: Programs.buildDirectory + "/holdfast-witness")
+        process.executableURL = URL(filePath: ProgramDirectory.build + "/holdfast-witness")
         process.arguments = ["/dev/null", "--headless"]
         let mark = RunMark(name: "headless", incarnation: 7)
         let text = mark.text(launch: 3).split(separator: "=", maxSplits: 1).map(String.init)

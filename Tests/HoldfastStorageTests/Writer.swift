@@ -9,7 +9,7 @@ final class Writer {
     private let input = Pipe()
 
     init(_ arguments: [String]) throws {
-        self.child.executableURL = URL(filePath: Programs.buildDirectory + "/holdfast-store-writer")
+        self.child.executableURL = URL(filePath: ProgramDirectory.build + "/holdfast-store-writer")
         self.child.arguments = arguments
         self.child.standardOutput = self.output
         self.child.standardError = self.errors

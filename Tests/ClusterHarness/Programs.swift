@@ -1,0 +1,56 @@
+import Glibc
+
+/// The programs under test, and the helper programs and examples that tests run.
+///
+/// `HOLDFAST_PROGRAMS` names a directory with the three shipped programs. By default they come from
+/// the build that contains the tests. Everything is copied to a temporary directory, because the
+/// agent's user and the jobs' user may have no access to the checkout or the toolchain.
+enum Programs {
+    static var agent: String { self.folder + "/holdfastd" }
+    static var guardProgram: String { self.folder + "/holdfast-guard" }
+    static var command: String { self.folder + "/holdfast" }
+    static var locker: String { self.folder + "/holdfast-locker" }
+    static var migration: String { self.folder + "/example-migration" }
+    static var witness: String { self.folder + "/holdfast-witness" }
+    /// A server and client for the tests of ports.
+    static var peer: String { self.folder + "/peer" }
+    static var examples: String { self.folder + "/examples" }
+
+    /// Throws the error that occurred while the programs were copied, if any.
+    static func requireInstalled() throws { _ = try Self.installation.get() }
+
+    private static var folder: String { (try? Self.installation.get().path) ?? "/nonexistent" }
+
+    private static let installation: Result<Scratch, any Error> = Result {
+        let scratch = try Scratch()
+        let repository = "/" + #filePath.split(separator: "/").dropLast(3).joined(separator: "/")
+        // Another process makes the copies. A file that this process has open for writing could
+        // leak into a concurrently started child, and executing it would then fail with ETXTBSY.
+        let log = scratch.path + "/install.log"
+        let installer = try ChildProcess(
+            ["/bin/sh", "-ec", Self.script, "sh", "\(getpid())", repository, scratch.path],
+            output: log,
+            environment: getenv("HOLDFAST_PROGRAMS").map { ["shipped=\(String(cString: $0))"] }
+                ?? [])
+        guard installer.waitForEnd(120) == .exited(0) else {
+            throw Trouble("cannot copy the programs under test: \(TestFile.read(log))")
+        }
+        atexit { try? Programs.installation.get().remove() }
+        return scratch
+    }
+
+    /// The arguments are the test process, the repository and the destination.
+    ///
+    /// Unoptimised programs find the copies of the Swift runtime through `$ORIGIN`.
+    private static let script = """
+        build=$(dirname "$(readlink "/proc/$1/exe")")
+        for name in holdfast holdfastd holdfast-guard; do install "${shipped:-$build}/$name" "$3"; done
+        for name in holdfast-witness holdfast-locker example-migration; do
+            [ ! -e "$build/$name" ] || install "$build/$name" "$3"
+        done
+        ldd "$3"/holdfast* | awk '$3 ~ /swift/ { print $3 }' | sort -u | xargs install -t "$3"
+        install "$2/Tests/peer" "$3"
+        tar -C "$2" --exclude=.build -c examples | tar -C "$3" -x --no-same-owner
+        chmod -R a+rX "$3"
+        """
+}

@@ -1,0 +1,86 @@
+import Foundation
+import HoldfastAPI
+import HoldfastCore
+import Testing
+
+@testable import ClusterHarness
+
+extension EndToEndTests {
+    @Suite("From a failure to its cause")
+    struct FailureTests {
+        @Test(
+            "A job fails on two hosts and runs on the third: one message, and one command for all its output",
+            .timeLimit(.minutes(4)))
+        func threeHosts() throws {
+            try Cluster.runFormed { cluster in
+                let (first, mail) = (cluster.hosts[0], cluster.scratch.path + "/mail")
+                func holdfast(_ line: String, at host: Int = 0) throws -> CommandRun {
+                    try CommandRun.of(
+                        line.split(separator: " ").map(String.init),
+                        socket: cluster.hosts[host].socket,
+                        cluster.scratch)
+                }
+                for host in cluster.hosts {
+                    try cluster.apply(
+                        """
+                          web:
+                            shell: echo on $HOLDFAST_HOST; [ $HOLDFAST_HOST = h3 ] && exec sleep 999; exit 3
+                            hosts: {require: {host: \(host.name)}}
+                            restart: never
+                            on_failure: '{ echo "id $HOLDFAST_ALARM_ID"; cat; } >> \(mail)'
+                        """)
+                    try Instant.wait(30, until: "its output on \(host.name)") {
+                        try holdfast("logs web").output.contains("on \(host.name)\n")
+                    }
+                    try cluster.wait("web", for: host.name == "h3" ? .running : .finished)
+                    try Instant.wait(60, until: "the message") {
+                        TestFile.read(mail).contains("--run")
+                    }
+                }
+                let lines = try holdfast("logs web", at: 1).output.split(separator: "\n")
+                try #require(lines.count == 6, "\(lines)")
+                #expect([lines[1], lines[3], lines[5]] == ["on h1", "on h2", "on h3"])
+                #expect(
+                    lines[2].contains(" on h2 from ") && lines[2].hasSuffix("failed: exited 3 <=="))
+                #expect(try holdfast("logs web -q --run failed").output == "on h2\n")
+                #expect(try holdfast("logs w* -q --host h3 --since 1h").output == "web | on h3\n")
+                #expect(
+                    try holdfast("logs web -q -t -n 1").output.contains(
+                        /^\d\d:\d\d:\d\d \w+  on h3/))
+                #expect(try holdfast("logs web --at 2020-01-01").status == 3)
+                #expect(try holdfast("logs wep").output.contains("did you mean 'web'?"))
+
+                let message = TestFile.read(mail)
+                #expect(Set(message.matches(of: /id \S+/).map(\.0)).count == 1, "\(message)")
+                #expect(message.contains("web: it exited 3") && message.contains("    on h1\n"))
+                let advice = try #require(message.firstMatch(of: /holdfast (logs .*)/)?.1)
+                #expect(try holdfast("\(advice) -q", at: 2).output == "on h1\n")
+
+                // The next morning.
+                Instant.pause(4)
+                for host in cluster.hosts {
+                    host.killAgent()
+                    try host.startAgent()
+                    try cluster.waitUntilServing()
+                }
+                #expect(
+                    try holdfast("history web").output.ranges(of: "failed: exited 3").count == 2)
+                let events = try holdfast("events web --since 8h").output
+                // Each once: what an agent reads at its start doesn't happen again.
+                let hosts = events.matches(of: /(h\d) +web exited with 3/).map(\.1)
+                #expect(hosts == ["h1", "h2"], "\(events)")
+                // The new agent of h3 may serve by h2 alone, with no connection to h1 yet.
+                try cluster.waitUntilAllAnswer()
+                cluster.hosts[1].kill()
+                let rest = try holdfast("logs web -q")
+                #expect(rest.status == 69 && rest.output.contains("h2 does not answer"))
+                #expect(rest.output.contains("on h1\non h3\n"))
+
+                // The past of a job that was deleted is not that of the next one.
+                _ = try first.api.delete(Key("web"))
+                try cluster.apply("  web: {command: [/bin/true], start: on-demand}\n")
+                #expect(try holdfast("history web").output.hasPrefix("no run of 'web'"))
+            }
+        }
+    }
+}

@@ -1,0 +1,194 @@
+import Glibc
+import Holdfast
+import HoldfastAPI
+import Testing
+
+@testable import ClusterHarness
+
+extension EndToEndTests {
+    /// The library against three hosts.
+    @Suite("Library")
+    struct LibraryTests {
+        private static func clients(_ cluster: Cluster) -> [HoldfastClient] {
+            cluster.hosts.map { HoldfastClient(socket: $0.socket) }
+        }
+
+        private static func waitForValue(
+            of key: String, _ holdfast: HoldfastClient
+        ) async throws {
+            for _ in 0..<2000 {
+                if try await holdfast.get(key) != nil { return }
+                try await Task.sleep(for: .milliseconds(10))
+            }
+            throw Trouble("nobody put '\(key)'")
+        }
+
+        @Test(
+            "the example: of three copies one migrates, and after its death the next goes on",
+            .timeLimit(.minutes(3)))
+        func example() async throws {
+            try await Cluster.runFormed(waiting: { cluster in
+                let holdfast = Self.clients(cluster)[0]
+                func start(_ number: Int) throws -> LibraryProgram {
+                    try LibraryProgram(
+                        [Programs.migration, "worker-\(number)"],
+                        at: cluster.hosts[number % 3], cluster)
+                }
+                let programs = try (1...3).map(start)
+                for program in programs {
+                    try #require(try program.end() == .exited(0), "\(program.output)")
+                }
+                let outputs = programs.map(\.lines).sorted { $0.count > $1.count }
+                let token = outputs[0][0].split(separator: " ").last ?? ""
+                #expect(
+                    outputs == [
+                        (1...3).map { "migrated to version \($0) under token \(token)" },
+                        ["version 3: nothing to do"], ["version 3: nothing to do"],
+                    ])
+                try Instant.wait(15, until: "all workers to be forgotten") {
+                    let workers = KeyRange(prefix: "example/workers/", limit: 1)
+                    return try cluster.hosts[0].api.entries(in: .usual, workers).entries.isEmpty
+                }
+
+                // The steps take half a second: one that was through before it was killed leaves
+                // nothing to go on with, and is followed by another.
+                var version: String?
+                for _ in 0..<20 where version == nil || version == "3" {
+                    try await holdfast.delete("example/schema")
+                    let first = try start(1)
+                    try await Self.waitForValue(of: "example/schema", holdfast)
+                    first.process.kill()
+                    version = try await holdfast.get("example/schema")?.text
+                }
+                let second = try start(2)
+                try #require(try second.end() == .exited(0), "\(second.output)")
+                #expect(second.lines.last?.hasPrefix("migrated to version 3 under token ") == true)
+                #expect(!second.output.contains("version 1 "))
+                #expect(try await holdfast.get("example/schema")?.text == "3")
+            })
+        }
+
+        @Test(
+            "values are put, compared, swapped, watched and deleted, the same from every host",
+            .timeLimit(.minutes(3)))
+        func entries() async throws {
+            try await Cluster.runFormed(waiting: { cluster in
+                let clients = Self.clients(cluster)
+                let changes = try await clients[1].watch("k", in: "b")
+                let first = try await clients[0].put("k", "one", in: "b")
+                try #require(first.won)
+                let late = try await clients[2].put("k", "two", in: "b")
+                #expect(!late.won && late.entry?.text == "one")
+                let token = try #require(late.entry?.token)
+                // The host of the watcher could hear of the next value first, and miss this one.
+                for _ in 0..<2000 {
+                    if try await clients[1].getStale("k", in: "b") != nil { break }
+                    try await Task.sleep(for: .milliseconds(10))
+                }
+                // Of a hundred that swap from the same value, one wins.
+                let wins = try await withThrowingTaskGroup(of: Bool.self) { group in
+                    for number in 0..<100 {
+                        let client = clients[number % 3]
+                        group.addTask {
+                            try await client.put(
+                                "k", [UInt8(number)], in: "b", over: .token(token)
+                            ).won
+                        }
+                    }
+                    return try await group.reduce(into: 0) { $0 += $1 ? 1 : 0 }
+                }
+                try #require(wins == 1)
+                let values = try await [
+                    clients[0].get("k", in: "b")?.value, clients[1].get("k", in: "b")?.value,
+                    clients[2].get("k", in: "b")?.value,
+                ]
+                #expect(Set(values).count == 1)
+                #expect(try await clients[1].delete("k", in: "b").won)
+                #expect(try await clients[2].get("k", in: "b") == nil)
+
+                var seen: [Holdfast.EntryChange] = []
+                for try await change in changes {
+                    seen.append(change)
+                    if change.kind == .deleted { break }
+                }
+                #expect(seen.first?.text == "one")
+                #expect(seen.map(\.version) == [1, 2, 3])
+                #expect(seen.map(\.value) == [Array("one".utf8), values[0], nil])
+                #expect(seen.allSatisfy { $0.missedCount == 0 && $0.bucket == "b" })
+                let again = try await clients[1].watch("k", in: "b", since: seen[0].index)
+                var iterator = again.makeAsyncIterator()
+                #expect(try await iterator.next() == seen[1])
+            })
+        }
+
+        @Test(
+            "without a quorum nothing is known to be chosen, and that is said; a retry outlasts it",
+            .timeLimit(.minutes(3)))
+        func noQuorum() async throws {
+            try await Cluster.runFormed(waiting: { cluster in
+                let holdfast = Self.clients(cluster)[0]
+                try await holdfast.put("k", "v")
+                for host in cluster.hosts.dropFirst() { host.kill() }
+                try Instant.wait(10, until: "the loss to be noticed") {
+                    try !cluster.hosts[0].api.status().quorum.ok
+                }
+                #expect(try await holdfast.status().hasQuorum == false)
+                let put = await #expect(throws: HoldfastError.self) {
+                    try await holdfast.put("k", "w", over: .always)
+                }
+                // It may have gone to the acceptor of this host, which nobody can take back.
+                let isUnknown = put?.outcome == .unknown
+                #expect(put?.code == (isUnknown ? .outcomeUnknown : .unavailable))
+                let get = await #expect(throws: HoldfastError.self) { try await holdfast.get("k") }
+                #expect(get?.code == .unavailable)
+                #expect(try await holdfast.getStale("k")?.text == "v")
+                async let retried = holdfast.put(
+                    "k", "x", over: .always, quorum: .retried(for: .seconds(30)))
+                for host in cluster.hosts.dropFirst() { try host.start() }
+                #expect(try await retried.won)
+                #expect(try await holdfast.get("k")?.text == "x")
+            })
+        }
+
+        @Test(
+            "a job runs once, is found from every host, and its events are told",
+            .timeLimit(.minutes(3)))
+        func jobs() async throws {
+            try await Cluster.runFormed(waiting: { cluster in
+                let clients = Self.clients(cluster)
+                let events = try await clients[2].events()
+                let job = Job(
+                    command: ["/bin/sleep", "1000"], requiredLabels: ["zone": "z2"],
+                    stopGrace: .milliseconds(100))
+                let places = try await withThrowingTaskGroup(of: KeyStatus.Place?.self) { group in
+                    for client in clients + clients {
+                        group.addTask { try await client.run("job", job).place }
+                    }
+                    return try await group.reduce(into: Set()) { $0.insert($1) }
+                }
+                let place = try #require(places.first ?? nil)
+                #expect(places.count == 1)
+                #expect(place.host == "h2" && ProcessTable.isAlive(place.processID))
+                for client in clients {
+                    let status = try await client.whereis("job", wait: .seconds(5))
+                    #expect(status.place == place && status.state == .running)
+                }
+                for try await event in events where event.key == "job" && event.kind == "started" {
+                    #expect(event.host == "h2")
+                    break
+                }
+                #expect(try await clients[0].stop("job").place == nil)
+                #expect(!ProcessTable.isAlive(place.processID))
+                try await clients[1].undeclare("job")
+                let failure = await #expect(throws: HoldfastError.self) {
+                    try await clients[2].whereis("job")
+                }
+                #expect(failure?.code == .notFound)
+                // Started by the first who asks for it.
+                let lazy = Job(command: ["/bin/sleep", "1000"], startsOnDemand: true)
+                #expect(try await clients[0].run("lazy", lazy, wait: nil).key == "lazy")
+                #expect(try await clients[1].whereis("lazy").place != nil)
+            })
+        }
+    }
+}

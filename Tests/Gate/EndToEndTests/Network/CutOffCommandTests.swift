@@ -1,0 +1,158 @@
+import Dispatch
+import Glibc
+import HoldfastAPI
+import TestSupport
+import Testing
+
+@testable import ClusterHarness
+
+extension EndToEndTests.NetworkTests {
+    /// What an operator is told who happens to sit at the host that is cut off.
+    @Suite("Commands on a host that is cut off")
+    struct CutOffCommandTests {
+        typealias All = EndToEndTests.NetworkTests
+
+        struct Command: Sendable {
+            let words: [String]
+            let status: Int32
+            /// A part of what it prints.
+            let says: String
+        }
+
+        static func commands(_ file: String) -> [Command] {
+            let summary = "no quorum: 1 of 3; 2 jobs paused, 1 ended; resumes by itself"
+            let noQuorum = "; no quorum: 1 of 3 hosts answer; "
+            let nothing = "bring hosts back or wait; nothing was changed"
+            return [
+                Command(words: ["status"], status: 69, says: summary + "\n"),
+                Command(words: ["status"], status: 69, says: "\nmissing      h2 not heard for "),
+                Command(words: ["status"], status: 69, says: " needed; lost "),
+                Command(
+                    words: ["status", "--json"], status: 69,
+                    says: "\"summary\" : \"\(summary)\""),
+                Command(words: ["hosts"], status: 0, says: "silent"),
+                Command(
+                    words: ["ps"], status: 0, says: "this host has no quorum; resumes by itself"),
+                Command(
+                    words: ["ps"], status: 0,
+                    says: "ended without a quorum; runs again by itself when there is one"),
+                Command(words: ["ps"], status: 0, says: "h2 has not been heard of for "),
+                Command(
+                    words: ["whereis", "web"], status: 69,
+                    says: "cannot tell where 'web' is\(noQuorum)wait, or see with --stale"),
+                Command(
+                    words: ["whereis", "web", "--wait", "30s"], status: 69,
+                    says: "cannot tell where 'web' is\(noQuorum)"),
+                Command(
+                    words: ["whereis", "web", "--stale"], status: 3,
+                    says: "it is paused on h1: this host has no quorum"),
+                Command(
+                    words: ["whereis", "away", "--stale"], status: 69,
+                    says: "it was last on h2: h2 has not been heard of for "),
+                Command(
+                    words: ["whereis", "brief", "--stale"], status: 3,
+                    says: "it is waiting on h1: ended without a quorum"),
+                Command(
+                    words: ["whereis", "lazy"], status: 69,
+                    says: "cannot tell where 'lazy' is\(noQuorum)"),
+                Command(
+                    words: ["start", "lazy"], status: 69,
+                    says: "cannot start 'lazy'\(noQuorum)\(nothing)"),
+                Command(
+                    words: ["stop", "mail"], status: 69,
+                    says: "cannot stop 'mail'\(noQuorum)\(nothing)"),
+                Command(
+                    words: ["restart", "mail"], status: 69,
+                    says: "cannot restart 'mail'\(noQuorum)\(nothing)"),
+                Command(
+                    words: ["delete", "lazy"], status: 69,
+                    says: "cannot delete 'lazy'\(noQuorum)\(nothing)"),
+                Command(
+                    words: ["run", "new", "--", "/bin/true"], status: 69,
+                    says: "cannot run 'new'\(noQuorum)\(nothing)"),
+                Command(
+                    words: ["audit"], status: 69,
+                    says: "cannot audit the schedules\(noQuorum)wait until there is a quorum"),
+                Command(
+                    words: ["history", "yearly"], status: 69,
+                    says: "cannot tell the history of 'yearly'\(noQuorum)"),
+                Command(
+                    words: ["why", "yearly", "--at", "2030-01-01"], status: 69,
+                    says: "cannot say what became of a tick of 'yearly'\(noQuorum)"),
+                Command(
+                    words: ["next", "yearly"], status: 69,
+                    says: "cannot list the next ticks of 'yearly'\(noQuorum)"),
+                Command(words: ["timers"], status: 0, says: "0 3 1 1 *"),
+                Command(
+                    words: ["run-now", "yearly"], status: 69,
+                    says: "cannot run 'yearly'\(noQuorum)\(nothing)"),
+                Command(
+                    words: ["pause", "yearly"], status: 69,
+                    says: "cannot pause 'yearly'\(noQuorum)\(nothing)"),
+                Command(
+                    words: ["apply", file], status: 69,
+                    says: "cannot declare any of the 2 jobs\(noQuorum)\(nothing)"),
+            ]
+        }
+
+        @Test(
+            "Every command says that there is no quorum, by its exit status too, and none keeps its user waiting",
+            .timeLimit(.minutes(3)))
+        func commands() throws {
+            // The deadline of the other tests, but more time to kill a job before the kernel kills
+            // the guard (G4): a host without a guard says other things.
+            let lease = ["heartbeat: 416ms", "soft: 1500ms", "fence: 1750ms", "wake_up: 800ms"]
+            let options = Cluster.Options(term: 5, lease: lease, isNetworked: true)
+            try Cluster.runFormed(options) { cluster in
+                let (host, scratch) = (cluster.hosts[0], cluster.scratch)
+                try cluster.apply(
+                    """
+                      lazy: {command: [sleep, '1000'], start: on-demand}
+                      yearly: {command: [id], schedule: {cron: "0 3 1 1 *"}}
+                      away: {command: [sleep, '1000'], hosts: {require: {host: h2}}}
+                    """)
+                _ = try cluster.waitUntilRunning("away")
+                var jobs = try WitnessedJobs(cluster, ["web", "mail"], on: host)
+                var brief = try WitnessedJobs(
+                    cluster, ["brief"], on: host, ["on_quorum_loss: kill"])
+                let file = scratch.path + "/jobs.yaml"
+                try TestFile.write(
+                    "version: 1\njobs: {a: {command: [id]}, b: {command: [id]}}\n", to: file)
+                try cluster.network.isolate([host.name])
+                _ = try All.waitForSummary(
+                    "no quorum: 1 of 3; 2 jobs paused, 1 ended; resumes by itself", at: host)
+                // Until the term is over.
+                Instant.pause(cluster.term - 1.5)
+
+                let commands = Self.commands(file)
+                let socket = host.socket
+                // A few at a time: more of them would wait for a processor, and not for the host.
+                let turns = DispatchSemaphore(value: 4)
+                let timing = TimeLimit()
+                let runs = Crowd(commands.count) { number in
+                    turns.wait()
+                    defer { turns.signal() }
+                    return try? CommandRun.of(
+                        commands[number].words, socket: socket, scratch, limit: 20)
+                }.join()
+                for (command, run) in zip(commands, runs) {
+                    let run = try #require(run, "\(command.words) hangs")
+                    #expect(run.status == command.status, "\(command.words): \(run.output)")
+                    #expect(run.output.contains(command.says), "\(command.words): \(run.output)")
+                    timing.expect(run.seconds, below: 4, "\(command.words)")
+                }
+                let slowest = runs.compactMap { $0?.seconds }.max() ?? 0
+                Figure.tell("slowest command of \(commands.count), cut off", slowest)
+
+                try cluster.network.heal()
+                try All.waitUntilWhole(cluster)
+                for key in ["lazy", "a", "b", "new"] {
+                    let now = try? cluster.whereis(key, at: cluster.hosts[1])
+                    #expect(now == nil || now?.state == .stopped, "\(key)")
+                }
+                try jobs.look()
+                try brief.look()
+            }
+        }
+    }
+}

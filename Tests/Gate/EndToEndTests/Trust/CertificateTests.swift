@@ -1,0 +1,76 @@
+import Foundation
+import HoldfastAPI
+import Testing
+
+@testable import ClusterHarness
+
+extension EndToEndTests {
+    @Suite("Clients with certificates")
+    struct CertificateTests {
+        @Test("Each may do what its role says, and all others nothing", .timeLimit(.minutes(3)))
+        func roles() throws {
+            try Cluster.run(Cluster.Options(size: 1)) { cluster in
+                let (host, port) = (cluster.hosts[0], try FreePorts.take(1)[0])
+                let make = Programs.examples + "/certificates/make"
+                let made = try cluster.shell(
+                    """
+                    \(make) api IP:127.0.0.1 && for name in anna ci board eve; do \(make) $name; done &&
+                    chown -R \(Account.agent.name): api && chmod 644 ca.pem &&
+                    mkdir other && cd other && \(make) anna && \(make) ci && cp ../ca.pem anna
+                    """)
+                try #require(made.status == 0, "\(made.output)")
+                let api = """
+                    access: {others: everything}
+                    api: {listen: "127.0.0.1:\(port)", certificate: ../api/cert.pem, key: ../api/key.pem,
+                      authority: ../ca.pem, roles: {anna: administer, ci: operate, board: look}}
+                    """
+                try TestFile.write(cluster.configuration(of: host, more: api), to: host.file)
+                try cluster.start()
+                let trials: [(String, String, Int32, String)] = [
+                    ("ci", "run web --directory / -- sh -c 'echo secret; sleep 99'", 0, "h1"),
+                    ("ci", "kv put a b", 0, "b"), ("ci", "invite", 77, "but not the cluster"),
+                    ("anna", "invite", 0, "hf1-"), ("anna", "logs web", 0, "secret"),
+                    ("anna", "lock a -- true", 64, "as long as a process there"),
+                    ("board", "events", 0, "ci from 127.0.0.1 asked: run web"),
+                    ("board", "stop web", 77, "'board' may look but not change"),
+                    ("board", "logs web", 77, "only the state"),
+                    ("board", "kv get a", 77, "only the state"),
+                    ("eve", "ps", 77, "'eve' may not look"),
+                    ("other/anna", "stop web", 77, "doesn't vouch for cert.pem"),
+                    ("other/ci", "ps", 77, "ca.pem doesn't vouch"),
+                    ("api", "ps", 77, "not for clients"),
+                    ("nobody", "ps", 78, "nobody/ca.pem"),
+                ]
+                let address = "https://127.0.0.1:\(port)"
+                for (who, command, status, words) in trials {
+                    if words == "secret" { try cluster.until("holdfast logs web | grep secret") }
+                    let run = try cluster.shell(
+                        "HOLDFAST_CERTIFICATES=\(who) HOLDFAST_ADDRESS=\(address) holdfast \(command)"
+                    )
+                    #expect(
+                        run.status == status && run.output.contains(words),
+                        "\(who), \(command): \(run)")
+                }
+                func answer(_ options: String, _ header: String = "X: y") throws -> String {
+                    try cluster.shell(
+                        "printf 'GET /v1/status HTTP/1.0\\r\\n\(header)\\r\\n\\r\\n' | "
+                            + "openssl s_client -quiet -connect 127.0.0.1:\(port) \(options)"
+                    ).output
+                }
+                let anna = "-cert anna/cert.pem -key anna/key.pem"
+                #expect(try answer(anna).contains("200 OK"))
+                #expect(try answer(anna, "Origin: https://evil.example").contains("403 Forbidden"))
+                #expect(
+                    try !answer("").contains("HTTP/")
+                        && !answer("\(anna) -tls1_2").contains("HTTP/"))
+                #expect(try cluster.whereis("web", at: host).state == .running)
+
+                unlink(cluster.scratch.path + "/api/key.pem")
+                host.killAgent()
+                try host.startAgent()
+                try cluster.waitUntilServing()
+                #expect(try host.api.status().warnings.contains { $0.contains("api/key.pem") })
+            }
+        }
+    }
+}

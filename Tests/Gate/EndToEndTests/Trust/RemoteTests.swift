@@ -1,0 +1,79 @@
+import Glibc
+import Testing
+
+@testable import ClusterHarness
+
+extension EndToEndTests {
+    /// Commands on another machine than the agent's.
+    @Suite("From afar", .enabled(if: Privilege.isRoot))
+    struct RemoteTests {
+        /// Unpacks Debian's server, which must not be installed for a test: it would begin to listen.
+        private static let script = """
+            get() { apt-get download openssh-server libwrap0 >/dev/null 2>&1; }
+            cd "$1" && chmod 755 . && mkdir -p /run/sshd keys &&
+            command -v ssh ssh-keygen >/dev/null && { get || { apt-get update -qq && get; }; } || {
+              echo 'cannot download openssh-server, or the ssh client is not installed'
+              exit 1
+            }
+            for package in *.deb; do dpkg -x "$package" .; done &&
+            { id sshd || useradd -r -M -d /run/sshd -s /usr/sbin/nologin sshd; } >/dev/null 2>&1 &&
+            ssh-keygen -q -t ed25519 -N '' -f keys/host && ssh-keygen -q -t ed25519 -N '' -f keys/user &&
+            printf '%s\\n' "Port $2" 'ListenAddress 127.0.0.1' "HostKey $1/keys/host" 'PidFile none' \
+              "AuthorizedKeysFile $1/keys/user.pub" 'StrictModes no' >configuration &&
+            printf '%s\\n' '#!/bin/sh' "exec /usr/bin/ssh -i $1/keys/user -o LogLevel=ERROR \
+              -o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null \\"\\$@\\"" >keys/ssh &&
+            chmod 755 keys/ssh &&
+            export LD_LIBRARY_PATH="$(dirname "$(find "$1" -name 'libwrap.so.0')")" &&
+            exec "$1/usr/sbin/sshd" -r -D -e -f configuration
+            """
+
+        @Test(
+            "HOLDFAST_ADDRESS is reached by ssh: commands work, locks are refused, and nothing is left",
+            .timeLimit(.minutes(3)))
+        func commands() throws {
+            try Cluster.runFormed(Cluster.Options(size: 1)) { cluster in
+                let host = cluster.hosts[0]
+                let folder = cluster.scratch.path + "/ssh"
+                mkdir(folder, 0o755)
+                let port = try FreePorts.take(1)[0]
+                let log = cluster.scratch.path + "/sshd.log"
+                let server = try ChildProcess(
+                    ["/bin/sh", "-c", Self.script, "sh", folder, "\(port)"], output: log)
+                defer { server.kill() }
+                try Instant.wait(90, until: "sshd to listen") {
+                    try #require(server.isAlive, "\(TestFile.read(log))")
+                    return TestFile.read(log).contains("Server listening")
+                }
+                func run(_ words: [String], at port: UInt16 = port) throws -> CommandRun {
+                    let output = cluster.scratch.path + "/remote.\(UInt64.random(in: 0...1 << 60))"
+                    let address = "ssh://root@127.0.0.1:\(port)\(host.socket)"
+                    let start = Instant.now()
+                    let command = try ChildProcess(
+                        [
+                            "/usr/bin/env", "PATH=\(folder)/keys:/usr/bin:/bin", Programs.command,
+                        ] + words, output: output,
+                        environment: [
+                            "HOLDFAST_ADDRESS=\(address)", "HOME=\(cluster.scratch.path)",
+                        ])
+                    guard case .exited(let status) = command.waitForEnd(40) else {
+                        throw Trouble("'holdfast \(words)' did not end by itself")
+                    }
+                    return CommandRun(
+                        status: status, output: TestFile.read(output),
+                        seconds: Instant.now() - start)
+                }
+                let put = try run(["kv", "put", "leader", "h1"])
+                #expect(put.status == 0, "\(put.output)")
+                Figure.tell("a command through ssh", put.seconds)
+                #expect(try run(["kv", "get", "leader"]).output.hasPrefix("h1"))
+                let lock = try run(["lock", "x", "--", "true"])
+                #expect(lock.status == 64 && lock.output.contains("cannot hold a lock"))
+                let away = try run(["ps"], at: FreePorts.take(1)[0])
+                #expect(away.status == 69 && away.output.contains("ssh has ended"))
+                try Instant.wait(5, until: "no ssh to be left") {
+                    ProcessTable.find("\(folder)/keys/user").isEmpty
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,194 @@
+import Glibc
+import HoldfastAPI
+import Testing
+
+@testable import ClusterHarness
+
+/// The main features on three hosts with real processes.
+///
+/// These tests check order and safety, never elapsed time, so they also pass on a busy machine.
+/// As root they use the packaged layout of users. The release gate checks the time limits.
+@Suite("Smoke", .serialized, .timeLimit(.minutes(5)))
+struct SmokeTests {
+    /// A lease that leaves seconds for every step, even for unoptimised programs under load.
+    private static let options = Cluster.Options(
+        term: 10, lease: ["heartbeat: 1s", "soft: 5s", "fence: 6s", "wake_up: 2s", "kill: 1500ms"])
+    /// How long to wait for a condition before the test fails, in seconds.
+    private static let timeout = 90.0
+
+    /// A running job that logs evidence of two copies running at once.
+    private struct Service {
+        let cluster: Cluster
+        let first: KeyDocument
+        let holder: TestHost
+        let other: TestHost
+        private var log: WitnessLog
+
+        /// Declares the job `web` with `holdfast apply`, and waits until it runs.
+        init(_ cluster: Cluster) throws {
+            var (command, log) = cluster.witness("web")
+            try TestFile.write(
+                "version: 1\njobs:\n  web: {command: \(command)}\n",
+                to: cluster.scratch.path + "/jobs.yaml")
+            try cluster.type("holdfast apply jobs.yaml", says: "web")
+            let first = try cluster.waitUntilRunning("web", within: SmokeTests.timeout)
+            try log.wait(for: first.token)
+            self.cluster = cluster
+            self.first = first
+            self.holder = try cluster[try #require(first.host)]
+            self.other = try #require(cluster.hosts.first { $0.name != first.host })
+            self.log = log
+        }
+
+        /// Waits until the job runs on another host with a higher token.
+        mutating func waitForFailover() throws -> KeyDocument {
+            let second = try self.cluster.waitUntilRunning(
+                "web", above: try #require(self.first.token), at: self.other,
+                within: SmokeTests.timeout)
+            #expect(second.host != self.holder.name)
+            try self.log.wait(for: second.token)
+            return second
+        }
+
+        /// Checks that exactly these runs have executed, one after the other.
+        mutating func expectRuns(_ runs: [KeyDocument]) throws {
+            // An older copy that still executes gets the chance to log between these lines.
+            self.log.look()
+            let target = (self.log.newest?.lineCount ?? 0) + 100
+            try Instant.wait(SmokeTests.timeout, until: "the job to log 100 more lines") {
+                self.log.look()
+                return self.log.newest?.lineCount ?? 0 >= target
+            }
+            #expect(self.log.violations.first == nil, "two copies ran at once")
+            #expect(self.log.runs.map(\.token) == runs.map(\.token))
+            #expect(self.log.runs.map(\.processID) == runs.map(\.pid))
+        }
+    }
+
+    @Test("Every host locates a job, and it fails over with a higher token when its host is killed")
+    func failover() throws {
+        try Cluster.runFormed(Self.options) { cluster in
+            var service = try Service(cluster)
+            let pid = try #require(service.first.pid)
+            for host in cluster.hosts {
+                let place = try cluster.type("holdfast whereis web", at: host)
+                #expect(place == "\(service.holder.name) \(pid)\n")
+            }
+            service.holder.kill()
+            let second = try service.waitForFailover()
+            #expect(!ProcessTable.isAlive(pid))
+            #expect(second.last?.how == .lost)
+            try service.expectRuns([service.first, second])
+        }
+    }
+
+    @Test("A host whose agent hangs stops its job before another host starts it")
+    func fencing() throws {
+        try Cluster.runFormed(Self.options) { cluster in
+            var service = try Service(cluster)
+            let pid = try #require(service.first.pid)
+            service.holder.agent?.signal(SIGSTOP)
+            let second = try service.waitForFailover()
+            service.holder.agent?.signal(SIGCONT)
+            try Instant.wait(Self.timeout, until: "the old copy to be killed") {
+                !ProcessTable.isAlive(pid)
+            }
+            try service.expectRuns([service.first, second])
+        }
+    }
+
+    @Test("A job keeps running while its agent is killed and restarted")
+    func agentRestart() throws {
+        try Cluster.runFormed(Self.options) { cluster in
+            var service = try Service(cluster)
+            service.holder.killAgent()
+            try service.holder.startAgent()
+            try cluster.waitUntilServing()
+            let after = try cluster.waitUntilRunning("web", at: service.holder)
+            #expect(after.pid == service.first.pid && after.token == service.first.token)
+            try service.expectRuns([service.first])
+        }
+    }
+
+    @Test("A job keeps running while its guard is replaced, and the new guard can stop it")
+    func guardReplacement() throws {
+        try Cluster.runFormed(Self.options) { cluster in
+            var service = try Service(cluster)
+            let pid = try #require(service.first.pid)
+            service.holder.guardProcess?.signal(SIGHUP)
+            try Instant.wait(Self.timeout, until: "the new guard to take over") {
+                TestFile.read(service.holder.guardLog).contains("took over")
+            }
+            try cluster.waitUntilServing()
+            try service.expectRuns([service.first])
+            try cluster.type("holdfast stop web", at: service.other)
+            let stopped = try cluster.wait("web", for: .stopped, within: Self.timeout)
+            #expect(stopped.last?.token == service.first.token && stopped.last?.signal == SIGTERM)
+            #expect(!ProcessTable.isAlive(pid))
+        }
+    }
+
+    @Test("A contended lock is held by one command at a time, with rising tokens")
+    func contendedLock() throws {
+        try Cluster.runFormed(Self.options) { cluster in
+            let section =
+                "echo enter $HOLDFAST_TOKEN >> trace; until test -e go; do sleep 0.05; done; "
+                + "sleep 0.1; echo leave $HOLDFAST_TOKEN >> trace"
+            let contenders = try cluster.hosts.map { host in
+                try ChildProcess(
+                    [
+                        Programs.command, "lock", "deploy", "--", "sh", "-c",
+                        "cd \(cluster.scratch.path); \(section)",
+                    ], output: cluster.scratch.path + "/lock.log",
+                    environment: ["HOLDFAST_SOCKET=\(host.socket)"])
+            }
+            try Instant.wait(Self.timeout, until: "one command to hold the lock and two to wait") {
+                let lock = (try? cluster.whereis("deploy", at: cluster.hosts[0]))?.lock
+                return lock?.holders.count == 1 && lock?.waiters.count == 2
+            }
+            try cluster.type("touch go")
+            for contender in contenders {
+                #expect(contender.waitForEnd(Self.timeout) == .exited(0))
+            }
+
+            let lines = Self.lines(of: "trace", cluster)
+            let tokens = Set(lines.compactMap { UInt64($0.split(separator: " ")[1]) }).sorted()
+            #expect(tokens.count == 3)
+            #expect(lines == tokens.flatMap { ["enter \($0)", "leave \($0)"] })
+        }
+    }
+
+    @Test("A schedule runs each tick once, in order")
+    func schedule() throws {
+        try Cluster.runFormed(Self.options) { cluster in
+            let path = cluster.scratch.path + "/ticks"
+            try cluster.apply(
+                "  tick: {shell: 'echo $HOLDFAST_TICK >> \(path)', schedule: {every: 1s}}\n")
+            try Instant.wait(Self.timeout, until: "three ticks to run") {
+                Self.lines(of: "ticks", cluster).count >= 3
+            }
+            let ticks = Self.lines(of: "ticks", cluster)
+            #expect(ticks == Set(ticks).sorted())
+            try cluster.type("holdfast audit")
+        }
+    }
+
+    @Test("A queue task runs once, even if it is added twice")
+    func queueTask() throws {
+        try Cluster.runFormed(Self.options) { cluster in
+            let add = { (key: String) in
+                "holdfast queue add mail --key \(key) -- sh -c 'echo $HOLDFAST_TASK >> sent'"
+            }
+            try cluster.type(add("a"))
+            try cluster.until("holdfast queue show mail a", within: Self.timeout)
+            try cluster.type(add("a"), at: cluster.hosts[1])
+            try cluster.type(add("b"), at: cluster.hosts[2])
+            try cluster.until("holdfast queue show mail b", within: Self.timeout)
+            #expect(Self.lines(of: "sent", cluster) == ["a", "b"])
+        }
+    }
+
+    private static func lines(of name: String, _ cluster: Cluster) -> [String] {
+        TestFile.read(cluster.scratch.path + "/" + name).split(separator: "\n").map(String.init)
+    }
+}

@@ -1,0 +1,15 @@
+import Foundation
+
+/// The locations of the programs that tests start.
+package enum ProgramDirectory {
+    /// The directory of the test binary, which also holds test programs such as `holdfast-witness`.
+    package static let build =
+        URL(filePath: "/proc/self/exe").resolvingSymlinksInPath().deletingLastPathComponent().path
+
+    /// The directory of `holdfast`, `holdfastd` and `holdfast-guard`.
+    ///
+    /// The gate sets `HOLDFAST_PROGRAMS` to test the shipped programs.
+    package static let underTest =
+        ProcessInfo.processInfo.environment["HOLDFAST_PROGRAMS"].map { URL(filePath: $0).path }
+        ?? build
+}
