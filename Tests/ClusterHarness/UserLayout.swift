@@ -1,3 +1,5 @@
+import TestSupport
+
 /// The users that run a host's guard, agent and jobs.
 enum UserLayout: Equatable {
     /// As in the package: the guard is root, the agent has its own user, and jobs have a third.
@@ -6,10 +8,10 @@ enum UserLayout: Equatable {
     case single(Account?)
 
     /// The packaged layout if the tests run as root, which alone can switch users.
-    static var standard: Self { Privilege.isRoot ? .packaged : .single(nil) }
+    static var standard: Self { Privileges.isRoot ? .packaged : .single(nil) }
 
     /// One user without privileges runs everything.
-    static var unprivileged: Self { .single(Privilege.isRoot ? .nobody : nil) }
+    static var unprivileged: Self { .single(Privileges.isRoot ? .nobody : nil) }
 
     var guardAccount: Account? { self.account(packaged: nil) }
     var agentAccount: Account? { self.account(packaged: .agent) }

@@ -235,7 +235,7 @@ extension EndToEndTests {
 
         @Test(
             "A process of somebody else binds nothing, unless root asks",
-            .enabled(if: Privilege.isRoot, "this needs root, to be somebody else"),
+            .enabled(if: Privileges.isRoot, "this needs root, to be somebody else"),
             .timeLimit(.minutes(3)))
         func otherUser() throws {
             try Cluster.runFormed(.init(jobsAreOperators: true)) { cluster in

@@ -66,7 +66,7 @@ extension EndToEndTests {
             "Nothing of a child is left after its stop, and its end is recorded (G6)",
             .timeLimit(.minutes(3)), arguments: ["cgroup", "subreaper"])
         func stop(_ containment: String) throws {
-            try #require(containment != "cgroup" || Privilege.canMakeControlGroups)
+            try #require(containment != "cgroup" || Privileges.canMakeControlGroups)
             let options = Cluster.Options(size: 1, containment: containment)
             try Cluster.runFormed(options) { cluster in
                 let host = cluster.hosts[0]

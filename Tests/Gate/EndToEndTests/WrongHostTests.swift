@@ -1,5 +1,6 @@
 import Foundation
 import HoldfastAPI
+import TestSupport
 import Testing
 
 @testable import ClusterHarness
@@ -146,7 +147,7 @@ extension EndToEndTests {
 
         @Test(
             "A full disk ends the agent with its name, and its children stay until their deadline (D2, G3)",
-            .enabled(if: Privilege.isRoot), .timeLimit(.minutes(3)))
+            .enabled(if: Privileges.isRoot), .timeLimit(.minutes(3)))
         func fullDisk() throws {
             try Cluster.run(Cluster.Options(term: 4)) { cluster in
                 let host = cluster.hosts[0]

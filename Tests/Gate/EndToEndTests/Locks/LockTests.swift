@@ -1,6 +1,7 @@
 import Glibc
 import HoldfastAPI
 import HoldfastCore
+import TestSupport
 import Testing
 
 @testable import ClusterHarness
@@ -158,7 +159,7 @@ extension EndToEndTests {
 
         @Test(
             "a lock is held as long as anything lives that was started under it, even with its client killed",
-            .timeLimit(.minutes(3)), .enabled(if: Privilege.canMakeControlGroups))
+            .timeLimit(.minutes(3)), .enabled(if: Privileges.canMakeControlGroups))
         func wholeTree() throws {
             try Cluster.runFormed { cluster in
                 let host = cluster.hosts[0]
@@ -180,7 +181,7 @@ extension EndToEndTests {
 
         @Test(
             "what a command leaves behind holds on by its own name, until it is broken or was left",
-            .timeLimit(.minutes(3)), .enabled(if: Privilege.canMakeControlGroups))
+            .timeLimit(.minutes(3)), .enabled(if: Privileges.canMakeControlGroups))
         func leftovers() throws {
             try Cluster.runFormed { cluster in
                 let host = cluster.hosts[0]
@@ -293,7 +294,7 @@ extension EndToEndTests {
 
         @Test(
             "who asks from a PID namespace of its own is refused, and no stranger holds for it",
-            .timeLimit(.minutes(3)), .enabled(if: Privilege.canMakeProcessNamespaces))
+            .timeLimit(.minutes(3)), .enabled(if: Privileges.canMakeProcessNamespaces))
         func processNamespace() throws {
             try Cluster.runFormed(Cluster.Options(size: 1)) { cluster in
                 let output = cluster.scratch.path + "/inside"
@@ -302,7 +303,7 @@ extension EndToEndTests {
                     \(Programs.command) kv put n v --while-pid 2; echo $?
                     """
                 let inside = try ChildProcess(
-                    Privilege.processNamespace + ["sh", "-c", script], output: output,
+                    Privileges.processNamespace + ["sh", "-c", script], output: output,
                     environment: ["HOLDFAST_SOCKET=\(cluster.hosts[0].socket)"])
                 #expect(inside.waitForEnd(30) == .exited(0))
                 let lines = TestFile.read(output).split(separator: "\n")

@@ -1,12 +1,13 @@
 import Glibc
 import HoldfastAPI
+import TestSupport
 import Testing
 
 @testable import ClusterHarness
 
 extension EndToEndTests {
     /// Three real hosts, each with a network of its own, whose cables the test cuts.
-    @Suite("Network", .enabled(if: Privilege.canMakeNetworks, Privilege.networksNeed))
+    @Suite("Network", .enabled(if: Privileges.canMakeNetworks, Privileges.networksNeed))
     enum NetworkTests {
         /// T, in seconds; figures are told beside it.
         static let term = 2.5

@@ -8,7 +8,7 @@ import Testing
 
 extension EndToEndTests.NetworkTests {
     /// Disks that stand still under agents whose network is fine.
-    @Suite("Stalled disks", .enabled(if: Privilege.canStallDisks, Privilege.disksNeed))
+    @Suite("Stalled disks", .enabled(if: Privileges.canStallDisks, Privileges.disksNeed))
     struct StalledDiskTests {
         typealias All = EndToEndTests.NetworkTests
 

@@ -25,8 +25,8 @@ struct Storm {
     static func options(hostCount: Int) -> Cluster.Options {
         Cluster.Options(
             size: hostCount, term: Self.term,
-            isNetworked: hostCount > 1 && Privilege.canMakeNetworks,
-            canStall: Privilege.canStallDisks)
+            isNetworked: hostCount > 1 && Privileges.canMakeNetworks,
+            canStall: Privileges.canStallDisks)
     }
 
     /// On hosts that serve.

@@ -1,4 +1,5 @@
 import Glibc
+import TestSupport
 
 @testable import ClusterHarness
 
@@ -61,8 +62,8 @@ struct StormSettings {
     private static func possible(_ hostCount: Int) -> [StormFault] {
         var given: Set<StormFault.Need> = [.clock]
         if hostCount > 1 { given.insert(.otherHosts) }
-        if hostCount > 1, Privilege.canMakeNetworks { given.insert(.network) }
-        if Privilege.canStallDisks { given.insert(.disk) }
+        if hostCount > 1, Privileges.canMakeNetworks { given.insert(.network) }
+        if Privileges.canStallDisks { given.insert(.disk) }
         return StormFault.all.filter { $0.needs.isSubset(of: given) }
     }
 

@@ -1,4 +1,5 @@
 import Glibc
+import TestSupport
 import Testing
 
 @testable import ClusterHarness
@@ -41,7 +42,7 @@ extension EndToEndTests {
         }
 
         private static func run(hostCount: Int, judgesTiming: Bool) throws {
-            try #require(Privilege.canStallDisks, Privilege.disksNeed)
+            try #require(Privileges.canStallDisks, Privileges.disksNeed)
             let settings = try StormSettings(
                 hostCount: hostCount, seconds: hostCount == 1 ? 45 : 200, judgesTiming: judgesTiming
             )

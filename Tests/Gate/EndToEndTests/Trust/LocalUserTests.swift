@@ -1,11 +1,12 @@
 import Foundation
 import HoldfastAPI
+import TestSupport
 import Testing
 
 @testable import ClusterHarness
 
 extension EndToEndTests {
-    @Suite("What is on the disk of a host", .enabled(if: Privilege.isRoot))
+    @Suite("What is on the disk of a host", .enabled(if: Privileges.isRoot))
     struct LocalUserTests {
         @Test(
             "No name leads out of its folder, and another user can read and write nothing",

@@ -1,11 +1,12 @@
 import Glibc
+import TestSupport
 import Testing
 
 @testable import ClusterHarness
 
 extension EndToEndTests {
     /// Commands on another machine than the agent's.
-    @Suite("From afar", .enabled(if: Privilege.isRoot))
+    @Suite("From afar", .enabled(if: Privileges.isRoot))
     struct RemoteTests {
         /// Unpacks Debian's server, which must not be installed for a test: it would begin to listen.
         private static let script = """

@@ -1,11 +1,11 @@
 import Glibc
-import HoldfastLinux
+import TestSupport
 import Testing
 
-/// What this user may do here, for tests that need it.
-enum Privilege {
-    static var isRoot: Bool { getuid() == 0 }
+import enum HoldfastLinux.ControlGroupPlace
 
+/// The capabilities that cluster tests need.
+extension Privileges {
     /// What stands before a command to run it where the numbers of processes begin anew.
     static let processNamespace = ["/usr/bin/unshare", "--pid", "--fork", "--mount-proc"]
     static let canMakeProcessNamespaces: Bool = {
