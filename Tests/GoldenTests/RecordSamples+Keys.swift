@@ -139,22 +139,23 @@ extension RecordSamples {
                 $0.pause = Pause(since: self.time(8), until: self.time(9), note: "maintenance")
                 $0.forgotten = self.time(1)
             },
-            self.schedule("fates") { $0.fates = self.fates },
+            self.schedule("tick-outcomes") { $0.fates = self.tickOutcomes },
             // Long lists use a packed encoding.
-            self.schedule("fates-many") {
+            self.schedule("tick-outcomes-many") {
                 $0.fates =
-                    self.fates + (1...50).map { TickFate(self.time($0 * 60), self.fates[0].how) }
+                    self.tickOutcomes
+                    + (1...50).map { TickFate(self.time($0 * 60), self.tickOutcomes[0].how) }
             },
         ]
     }
 
-    private var fates: [TickFate] {
-        var fates = self.outcomes.map { TickFate(self.time(1), .ended(self.tickEnding($0.how))) }
-        fates += TickFate.Skip.allCases.map { TickFate(self.time(2), isByHand: true, .skipped($0)) }
-        fates += TickFate.Miss.allCases.map {
+    private var tickOutcomes: [TickFate] {
+        var ticks = self.outcomes.map { TickFate(self.time(1), .ended(self.tickEnding($0.how))) }
+        ticks += TickFate.Skip.allCases.map { TickFate(self.time(2), isByHand: true, .skipped($0)) }
+        ticks += TickFate.Miss.allCases.map {
             TickFate(first: self.time(3), last: self.time(4), count: 7, how: .missed($0))
         }
-        return fates + [
+        return ticks + [
             TickFate(first: self.time(5), last: self.time(6), count: 0, how: .redeclared)
         ]
     }

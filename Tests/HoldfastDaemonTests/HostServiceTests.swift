@@ -13,7 +13,7 @@ import Testing
 @Suite("The API's backend")
 struct HostServiceTests {
     @Test(
-        "so many may wait for a key, and whoever comes then takes the place of the first", .gateOnly
+        "at the limit of waiters for a key, a new waiter replaces the oldest", .gateOnly
     )
     func manyWaits() throws {
         let host = try LoneHost()

@@ -121,7 +121,7 @@ struct GuardSmokeTests: GuardSuite {
         }
     }
 
-    @Test("a second guard on the same socket is refused, the first goes on")
+    @Test("a second guard on the same socket is refused, and the first keeps running")
     func secondGuard() throws {
         try self.withGuard { harness, agent in
             _ = try agent.hello()
@@ -148,7 +148,7 @@ struct GuardSmokeTests: GuardSuite {
             let took = at.holderElapsed(since: start)
             #expect(took > .milliseconds(390))
             timeLimit.expect(took, below: .seconds(4), "freezing the run")
-            // What it wrote before is drained; then nothing more comes.
+            // Drain the earlier output. No more output may follow.
             _ = Self.drain(agent, order.name)
             usleep(200_000)
             #expect(Self.drain(agent, order.name) == 0)

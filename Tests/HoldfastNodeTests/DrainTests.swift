@@ -226,7 +226,7 @@ struct DrainTests {
     ///
     /// The cluster itself checks that no key runs twice, and that tokens rise.
     @Test(
-        "C9: whatever moves and whoever dies, each service runs once",
+        "C9: each service runs once while jobs move and hosts fail",
         arguments: UInt64(1)...(Gate.isRunning ? 6 : 2))
     func atRandom(seed: UInt64) throws {
         var (cluster, keys) = try Self.running(8)

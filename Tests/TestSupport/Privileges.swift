@@ -1,6 +1,6 @@
 import Foundation
 
-/// What the test process is permitted to do, for use in `.enabled(if:)`.
+/// The privileges of the test process, for use in `.enabled(if:)`.
 package enum Privileges {
     package static var isRoot: Bool { geteuid() == 0 }
 
