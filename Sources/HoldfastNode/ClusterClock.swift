@@ -166,6 +166,15 @@ struct ClusterClock: Sendable {
 
     // MARK: For people
 
+    /// How far the clock of this host, and of each host heard recently, is ahead of the cluster time.
+    func skews(at now: Now) -> [(host: HostName, milliseconds: Int64)] {
+        let oldest = now.moment.monotonic - Self.freshness.wholeNanoseconds
+        var offsets = self.peers.filter { $0.value.heard >= oldest }.mapValues(\.offset)
+        offsets[self.settings.host] = now.wall.milliseconds - Self.uptime(now)
+        let cluster = self.offset(at: now)
+        return offsets.sorted { $0.key < $1.key }.map { ($0.key, $0.value - cluster) }
+    }
+
     /// Hosts that have other rules for a zone than this one.
     func differences(from own: (String) -> UInt64?) -> [(host: HostName, zone: String)] {
         self.peers.sorted { $0.key < $1.key }.flatMap { host, clock in

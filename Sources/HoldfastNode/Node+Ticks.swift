@@ -117,13 +117,12 @@ extension Node {
     /// How the clocks and time zones of the hosts differ, for people.
     package var scheduleWarnings: [String] {
         guard !self.calendars.isEmpty else { return [] }
-        var warnings: [String] = []
-        let difference = self.now.wall.milliseconds - self.wall.milliseconds
-        if abs(difference) > 2000 {
-            let seconds = Double(difference / 100) / 10
-            warnings.append(
-                "the clock of this host is \(abs(seconds)) s \(seconds < 0 ? "behind" : "ahead of") "
-                    + "that of the cluster, by which schedules go; set it (chronyc makestep)")
+        var warnings = self.clock.skews(at: self.now).filter { abs($0.milliseconds) > 2000 }.map {
+            let seconds = Double($0.milliseconds / 100) / 10
+            let host = $0.host == self.settings.host ? "this host" : $0.host.text
+            return
+                "the clock of \(host) is \(abs(seconds)) s \(seconds < 0 ? "behind" : "ahead of") "
+                + "the cluster time, which schedules use. Correct it with 'chronyc makestep'."
         }
         warnings += self.calendars.warnings
         let others = self.clock.differences { self.calendars.rules(of: $0)?.fingerprint }
