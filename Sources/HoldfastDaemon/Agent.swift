@@ -63,7 +63,11 @@ package final class Agent: Sendable {
             AgentProcess.beginAnew()
         }
         let security = try PeerSecurity(key)
-        let facts = HostFacts(self.configuration, acceptor: durable.acceptor, security: security)
+        var hostFacts = HostFacts(
+            self.configuration, acceptor: durable.acceptor, security: security)
+        hostFacts.crashHistory = CrashHistory(
+            socket: self.configuration.socket, at: WallClock.read())
+        let facts = hostFacts
         try LogDirectory.make(self.configuration.logsDirectory)
         let (loop, box) = (self.loop, self.box)
         let apiLoop = self.apiGroup.next()
@@ -81,7 +85,7 @@ package final class Agent: Sendable {
             didCommit: { tickets in
                 loop.execute { box.value?.driver.didCommit(through: tickets.upperBound) }
             },
-            onFailure: { [logger = self.logger] failure in Self.end(failure, logger) })
+            onFailure: { self.end($0) })
         ThisThread.dropPrecedence()
         let sequences = self.startSequences(orders)
         let vitals = try loop.submit {
@@ -102,6 +106,7 @@ package final class Agent: Sendable {
                 configuration: self.configuration, facts: facts, port: port,
                 sequences: sequences, entrances: self.entrances, logger: self.logger)
             news.open { api.port.receive($0) }
+            self.watchDiskSpace(NIOLoopBound(port, eventLoop: apiLoop), on: apiLoop)
             return api.listen()
         }.wait()
         try loop.submit { box.value?.begin() }.wait()
@@ -192,6 +197,22 @@ package final class Agent: Sendable {
         return port
     }
 
+    /// Reads the free space of the data directory on the log loop, which may block on a disk.
+    private func watchDiskSpace(_ port: NIOLoopBound<HostPort>, on apiLoop: any EventLoop) {
+        let directory = self.configuration.dataDirectory
+        self.logGroup.next().scheduleRepeatedTask(initialDelay: .zero, delay: .seconds(5)) { _ in
+            var usage = statvfs()
+            guard statvfs(directory, &usage) == 0, usage.f_blocks > 0 else { return }
+            // Only root may use the reserved blocks.
+            let free = geteuid() == 0 ? usage.f_bfree : usage.f_bavail
+            let space = HostDiagnosis.DiskSpace(
+                directory: directory, freeBytes: UInt64(free * usage.f_frsize),
+                totalBytes: UInt64(usage.f_blocks * usage.f_frsize),
+                hasFreeInodes: usage.f_files == 0 || usage.f_favail > 0)
+            apiLoop.execute { port.value.diskSpace = space }
+        }
+    }
+
     /// Gives freed memory back every minute, on the loop of the logs, where nothing is urgent.
     private func keepSmall() {
         FreedMemory.limitEnds()
@@ -250,7 +271,7 @@ package final class Agent: Sendable {
             // The others have learned of a new key that this host did not come to use.
             apiGroup.next().execute { next.takeUpNextKey(if: key) }
         }
-        driver.onHalt = { [logger = self.logger] failure in Self.end(failure, logger) }
+        driver.onHalt = { self.end($0) }
         let link = GuardChannel(path: configuration.guardSocket, logger: self.logger) { report in
             loop.execute {
                 guard let driver = box.value?.driver else { return }
@@ -291,8 +312,11 @@ package final class Agent: Sendable {
     }
 
     /// Ends the process after a failure that leaves no choice (D2, P13).
-    private static func end(_ failure: any OperatorFacing, _ logger: Logger) {
-        logger.critical(
+    private func end(_ failure: any OperatorFacing) {
+        CrashHistory.recordFailure(
+            "\(failure.what): \(failure.why)", socket: self.configuration.socket,
+            at: WallClock.read())
+        self.logger.critical(
             "this agent ends: its jobs stay under the guard until their deadline",
             metadata: [
                 "what": "\(failure.what)", "why": "\(failure.why)", "next": "\(failure.next)",

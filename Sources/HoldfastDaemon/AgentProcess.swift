@@ -35,6 +35,7 @@ package enum AgentProcess {
             try agent.start()
             var number: Int32 = 0
             sigwait(&signals, &number)
+            CrashHistory.clear(socket: configuration.socket)
             if number == SIGUSR1 { throw Self.replace() }
             logger.notice("ending; jobs stay under the guard", metadata: ["signal": "\(number)"])
             Readiness.notify("STOPPING=1")

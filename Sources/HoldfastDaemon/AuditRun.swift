@@ -64,7 +64,11 @@ final class AuditRun {
             self.isOver = true
             return self.finish(.failure(Missing(response: response)))
         }
-        if let record { self.audit.look(at: key, record, self.port.view.calendar(of: key, record)) }
+        if let record {
+            let view = self.port.view
+            self.audit.look(at: key, record, view.calendar(of: key, record))
+            self.audit.checkBlock(of: key, record, at: view.clusterTime(at: HostDriver.now()))
+        }
         self.left -= 1
         guard self.left > 0 else {
             self.isOver = true

@@ -43,7 +43,9 @@ package final class ClusterService: ClusterBackend {
                 host: host.text, state: .removed, address: record.address, isSelf: false,
                 running: running[host] ?? 0, removedAt: Timestamp.text(record.since))
         }
-        return HostList(hosts: (members + former).sorted { $0.host < $1.host })
+        var list = HostList(hosts: (members + former).sorted { $0.host < $1.host })
+        list.warning = self.port.faultToleranceWarning()
+        return list
     }
 
     /// For so many milliseconds a host that was removed is listed: 30 days.
@@ -93,6 +95,13 @@ package final class ClusterService: ClusterBackend {
         let status = view.vitals.status
         var jobs = StatusDocument.Jobs()
         let describer = self.answers.describer
+        var diagnosis = self.port.diagnosis
+        let time = view.clusterTime(at: now)
+        diagnosis.blockedSchedules = view.keys.compactMap {
+            $0.value.record.scheduleBlock(at: time) == nil ? nil : $0.key
+        }
+        diagnosis.crashes = self.facts.crashHistory?.recentReasons(at: now.wall) ?? []
+        let problems = diagnosis.problems
         // A host without a vote counts what it runs.
         let isHere = !self.port.hearsAll
         for (key, known) in view.keys
@@ -118,21 +127,12 @@ package final class ClusterService: ClusterBackend {
             missing: self.missing(status, view, now), vote: self.vote(status),
             session: Self.session(status),
             containment: status.containment?.description ?? "no guard", users: self.facts.users,
-            warnings: self.warnings(status) + self.lateness(now), jobs: jobs,
+            warnings: self.warnings(status) + diagnosis.warnings + self.lateness(now), jobs: jobs,
             loop: StatusDocument.Loop(longestWait: self.port.loopFigures.longest.inSeconds),
-            summary: self.removal(status) ?? StatusText.summary(status, jobs, isHere: isHere))
+            summary: StatusText.summary(status, jobs, problems: problems, isHere: isHere))
+        document.problems = problems
         document.guardPower = self.port.guardPower
         return document
-    }
-
-    /// Why this host is out, if it was removed.
-    private func removal(_ status: NodeStatus) -> String? {
-        guard self.port.view.vitals.isRemoved, let name = status.configuration?.name else {
-            return nil
-        }
-        let date = status.removed.map { " on \(Timestamp.text($0).prefix(10))" } ?? ""
-        return "this host was removed from \(name)\(date); its keys run elsewhere; "
-            + "holdfast leave, then join"
     }
 
     private static func count(
@@ -183,19 +183,17 @@ package final class ClusterService: ClusterBackend {
         var warnings =
             self.facts.warnings + self.port.view.vitals.warnings
             + self.port.warnings.values.joined().sorted()
+        if let warning = self.port.faultToleranceWarning() { warnings.append(warning) }
         let own = self.port.view.members.first { $0.host == self.facts.host }
         if let key = self.facts.security?.identity, let own, (own.key ?? own.acceptor) != key {
             warnings.append(
                 "this host's key is not the one that the other hosts expect; if this persists, run "
                     + "'holdfast leave' and join again")
         }
-        switch status.vote {
-        case .forming, .voting: break
-        case .asking(let answers, let need):
+        if case .asking(let answers, let need) = status.vote, answers < need {
             warnings.append(
-                "this host does not vote yet: \(answers) of \(need) other hosts that must say "
-                    + "what they have seen of its data directory have answered")
-        case .amnesic(let amnesia): warnings.append(amnesia.text)
+                "this host does not vote until \(need - answers) more of the other voters confirm "
+                    + "that its data directory is up to date")
         }
         if !status.quorum.isThere, !status.peers.isEmpty,
             status.peers.allSatisfy({ $0.heard == nil })

@@ -56,6 +56,7 @@ package final class HostDriver {
     private var newestTicket: UInt64 = 0
     private var durableTicket: UInt64?
     private var commitCount: UInt64 = 0
+    private var slowCommit: (duration: Duration, ended: Moment, number: UInt64)?
     private var isDiskStalled = false
     private var isDiskWatched = false
     private let stallLimit: Duration
@@ -224,7 +225,15 @@ package final class HostDriver {
             if detail == .warnings {
                 self.news.post(.loop(self.loopWatch.figures))
                 let waiting = self.newestTicket &- (self.durableTicket ?? self.newestTicket)
-                self.news.post(.disk(commits: self.commitCount, waiting: Int(clamping: waiting)))
+                let slowCommit = self.slowCommit.map {
+                    HostDiagnosis.SlowCommit(
+                        duration: $0.duration, age: Clocks.read().holderElapsed(since: $0.ended),
+                        isLatest: $0.number == self.commitCount)
+                }
+                self.news.post(
+                    .disk(
+                        commits: self.commitCount, waiting: Int(clamping: waiting),
+                        slowCommit: slowCommit))
                 self.news.post(.guardPower(self.guardLink?.power))
             }
             self.news.post(.looked(id))
@@ -322,6 +331,10 @@ package final class HostDriver {
     package func didCommit(through number: UInt64) {
         self.commitCount += 1
         self.durableTicket = number
+        if self.isDiskStalled, let since = self.writingSince {
+            let now = Clocks.read()
+            self.slowCommit = (now.holderElapsed(since: since), now, self.commitCount)
+        }
         self.writingSince = number >= self.newestTicket ? nil : Clocks.read()
         // A commit proves that the disk answers. Under load there may never be a moment without a
         // write under way.

@@ -17,6 +17,7 @@ package struct HostFacts: Sendable {
     package var listen: PeerAddress?
     /// Where other hosts may be.
     var discovery: Discovery?
+    var crashHistory: CrashHistory?
     /// The key of this host, and how it protects connections; `nil`: without a 'listen'.
     package var security: PeerSecurity?
 

@@ -47,7 +47,7 @@ package enum HostNews: Sendable {
     /// How late that loop was; comes before `looked` where warnings are wanted.
     case loop(LoopWatch.Figures)
     /// How many commits there were, and how many writes wait for one.
-    case disk(commits: UInt64, waiting: Int)
+    case disk(commits: UInt64, waiting: Int, slowCommit: HostDiagnosis.SlowCommit?)
     /// Whom the guard runs as, in words.
     case guardPower(String?)
     case looked(UInt64)

@@ -22,6 +22,10 @@ package final class HostPort {
     private(set) var guardPower: String?
     /// What `status` is to say is wrong beside the node, by what it is about.
     private(set) var warnings: [String: [String]] = [:]
+    /// The most recent commit that was slow, as of the last look for warnings.
+    private var slowCommit: HostDiagnosis.SlowCommit?
+    /// Updated every few seconds by another thread, because a disk may hang.
+    var diskSpace: HostDiagnosis.DiskSpace?
     private var tally = HostFigures()
     private let orders: Mailbox<HostOrder>
     private var isWakeUpDue = false
@@ -177,6 +181,30 @@ package final class HostPort {
         return figures
     }
 
+    /// The diagnosis of membership and disk, as of the last look.
+    var diagnosis: HostDiagnosis {
+        let vitals = self.view.vitals
+        var diagnosis = HostDiagnosis(host: self.host, status: vitals.status)
+        diagnosis.isRemoved = vitals.isRemoved
+        diagnosis.rolledBackHosts = vitals.forgetful
+        diagnosis.foreignHosts = vitals.foreignHosts
+        diagnosis.diskSpace = self.diskSpace
+        diagnosis.slowCommit = self.slowCommit
+        return diagnosis
+    }
+
+    /// A warning if one more host failure would stop the cluster.
+    ///
+    /// - Parameter isLeaving: Whether to describe the cluster that this host has just left.
+    /// - Returns: `nil` if a failure is tolerated.
+    func faultToleranceWarning(isLeaving: Bool = false) -> String? {
+        guard isLeaving || !self.view.vitals.isRemoved else { return nil }
+        let hosts = self.view.hosts.filter { !isLeaving || $0 != self.host }
+        return FaultTolerance.warning(
+            hostCount: hosts.count, voters: self.view.configuration?.voters.map(\.host) ?? [],
+            unavailable: self.diagnosis.unavailableVoters)
+    }
+
     /// Every key that has a record, in order.
     func sortedKeys() -> [Key] { self.view.sortedKeys() }
     /// Every entry that has a record, in order.
@@ -202,7 +230,8 @@ package final class HostPort {
         case .vitals(let vitals): self.view.vitals = vitals
         case .answered(let id, let response): self.responders.removeValue(forKey: id)?(response)
         case .loop(let figures): self.loopFigures = figures
-        case .disk(let commits, let waiting):
+        case .disk(let commits, let waiting, let slowCommit):
+            self.slowCommit = slowCommit
             (self.tally.commits, self.tally.queues["disk"]) = (commits, waiting)
         case .guardPower(let power): self.guardPower = power
         case .looked(let id): self.looks.removeValue(forKey: id)?()

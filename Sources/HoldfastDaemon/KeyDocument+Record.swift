@@ -236,7 +236,7 @@ struct KeyDescriber {
             }
             guard self.status.isFenced else { return nil }
             return isHere
-                ? (.paused, "this host has no quorum; resumes by itself") : (.waiting, ended)
+                ? (.paused, "this host has no quorum") : (.waiting, ended)
         }
         if let configuration = self.view.configuration, configuration.voter(self.host) == nil {
             // A host without a vote hears the voters only, and learns from them who is gone.

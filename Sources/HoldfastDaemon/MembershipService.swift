@@ -312,7 +312,10 @@ package final class MembershipService: MembershipBackend {
     private func finish(_ cluster: String, _ answer: @escaping Answer<MembershipDocument>) {
         self.settle({ self.isDispensable }) {
             guard self.isDispensable else { return answer(.failure(self.isStillNeeded)) }
-            self.forget(cluster, answer)
+            // A host that missed its own removal knows only an old configuration.
+            let isCurrent = self.view.configuration?.voter(self.facts.host) == nil
+            let warning = isCurrent ? self.port.faultToleranceWarning(isLeaving: true) : nil
+            self.forget(cluster, warning: warning, answer)
         }
     }
 
@@ -345,15 +348,17 @@ package final class MembershipService: MembershipBackend {
     }
 
     /// Has the agent begin anew with nothing.
-    private func forget(_ cluster: String, _ answer: @escaping Answer<MembershipDocument>) {
+    private func forget(
+        _ cluster: String, warning: String? = nil, _ answer: @escaping Answer<MembershipDocument>
+    ) {
         let host = self.facts.host
         do {
             try self.restart.withNothing()
-            answer(
-                .success(
-                    MembershipDocument(
-                        cluster: "", hosts: [], voters: [], seats: 0,
-                        summary: "\(host) has left \(cluster), and is in no cluster")))
+            var document = MembershipDocument(
+                cluster: "", hosts: [], voters: [], seats: 0,
+                summary: "\(host) has left \(cluster), and is in no cluster")
+            document.warning = warning
+            answer(.success(document))
         } catch {
             answer(
                 .failure(
@@ -382,9 +387,11 @@ package final class MembershipService: MembershipBackend {
                 (summary.isEmpty ? "" : ". ")
                 + MembershipText.summary(hosts: hosts.count, voters: voters, away: away)
         }
-        return MembershipDocument(
+        var document = MembershipDocument(
             cluster: self.clusterName, hosts: hosts.map(\.text), voters: voters.map(\.text),
             seats: self.view.configuration?.seats ?? 0, summary: summary)
+        if counts { document.warning = self.port.faultToleranceWarning() }
+        return document
     }
 
     func failure(_ refusal: MembershipRefusal, _ what: String) -> APIFailure {

@@ -4,43 +4,43 @@ package import HoldfastNode
 
 /// Describes the state of a cluster in sentences.
 package enum StatusText {
-    /// "no quorum: 1 of 3; 2 jobs paused; resumes by itself".
+    /// Returns the first line of `status`, such as "no quorum: 1 of 3; 2 jobs paused".
     ///
     /// - Parameters:
-    ///   - status: Of this host.
-    ///   - jobs: How many there are.
+    ///   - status: The status of this host.
+    ///   - jobs: The number of jobs in each state.
+    ///   - problems: The problems that `HostDiagnosis` found.
     ///   - isHere: Whether only the jobs of this host were counted.
-    /// - Returns: One line.
+    /// - Returns: One line, which starts with "quorum:" only if there is no problem.
     package static func summary(
-        _ status: NodeStatus, _ jobs: StatusDocument.Jobs, isHere: Bool = false
+        _ status: NodeStatus, _ jobs: StatusDocument.Jobs, problems: [ProblemDocument] = [],
+        isHere: Bool = false
     ) -> String {
         let voters = "\(status.quorum.have) of \(status.quorum.of)"
+        if let first = problems.first, first.kind == .splitBrain || first.kind == .removed {
+            return first.text
+        }
         if let obstacle = Self.obstacle(status) { return "this host is out: \(obstacle)" }
         switch status.session {
         case .forming: return "this host is in no cluster: \(MembershipText.entrance)"
         case .noGuard: return "no guard: start holdfast-guard; nothing can be launched here"
         case .opening, .ending, .serving: break
         }
-        guard !status.isDiskStalled else {
-            return "the disk does not answer; \(Self.runs(status)); resumes by itself"
-        }
-        guard status.quorum.isThere else {
-            return "no quorum: \(voters); \(Self.runs(status)); resumes by itself"
-        }
+        guard !status.isDiskStalled else { return "the disk does not answer; \(Self.runs(status))" }
+        guard status.quorum.isThere else { return "no quorum: \(voters); \(Self.runs(status))" }
         var parts = [
             "quorum: \(voters)",
             "\(Self.count(jobs.running, "job")) running" + (isHere ? " here" : ""),
         ]
+        if !problems.isEmpty {
+            parts.insert(
+                "degraded: " + problems.map(\.kind.rawValue).joined(separator: ", "), at: 0)
+        }
         if jobs.paused > 0 { parts.append("\(jobs.paused) paused") }
         if jobs.waiting > 0 { parts.append("\(jobs.waiting) waiting") }
         if jobs.failed > 0 { parts.append("\(jobs.failed) failed") }
         if let count = jobs.lastFailed { parts.append("the last run of \(count) failed") }
         if jobs.locked > 0 { parts.append("\(Self.count(jobs.locked, "lock")) held") }
-        if case .amnesic = status.vote {
-            parts.append(
-                "this host no longer votes, as its disk has gone back: 'holdfast leave', then "
-                    + "'holdfast join --replace'")
-        }
         return parts.joined(separator: "; ")
     }
 

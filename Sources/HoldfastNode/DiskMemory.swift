@@ -216,9 +216,8 @@ struct DiskMemory: Sendable {
 extension Amnesia {
     /// What, why and what next, for people.
     package var text: String {
-        "this host no longer votes: others have seen operation \(self.seen) of its data directory, "
-            + "which held only \(self.held), as after a restored backup or a lost end of its log; "
-            + "this directory never votes again: 'holdfast leave' here empties it, then "
-            + "'holdfast join --replace NAME' brings the host back"
+        "this host no longer votes: its data directory was rolled back to operation \(self.held), "
+            + "but other hosts have seen operation \(self.seen). Run 'holdfast status' for the next "
+            + "steps."
     }
 }

@@ -22,6 +22,8 @@ package struct HostVitals: Sendable {
     package var objection: MembershipRefusal?
     /// How clocks and time zones differ; only where it was asked for.
     package var warnings: [String] = []
+    /// Hosts that recently sent messages of another cluster; only with `VitalsDetail.warnings`.
+    package var foreignHosts: [HostName] = []
     /// Keys whose run has ended, without the cluster knowing it; filled while this host is fenced.
     package var endedRuns: Set<Key> = []
     /// Locks that processes of this host hold; filled while it is fenced, or as asked for.
@@ -51,7 +53,11 @@ extension Node {
             self.votes.forgetful.filter { self.directory(of: $0.key) == $0.value }.keys)
         switch detail {
         case .nothing: break
-        case .warnings: vitals.warnings = self.scheduleWarnings
+        case .warnings:
+            vitals.warnings = self.scheduleWarnings
+            vitals.foreignHosts = self.otherHosts.foreignMessages.filter {
+                now.moment.voterElapsed(since: $0.value) < self.settings.lease.term * 2
+            }.keys.sorted()
         case .loss(let hosts):
             vitals.objection =
                 self.configuration.map { self.objection(toRecoveryWithout: hosts, $0) }

@@ -70,7 +70,7 @@ extension Node {
         guard self.session.didFence(epoch) else { return }
         self.outbox.observe(
             .paused, host: self.settings.host,
-            "no quorum until the deadline; \(self.runs.liveCount) paused here; resumes by itself")
+            "no quorum until the deadline; \(self.runs.liveCount) paused here")
     }
 
     private mutating func didRevoke(_ name: RunName) {

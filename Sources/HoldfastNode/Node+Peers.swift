@@ -25,6 +25,7 @@ extension Node {
             if let origin = configuration.origin, origin.cluster == envelope.cluster {
                 return self.outbox.send(.configuration(configuration), to: host)
             }
+            self.otherHosts.didHearForeignCluster(from: host, at: self.now.moment)
             self.object(
                 to: host, "\(host) belongs to another cluster: its messages are refused")
             return

@@ -6,6 +6,8 @@ struct OtherHosts: Sendable {
     private var heardVoters: [HostName: Moment] = [:]
     private var probeAnswers: [HostName: Moment] = [:]
     private var objections: [HostName: String] = [:]
+    /// When each host last sent a message that belongs to an unrelated cluster.
+    private(set) var foreignMessages: [HostName: Moment] = [:]
     /// Hosts with an open session that are silent, as far as was told.
     private(set) var suspected: Set<HostName> = []
 
@@ -27,6 +29,11 @@ struct OtherHosts: Sendable {
         self.heard[host] = now
         if votes { self.heardVoters[host] = now }
         self.objections[host] = nil
+        self.foreignMessages[host] = nil
+    }
+
+    mutating func didHearForeignCluster(from host: HostName, at now: Moment) {
+        self.foreignMessages[host] = now
     }
 
     mutating func didAnswerProbe(_ host: HostName, at now: Moment) {

@@ -47,7 +47,7 @@ struct DocumentTests {
             ], vote: "amnesic",
             session: .init(epoch: 4, state: "suspect", leaseLeft: 0), containment: "cgroup",
             users: "any", warnings: [], jobs: .init(paused: 2),
-            summary: "no quorum: 1 of 3; 2 jobs paused; resumes by itself")
+            summary: "no quorum: 1 of 3; 2 jobs paused")
         try Self.check(
             status,
             """
@@ -55,9 +55,9 @@ struct DocumentTests {
             {"failed":0,"locked":0,"paused":2,"running":0,"stopped":0,"waiting":0},\
             "loop":{"longest_wait":0},"missing":[{"gone_for":5,\
             "host":"h2","last_answered_in":13,"last_heard_in":12,"taken_over":1,"text":\
-            "h2 not heard for 12 s"}],"quorum":{"have":1,"lost_for":1.5,\
+            "h2 not heard for 12 s"}],"problems":[],"quorum":{"have":1,"lost_for":1.5,\
             "need":2,"of":3,"ok":false},"session":{"epoch":4,"lease_left":0,"state":"suspect"},\
-            "summary":"no quorum: 1 of 3; 2 jobs paused; resumes by itself","users":"any",\
+            "summary":"no quorum: 1 of 3; 2 jobs paused","users":"any",\
             "version":"0.1","vote":"amnesic","warnings":[]}
             """)
         let event = EventDocument(

@@ -24,23 +24,23 @@ struct StatusTextTests {
     static let summaryRows = [
         SummaryRow(
             have: 1, isFenced: true, runs: 2,
-            text: "no quorum: 1 of 3; 2 jobs paused; resumes by itself"),
+            text: "no quorum: 1 of 3; 2 jobs paused"),
         SummaryRow(
             have: 1, isFenced: true, runs: 1,
-            text: "no quorum: 1 of 3; 1 job paused; resumes by itself"),
+            text: "no quorum: 1 of 3; 1 job paused"),
         SummaryRow(
-            have: 1, isFenced: true, text: "no quorum: 1 of 3; no job runs here; resumes by itself"),
+            have: 1, isFenced: true, text: "no quorum: 1 of 3; no job runs here"),
         SummaryRow(
             have: 1, isFenced: true, runs: 1, ended: 2,
-            text: "no quorum: 1 of 3; 1 job paused, 2 ended; resumes by itself"),
+            text: "no quorum: 1 of 3; 1 job paused, 2 ended"),
         SummaryRow(
             have: 1, isFenced: true, ended: 1,
-            text: "no quorum: 1 of 3; 1 job ended; resumes by itself"),
+            text: "no quorum: 1 of 3; 1 job ended"),
         SummaryRow(
-            have: 1, runs: 2, text: "no quorum: 1 of 3; 2 jobs about to pause; resumes by itself"),
+            have: 1, runs: 2, text: "no quorum: 1 of 3; 2 jobs about to pause"),
         SummaryRow(
             have: 0, isFenced: true, isDiskStalled: true, runs: 2,
-            text: "the disk does not answer; 2 jobs paused; resumes by itself"),
+            text: "the disk does not answer; 2 jobs paused"),
         SummaryRow(
             have: 0, of: 0, session: .forming,
             text: "this host is in no cluster: holdfast init NAME, or holdfast join with an "
@@ -55,7 +55,7 @@ struct StatusTextTests {
     ]
 
     @Test(
-        "the summary says what is the matter, how much is paused, and that it ends by itself",
+        "The summary names the problem and counts the paused jobs",
         arguments: Self.summaryRows)
     func summary(_ row: SummaryRow) {
         let status = NodeStatus(

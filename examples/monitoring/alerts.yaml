@@ -11,6 +11,11 @@ groups:
         for: 30s
         labels: {severity: critical}
         annotations: {summary: "No host has a quorum, so nothing runs; see holdfast status"}
+      - alert: HoldfastProblem
+        expr: holdfast_problem{kind!="no-quorum"} == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations: {summary: "{{ $labels.instance }} reports {{ $labels.kind }}; run holdfast status there"}
       - alert: HoldfastNoVoteToSpare
         expr: max by (job) (holdfast_votes_answering) == floor(max by (job) (holdfast_votes > 1) / 2) + 1
         for: 10m

@@ -70,6 +70,8 @@ package struct HostDocument: Codable, Hashable, Sendable {
 /// The answer to `GET /v1/hosts`, in order of host.
 package struct HostList: Codable, Hashable, Sendable {
     package var hosts: [HostDocument]
+    /// Present if one more host failure would stop the cluster.
+    package var warning: String?
 
     package init(hosts: [HostDocument]) {
         self.hosts = hosts

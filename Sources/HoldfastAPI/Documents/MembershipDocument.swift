@@ -10,6 +10,8 @@ package struct MembershipDocument: Codable, Hashable, Sendable {
     package var seats: Int
     /// What was done, in a sentence or two.
     package var summary: String
+    /// Present if one more host failure would stop the cluster.
+    package var warning: String?
 
     package init(
         cluster: String, hosts: [String], voters: [String], seats: Int, summary: String

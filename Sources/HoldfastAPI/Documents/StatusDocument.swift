@@ -139,10 +139,12 @@ package struct StatusDocument: Codable, Hashable, Sendable {
     package var guardPower: String?
     /// The users that jobs may run as here, in words.
     package var users: String
+    /// Conditions that need an operator, most urgent first.
+    package var problems: [ProblemDocument] = []
     package var warnings: [String]
     package var jobs: Jobs
     package var loop: Loop
-    /// One sentence: "no quorum: 1 of 3; 2 jobs paused; resumes by itself".
+    /// One sentence: "no quorum: 1 of 3; 2 jobs paused".
     package var summary: String
 
     package init(
@@ -171,7 +173,7 @@ package struct StatusDocument: Codable, Hashable, Sendable {
         case cluster
         case clusterID = "cluster_id"
         case host, version, quorum, missing, vote, session, containment, users, warnings, jobs
-        case loop, summary
+        case loop, summary, problems
         case guardPower = "guard"
     }
 }

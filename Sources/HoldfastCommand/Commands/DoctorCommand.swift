@@ -45,6 +45,7 @@ struct DoctorCommand: ParsableCommand {
         var probe = HostProbe.ofThisMachine(folder: folder)
         if let status = try? self.connection.client().status() {
             probe.containment = status.containment
+            probe.problems = status.problems
             probe.warnings = status.warnings.filter { !$0.hasPrefix("containment is") }
         }
         let findings = probe.findings

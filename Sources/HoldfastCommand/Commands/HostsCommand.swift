@@ -16,6 +16,7 @@ struct HostsCommand: ParsableCommand {
         let list = try self.connection.client().hosts()
         guard !self.json else { return try Output.json(list) }
         for line in Self.table(list).lines(.ofOutput) { Output.line(line) }
+        if let warning = list.warning { Output.error("warning: \(Printable.text(warning))") }
     }
 
     static func table(_ list: HostList) -> Table {

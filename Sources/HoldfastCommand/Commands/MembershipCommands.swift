@@ -16,6 +16,7 @@ struct MembershipOptions: ParsableArguments {
         } else {
             Output.line(Words.spoken(document.summary))
         }
+        if let warning = document.warning { Output.error("warning: \(Printable.text(warning))") }
     }
 }
 
@@ -111,8 +112,11 @@ struct RemoveCommand: ParsableCommand {
         commandName: "remove",
         abstract: "Remove a host from the cluster, for good.",
         discussion: """
-            For a host that is gone; on one that is there, type 'holdfast leave'. Its vote goes to \
-            another host, and what it ran starts elsewhere once its lease is over.
+            Use this for a host that has failed permanently. On a working host, run 'holdfast leave' \
+            instead. The vote moves to another host, and the jobs fail over when the lease expires.
+
+            Fewer than three hosts tolerate no failure. To keep three, replace the failed host with \
+            'holdfast join --replace HOST' instead of removing it.
 
             Exit status: 0 removed; 65 no such host; 69 there is no quorum; 75 too few votes would \
             be left.

@@ -6,7 +6,13 @@ internal import HoldfastCore
 struct StatusCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "status", abstract: "Say how the cluster is, seen from one host.",
-        discussion: "Exit status: 0 there is a quorum; 69 there is none, or no agent.")
+        discussion: """
+            A problem needs an operator, and is followed by a hint. A warning is a risk or a recent \
+            event, and does not change the exit status.
+
+            Exit status: 0 no problem; 1 there is a quorum, but also a problem; 69 no quorum, or no \
+            agent.
+            """)
 
     @Flag(help: "Print the status as JSON.")
     var json = false
@@ -22,6 +28,7 @@ struct StatusCommand: ParsableCommand {
             for line in Self.lines(status, at: client.socket, .ofOutput) { Output.line(line) }
         }
         guard status.quorum.ok else { throw ExitCode(ExitStatusCode.unavailable.rawValue) }
+        guard status.problems.isEmpty else { throw ExitCode(ExitStatusCode.negative.rawValue) }
     }
 
     static func lines(
@@ -46,13 +53,16 @@ struct StatusCommand: ParsableCommand {
         rows += [("users", status.users), ("jobs", Self.jobs(status.jobs))]
         rows += status.missing.map { ("missing", $0.text) }
         rows += status.warnings.map { ("warning", $0) }
-        let summary = style.paint(Words.spoken(status.summary), quorum.ok ? .strong : .bad)
+        rows += status.problems.flatMap { [("problem", $0.text), ("hint", $0.hint)] }
+        let isHealthy = quorum.ok && status.problems.isEmpty
+        let summary = style.paint(Words.spoken(status.summary), isHealthy ? .strong : .bad)
         return [summary]
             + rows.map { name, value in
                 let title = name + String(repeating: " ", count: 13 - name.count)
                 let colour: Style.Colour? =
                     switch name {
                     case "warning", "missing": .doubtful
+                    case "problem": .bad
                     case "jobs": status.jobs.failed + (status.jobs.lastFailed ?? 0) > 0 ? .bad : nil
                     default: nil
                     }

@@ -1,3 +1,4 @@
+internal import HoldfastAPI
 internal import HoldfastCore
 
 /// What follows from one fact about a machine: whether Holdfast is weaker there, and what to do.
@@ -31,15 +32,22 @@ extension HostProbe {
     private static let fewFiles = 4096
 
     package var findings: [HostFinding] {
+        self.machineFindings + self.warnings.map { HostFinding("agent", .weaker, $0) }
+            + self.problems.map { HostFinding("agent", .bad, $0.text, next: $0.hint) }
+    }
+
+    private var machineFindings: [HostFinding] {
         [
             self.processTrees, self.processDescriptors, self.clock, self.synchronisation,
             self.machineClock, self.watchdog, self.journal, self.files, self.diskFinding,
-        ].compactMap(\.self) + self.warnings.map { HostFinding("agent", .weaker, $0) }
+        ].compactMap(\.self)
     }
 
     /// What holds on this machine, in one sentence.
     package var promise: String {
-        if self.findings.contains(where: { $0.state == .bad }) {
+        if self.machineFindings.contains(where: { $0.state == .bad })
+            || self.problems.contains(where: { $0.kind == .splitBrain })
+        {
             return "No promise holds here until what is bad is mended."
         }
         let isWhole = self.containment.map { $0 == "cgroup" } ?? (self.groups?.isWritable == true)

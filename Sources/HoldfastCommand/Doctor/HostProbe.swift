@@ -1,6 +1,6 @@
 internal import CHoldfastLinux
 internal import Glibc
-internal import HoldfastAPI
+package import HoldfastAPI
 internal import HoldfastCore
 internal import HoldfastLinux
 
@@ -59,6 +59,8 @@ package struct HostProbe: Equatable, Sendable {
     /// How this host holds process trees, and what its agent warns of; `nil`: no agent answers.
     package var containment: String?
     package var warnings: [String] = []
+    /// The problems that the agent reports.
+    package var problems: [ProblemDocument] = []
 
     package init() {}
 }

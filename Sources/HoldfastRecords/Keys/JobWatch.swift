@@ -1,3 +1,4 @@
+internal import HoldfastCalendar
 package import HoldfastCore
 
 /// Who is told what becomes of a job.
@@ -87,6 +88,10 @@ extension KeyRecord {
         return self.overdue(at: now) ?? self.waiting(at: now)
     }
 
+    static func blockedText(_ until: WallTime) -> String {
+        "no tick runs until \(InstantText.write(until, zone: .utc)), because the clock was set back"
+    }
+
     private var isRunning: Bool { if case .running? = self.holder?.phase { true } else { false } }
 
     private func waiting(at now: WallTime) -> KeyTrouble? {
@@ -109,8 +114,23 @@ extension KeyRecord {
             .flatMap { if case .ended(let ending) = $0.how { ending } else { nil } }
     }
 
-    /// That the job has not run well for longer than is expected.
+    /// The time until which the schedule runs no ticks, because the clock was set back (C7).
+    ///
+    /// - Returns: `nil` if the schedule is not blocked, or for less than a minute.
+    package func scheduleBlock(at now: WallTime) -> WallTime? {
+        guard let state = self.schedule, self.isScheduled, self.job?.isWanted == true else {
+            return nil
+        }
+        let until = max(state.decided, state.since)
+        return until.milliseconds > now.milliseconds + 60_000 ? until : nil
+    }
+
+    /// That the job has not run well for longer than is expected, or that its schedule is blocked.
     package func overdue(at now: WallTime) -> KeyTrouble? {
+        if let until = self.scheduleBlock(at: now) {
+            return KeyTrouble(
+                .isOverdue, token: self.last?.token ?? 0, host: nil, Self.blockedText(until))
+        }
         guard let job, job.isWanted, let span = job.spec.watch.expectedEvery,
             self.isScheduled || !self.isRunning
         else {

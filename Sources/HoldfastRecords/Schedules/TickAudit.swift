@@ -52,6 +52,13 @@ package struct TickAudit: Sendable {
         }
     }
 
+    /// Adds a finding if the schedule runs no ticks because the clock was set back.
+    package mutating func checkBlock(of key: Key, _ record: KeyRecord, at now: WallTime) {
+        if let until = record.scheduleBlock(at: now) {
+            self.find(key, KeyRecord.blockedText(until))
+        }
+    }
+
     /// Sorts the findings by key, whatever the order in which keys were looked at.
     package mutating func sort() {
         self.findings = self.findings.enumerated().sorted {

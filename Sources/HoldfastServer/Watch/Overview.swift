@@ -61,6 +61,12 @@ extension Overview {
         metric(
             "quorum", "Whether a majority of the votes answers this host.",
             [("", quorum.ok ? "1" : "0")])
+        metric(
+            "problem", "Whether 'holdfast status' reports this kind of problem on this host.",
+            ProblemDocument.Kind.allCases.map { kind in
+                let isPresent = self.status.problems.contains { $0.kind == kind }
+                return (label("kind", kind.rawValue), isPresent ? "1" : "0")
+            })
         metric("votes", "How many hosts vote.", [("", "\(quorum.of)")])
         metric("votes_answering", "How many of them answer this host.", [("", "\(quorum.have)")])
         metric(
@@ -155,7 +161,8 @@ extension Overview {
     /// A page that needs nothing else, no script included.
     package var page: String {
         let failed = self.keys.filter(\.hasFailed)
-        let mood = self.status.quorum.ok && failed.isEmpty ? "good" : "bad"
+        let mood =
+            self.status.quorum.ok && self.status.problems.isEmpty && failed.isEmpty ? "good" : "bad"
         var out = """
             <!doctype html>
             <html lang="en">
@@ -171,6 +178,10 @@ extension Overview {
             <p class="\(mood)">\(Self.escape(self.status.summary))</p>
 
             """
+        for problem in self.status.problems {
+            out += "<p class=\"bad\">\(Self.escape(problem.text))</p>\n"
+            out += "<p>Hint: \(Self.escape(problem.hint))</p>\n"
+        }
         for warning in self.status.warnings + self.status.missing.map(\.text) {
             out += "<p class=\"doubtful\">\(Self.escape(warning))</p>\n"
         }
@@ -212,6 +223,7 @@ extension Overview {
     private func title(_ failed: Int) -> String {
         let name = self.status.cluster.isEmpty ? "Holdfast" : self.status.cluster
         if !self.status.quorum.ok { return "no quorum: \(name)" }
+        if let problem = self.status.problems.first { return "\(problem.kind.rawValue): \(name)" }
         return failed > 0 ? "\(failed) failed: \(name)" : name
     }
 

@@ -8,29 +8,6 @@ extension EndToEndTests {
     /// Directories that were put back or lost, in real files under real processes.
     @Suite("Forgotten disks")
     struct AmnesiaTests {
-        /// The files of a store, as a backup or a snapshot keeps them.
-        private struct Backup {
-            private let files: [(path: String, content: Data)]
-
-            init(of host: TestHost) throws {
-                self.files = try ["store.db", "store.db-wal"].map { name in
-                    let path = host.folder + "/data/" + name
-                    return (path, try Data(contentsOf: URL(filePath: path)))
-                }
-            }
-
-            /// Into the files that are there, as a volume is put back: a copy beside them would be
-            /// refused before anything was asked.
-            func restore() throws {
-                for file in self.files {
-                    let handle = try FileHandle(forWritingTo: URL(filePath: file.path))
-                    try handle.truncate(atOffset: 0)
-                    try handle.write(contentsOf: file.content)
-                    try handle.close()
-                }
-            }
-        }
-
         @Test(
             "D4: a host with yesterday's directory says so and votes no more; the others go on",
             .timeLimit(.minutes(3)))
@@ -39,7 +16,7 @@ extension EndToEndTests {
                 let (first, second, third) = (cluster.hosts[0], cluster.hosts[1], cluster.hosts[2])
                 third.agent?.signal(SIGTERM)
                 try #require(third.agent?.waitForEnd(10) == .exited(0))
-                let backup = try Backup(of: third)
+                let backup = try StoreSnapshot(of: third)
                 try third.startAgent()
                 try cluster.waitUntilServing()
                 try self.waitUntilVoting(third)
@@ -53,16 +30,15 @@ extension EndToEndTests {
                 try third.start()
                 try self.waitUntilAmnesic(third)
                 let status = try third.api.status()
-                let warning = try #require(status.warnings.first { $0.contains("no longer votes") })
-                #expect(warning.contains("never votes again"))
-                #expect(warning.contains("holdfast leave"))
+                #expect(!status.problems.isEmpty)
                 let events = try third.api.events(since: nil).events
                 #expect(events.contains { $0.kind == "amnesic" && $0.host == third.name })
                 #expect(TestFile.read(third.agentLog).contains("no longer votes"))
 
                 // Two of three go on, and the third takes part in all but the vote.
                 try cluster.waitUntilServing()
-                #expect(try third.api.status().summary.contains("this host no longer votes"))
+                let problem = try #require(try third.api.status().problems.first)
+                #expect(problem.kind == .voterRolledBack && problem.hint.contains("holdfast leave"))
                 try cluster.apply(
                     "  mail: {command: [sleep, '1000'], hosts: {require: {zone: z3}}}\n")
                 let mail = try cluster.waitUntilRunning("mail")

@@ -20,7 +20,7 @@ extension EndToEndTests.NetworkTests {
         }
 
         static func commands(_ file: String) -> [Command] {
-            let summary = "no quorum: 1 of 3; 2 jobs paused, 1 ended; resumes by itself"
+            let summary = "no quorum: 1 of 3; 2 jobs paused, 1 ended"
             let noQuorum = "; no quorum: 1 of 3 hosts answer; "
             let nothing = "bring hosts back or wait; nothing was changed"
             return [
@@ -32,7 +32,7 @@ extension EndToEndTests.NetworkTests {
                     says: "\"summary\" : \"\(summary)\""),
                 Command(words: ["hosts"], status: 0, says: "silent"),
                 Command(
-                    words: ["ps"], status: 0, says: "this host has no quorum; resumes by itself"),
+                    words: ["ps"], status: 0, says: "this host has no quorum"),
                 Command(
                     words: ["ps"], status: 0,
                     says: "ended without a quorum; runs again by itself when there is one"),
@@ -120,7 +120,7 @@ extension EndToEndTests.NetworkTests {
                     "version: 1\njobs: {a: {command: [id]}, b: {command: [id]}}\n", to: file)
                 try cluster.network.isolate([host.name])
                 _ = try All.waitForSummary(
-                    "no quorum: 1 of 3; 2 jobs paused, 1 ended; resumes by itself", at: host)
+                    "no quorum: 1 of 3; 2 jobs paused, 1 ended", at: host)
                 // Until the term is over.
                 Instant.pause(cluster.term - 1.5)
 

@@ -35,7 +35,7 @@ extension EndToEndTests.NetworkTests {
 
                 // The side that is cut off.
                 let alone = try All.waitForSummary(
-                    "no quorum: 1 of 3; 2 jobs paused; resumes by itself", missing: 2, at: holder)
+                    "no quorum: 1 of 3; 2 jobs paused", missing: 2, at: holder)
                 try #require(!alone.quorum.ok && alone.quorum.lostFor != nil)
                 try #require(alone.missing.map(\.host) == ["h2", "h3"])
                 try All.waitUntilMissed(["h2", "h3"], for: [" not heard for "], at: holder)
@@ -91,10 +91,10 @@ extension EndToEndTests.NetworkTests {
                 var jobs = try WitnessedJobs(cluster, ["web", "mail"], on: cluster.hosts[2])
                 try cluster.network.isolate(cluster.hosts.map(\.name))
                 _ = try All.waitForSummary(
-                    "no quorum: 1 of 3; 2 jobs paused; resumes by itself", at: cluster.hosts[2])
+                    "no quorum: 1 of 3; 2 jobs paused", at: cluster.hosts[2])
                 for host in cluster.hosts[..<2] {
                     _ = try All.waitForSummary(
-                        "no quorum: 1 of 3; no job runs here; resumes by itself", at: host)
+                        "no quorum: 1 of 3; no job runs here", at: host)
                 }
                 Instant.pause(All.term)
                 try jobs.requireSilence(0.5)
@@ -123,7 +123,7 @@ extension EndToEndTests.NetworkTests {
                 try cluster.network.isolate(cluster.hosts.map(\.name))
                 let start = Instant.now()
                 _ = try All.waitForSummary(
-                    "no quorum: 1 of 3; 1 job paused; resumes by itself", at: cluster.hosts[0])
+                    "no quorum: 1 of 3; 1 job paused", at: cluster.hosts[0])
                 let paused = Instant.now() - start
                 try cluster.network.heal()
                 try jobs.waitUntilActing(within: All.recoveryLimit)

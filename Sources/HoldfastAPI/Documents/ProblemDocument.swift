@@ -1,0 +1,28 @@
+/// A condition that stops or endangers work and needs an operator.
+package struct ProblemDocument: Codable, Hashable, Sendable {
+    /// A stable name for scripts and alerts, ordered from most to least urgent.
+    package enum Kind: String, Codable, Hashable, Sendable, CaseIterable {
+        case splitBrain = "split-brain"
+        case removed
+        case noGuard = "no-guard"
+        case diskFull = "disk-full"
+        case diskStalled = "disk-stalled"
+        case diskSlow = "disk-slow"
+        case noQuorum = "no-quorum"
+        case voterRolledBack = "voter-rolled-back"
+        case agentCrashing = "agent-crashing"
+        case scheduleBlocked = "schedule-blocked"
+    }
+
+    package var kind: Kind
+    /// The condition and its effect.
+    package var text: String
+    /// The steps that fix it, with commands in single quotes.
+    package var hint: String
+
+    package init(_ kind: Kind, _ text: String, hint: String) {
+        self.kind = kind
+        self.text = text
+        self.hint = hint
+    }
+}

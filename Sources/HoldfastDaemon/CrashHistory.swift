@@ -1,0 +1,75 @@
+import Glibc
+package import HoldfastCore
+
+/// Remembers how recent agents of this host crashed, so that `status` can report a crash loop.
+///
+/// The file is beside the API socket, because the data directory may be full. It exists while an
+/// agent runs and is removed by an orderly exit. Each line has a time in milliseconds since 1970, a
+/// tab and a reason. The last line is empty until the running agent fails. Errors are ignored,
+/// because the history is only informational.
+package struct CrashHistory: Sendable {
+    private struct Crash {
+        var time: WallTime
+        var reason: String
+    }
+
+    private static let crashLimit = 100
+    private static let reasonLength = 300
+
+    private let path: String
+    private let crashes: [Crash]
+
+    /// Reads the history and marks this agent as running.
+    ///
+    /// The caller must hold the lock on the data directory.
+    package init(socket: String, at now: WallTime) {
+        self.path = Self.path(socket)
+        let lines = Self.read(self.path)?.split(separator: "\n", omittingEmptySubsequences: false)
+        var crashes = (lines ?? []).compactMap { line -> Crash? in
+            let fields = line.split(separator: "\t", maxSplits: 1)
+            guard fields.count == 2, let time = Int64(fields[0]), time >= 0 else { return nil }
+            return Crash(time: WallTime(milliseconds: time), reason: String(fields[1]))
+        }
+        if lines?.last?.isEmpty == true {
+            crashes.append(Crash(time: now, reason: "it was killed, or the machine was reset"))
+        }
+        self.crashes = crashes.suffix(Self.crashLimit)
+        let text = self.crashes.map { "\($0.time.milliseconds)\t\($0.reason)\n" }.joined()
+        unlink(self.path)
+        Self.append(text, to: self.path, flags: O_CREAT | O_EXCL)
+    }
+
+    /// The reasons for the crashes within `HostDiagnosis.reportingPeriod`, oldest first.
+    package func recentReasons(at now: WallTime) -> [String] {
+        self.crashes.filter {
+            (.zero..<HostDiagnosis.reportingPeriod).contains(
+                .milliseconds(now.milliseconds - $0.time.milliseconds))
+        }.map(\.reason)
+    }
+
+    /// Records the error with which the running agent is about to exit.
+    package static func recordFailure(_ reason: String, socket: String, at now: WallTime) {
+        let line = reason.prefix(Self.reasonLength).map { $0.isNewline ? " " : $0 }
+        Self.append("\(now.milliseconds)\t\(String(line))", to: Self.path(socket), flags: 0)
+    }
+
+    /// Clears the history at an orderly exit.
+    package static func clear(socket: String) { unlink(Self.path(socket)) }
+
+    private static func path(_ socket: String) -> String { socket + ".crashes" }
+
+    private static func read(_ path: String) -> String? {
+        let file = open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC)
+        guard file >= 0 else { return nil }
+        defer { close(file) }
+        let bytes = LogFiles.bytes(of: file, at: 0, Self.crashLimit * Self.reasonLength * 4)
+        return String(decoding: bytes, as: UTF8.self)
+    }
+
+    private static func append(_ text: String, to path: String, flags: CInt) {
+        let file = open(path, O_WRONLY | O_APPEND | O_NOFOLLOW | O_CLOEXEC | flags, 0o600)
+        guard file >= 0 else { return }
+        defer { close(file) }
+        _ = write(file, text, text.utf8.count)
+    }
+}

@@ -1,0 +1,30 @@
+package import HoldfastCore
+
+/// Warns when one more host failure would stop the cluster.
+package enum FaultTolerance {
+    /// Returns the warning, or `nil` if a failure is tolerated or the quorum is already lost.
+    ///
+    /// - Parameters:
+    ///   - hostCount: The number of members.
+    ///   - voters: The hosts that vote.
+    ///   - unavailable: The voters that are unreachable or can no longer vote.
+    /// - Returns: The risk and the commands that remove it.
+    package static func warning(
+        hostCount: Int, voters: [HostName], unavailable: [HostName]
+    ) -> String? {
+        guard let first = voters.first, voters.count - unavailable.count == voters.count / 2 + 1
+        else { return nil }
+        if let missing = unavailable.first {
+            let names = unavailable.map(\.text).joined(separator: ", ")
+            return "no further host failure is tolerated while \(names) cannot vote. Bring "
+                + "\(missing) back, or replace it: run 'holdfast invite' here and "
+                + "'holdfast join --replace \(missing)' on a new host."
+        }
+        let risk = "no host failure is tolerated: all jobs stop if \(first) fails."
+        guard hostCount < 3 else { return risk + " Run 'holdfast voters 3' to tolerate one." }
+        return risk
+            + " Add \(hostCount == 2 ? "one host" : "two hosts") with 'holdfast invite' and "
+            + "'holdfast join'. With three hosts, replace a failed one with "
+            + "'holdfast join --replace HOST' instead of removing it."
+    }
+}

@@ -1,0 +1,276 @@
+package import HoldfastAPI
+package import HoldfastCore
+package import HoldfastNode
+import HoldfastPaxos
+
+/// Derives the problems and warnings of `holdfast status` from the state of one host.
+package struct HostDiagnosis {
+    /// The space on the file system of the data directory.
+    package struct DiskSpace: Hashable, Sendable {
+        package var directory: String
+        package var freeBytes: UInt64
+        package var totalBytes: UInt64
+        package var hasFreeInodes: Bool
+
+        package init(directory: String, freeBytes: UInt64, totalBytes: UInt64, hasFreeInodes: Bool)
+        {
+            self.directory = directory
+            self.freeBytes = freeBytes
+            self.totalBytes = totalBytes
+            self.hasFreeInodes = hasFreeInodes
+        }
+    }
+
+    /// The most recent commit that took long enough to stop heartbeats (S11).
+    package struct SlowCommit: Hashable, Sendable {
+        package var duration: Duration
+        package var age: Duration
+        /// Whether no faster commit has followed.
+        package var isLatest: Bool
+
+        package init(duration: Duration, age: Duration, isLatest: Bool) {
+            self.duration = duration
+            self.age = age
+            self.isLatest = isLatest
+        }
+    }
+
+    /// How long a slow commit or a crash is reported.
+    package static let reportingPeriod = Duration.seconds(600)
+    /// This many crashes within `reportingPeriod` are a crash loop.
+    private static let crashLoopCount = 3
+    /// SQLite's write-ahead log alone grows to about this size.
+    private static let fullDiskBytes: UInt64 = 4 << 20
+    private static let lowDiskBytes: UInt64 = 256 << 20
+
+    private let host: HostName
+    private let status: NodeStatus
+    package var isRemoved = false
+    /// Other hosts whose data directory has lost writes (D4).
+    package var rolledBackHosts: Set<HostName> = []
+    /// Former members that now run another cluster.
+    package var foreignHosts: [HostName] = []
+    package var diskSpace: DiskSpace?
+    package var slowCommit: SlowCommit?
+    /// The reasons for the agent's crashes within `reportingPeriod`, oldest first.
+    package var crashes: [String] = []
+    /// Schedules that wait for a time in the future because the clock was set back.
+    package var blockedSchedules: [Key] = []
+
+    package init(host: HostName, status: NodeStatus) {
+        self.host = host
+        self.status = status
+    }
+
+    /// The conditions that need an operator, most urgent first.
+    package var problems: [ProblemDocument] {
+        ProblemDocument.Kind.allCases.compactMap { kind in
+            self.describe(kind).map { ProblemDocument(kind, $0.text, hint: $0.hint) }
+        }
+    }
+
+    /// Conditions that have passed, or that do not affect work yet.
+    package var warnings: [String] {
+        var warnings: [String] = []
+        if let space = self.diskSpace, self.fullDisk == nil,
+            space.freeBytes < min(Self.lowDiskBytes, space.totalBytes / 10)
+        {
+            warnings.append(
+                "only \(space.freeBytes >> 20) MiB are free on the disk of \(space.directory)")
+        }
+        if let commit = self.slowCommit, !commit.isLatest, commit.age < Self.reportingPeriod {
+            warnings.append(
+                "a disk write took \(Self.text(commit.duration)), \(Self.text(commit.age)) ago")
+        }
+        if let reason = self.crashes.last, self.crashLoop == nil {
+            warnings.append("the agent ended unexpectedly in the last 10 minutes: \(reason)")
+        }
+        return warnings
+    }
+
+    /// The voters that are unreachable or can no longer vote.
+    package var unavailableVoters: [HostName] {
+        self.voters.filter { self.isRolledBack($0) || self.isUnreachable($0) }
+    }
+
+    private typealias Description = (text: String, hint: String)
+
+    private func describe(_ kind: ProblemDocument.Kind) -> Description? {
+        switch kind {
+        case .splitBrain: self.splitBrain
+        case .removed: self.removal
+        case .noGuard: self.missingGuard
+        case .diskFull: self.fullDisk
+        case .diskStalled: self.stalledDisk
+        case .diskSlow: self.slowDisk
+        case .noQuorum: self.lostQuorum
+        case .voterRolledBack: self.rolledBackVoter
+        case .agentCrashing: self.crashLoop
+        case .scheduleBlocked: self.blockedSchedule
+        }
+    }
+
+    // MARK: Membership
+
+    private var clusterName: String { self.status.configuration?.name ?? "" }
+    private var voters: [HostName] { self.status.configuration?.voters.map(\.host) ?? [] }
+
+    private func isRolledBack(_ host: HostName) -> Bool {
+        guard host == self.host else { return self.rolledBackHosts.contains(host) }
+        if case .amnesic = self.status.vote { return true }
+        return false
+    }
+
+    private func isUnreachable(_ host: HostName) -> Bool {
+        guard host != self.host else { return false }
+        return self.status.peers.first { $0.host == host }?.isSilent(for: self.status.silence)
+            ?? true
+    }
+
+    private var splitBrain: Description? {
+        guard !self.foreignHosts.isEmpty else { return nil }
+        return (
+            "split brain: a separate cluster runs on \(Self.list(self.foreignHosts)), so every job "
+                + "may be running twice",
+            "choose the cluster to keep. In the other cluster, run 'holdfast leave' on each host, "
+                + "and 'holdfast leave --destroy \(self.clusterName)' on the last one. "
+                + Self.rejoin
+        )
+    }
+
+    private static let rejoin =
+        "To add a host again, run 'holdfast invite' on a member and 'holdfast join' on that host."
+
+    private var removal: Description? {
+        // Both sides of a split brain have removed each other.
+        guard self.isRemoved, self.foreignHosts.isEmpty else { return nil }
+        return (
+            "this host was removed from \(self.clusterName) and runs no jobs",
+            "run 'holdfast leave' here. " + Self.rejoin
+        )
+    }
+
+    private var missingGuard: Description? {
+        guard self.status.session == .noGuard else { return nil }
+        return (
+            "the guard is not running, so this host cannot run jobs",
+            "start holdfast-guard. With systemd, run 'systemctl start holdfast'."
+        )
+    }
+
+    private var lostQuorum: Description? {
+        // A host with a stalled disk sends no heartbeats, so it cannot tell which voters answer.
+        guard let configuration = self.status.configuration, !self.status.quorum.isThere,
+            !self.isRemoved, !self.status.isDiskStalled
+        else { return nil }
+        let rolledBack = self.voters.filter(self.isRolledBack)
+        let unavailable = self.unavailableVoters
+        let recover =
+            "'holdfast recover --lost \(unavailable.map(\.text).joined(separator: ","))'"
+        guard self.voters.count - rolledBack.count >= configuration.majority else {
+            let survivor = self.voters.first { !unavailable.contains($0) }
+            return (
+                "the quorum cannot return: the data on \(Self.list(rolledBack)) was rolled back",
+                survivor.map {
+                    "stop holdfastd on \(Self.list(rolledBack)), then run \(recover) on \($0). "
+                        + "Start the stopped hosts again and run 'holdfast leave' on each. "
+                        + Self.rejoin
+                } ?? "start every voter whose data is intact, then run 'holdfast status' again."
+            )
+        }
+        let unreachable = unavailable.filter { !rolledBack.contains($0) }
+        guard !unreachable.isEmpty else {
+            return (
+                "no quorum: the voters are reachable, but too few of them answer",
+                "run 'holdfast status' on \(Self.list(self.voters)) to see why."
+            )
+        }
+        let stop = rolledBack.isEmpty ? "" : "stop holdfastd on \(Self.list(rolledBack)) and "
+        let canRecover = self.voters.count - unavailable.count < configuration.majority
+        return (
+            "no quorum: this host cannot reach \(Self.list(unreachable))",
+            "start or reconnect \(Self.list(unreachable)). Jobs then resume automatically."
+                + (canRecover ? " Only if the loss is permanent, \(stop)run \(recover)." : "")
+        )
+    }
+
+    private var rolledBackVoter: Description? {
+        // `leave` needs a quorum. Without one, `lostQuorum` has the steps.
+        guard self.status.quorum.isThere, !self.isRemoved else { return nil }
+        let hosts = Set(self.voters + [self.host]).filter(self.isRolledBack).sorted()
+        guard !hosts.isEmpty else { return nil }
+        return (
+            "\(Self.list(hosts)) can no longer vote: the data directory was rolled back",
+            "run 'holdfast leave' on \(Self.list(hosts)). " + Self.rejoin
+        )
+    }
+
+    // MARK: Disk and agent
+
+    private var dataDirectory: String { self.diskSpace?.directory ?? "the data directory" }
+
+    private var fullDisk: Description? {
+        guard let space = self.diskSpace,
+            space.freeBytes < Self.fullDiskBytes || !space.hasFreeInodes
+        else { return nil }
+        return (
+            "the disk is full" + (space.hasFreeInodes ? "" : " (no free inodes)")
+                + ", and the agent exits when a write fails",
+            "free space on the file system of \(space.directory). Do not delete files in that "
+                + "directory."
+        )
+    }
+
+    private var stalledDisk: Description? {
+        guard self.status.isDiskStalled else { return nil }
+        return (
+            "the disk does not answer, so this host does not renew its lease",
+            "check the disk of \(self.dataDirectory). The host resumes when a write completes."
+        )
+    }
+
+    private var slowDisk: Description? {
+        guard let commit = self.slowCommit, commit.isLatest, commit.age < Self.reportingPeriod,
+            !self.status.isDiskStalled
+        else { return nil }
+        return (
+            "the disk is too slow: the last write took \(Self.text(commit.duration)), so changes "
+                + "may time out and jobs may pause",
+            "reduce the load on the disk of \(self.dataDirectory), or use a faster disk. The next "
+                + "fast write clears this problem."
+        )
+    }
+
+    private var crashLoop: Description? {
+        guard let reason = self.crashes.last, self.crashes.count >= Self.crashLoopCount else {
+            return nil
+        }
+        return (
+            "the agent ended unexpectedly \(self.crashes.count) times in the last 10 minutes. "
+                + "Last reason: \(reason)",
+            "find the cause in the log of holdfastd. With systemd, run "
+                + "'journalctl -u holdfast-agent'. An orderly restart clears this problem."
+        )
+    }
+
+    // MARK: Schedules
+
+    private var blockedSchedule: Description? {
+        guard let key = self.blockedSchedules.min() else { return nil }
+        let others = self.blockedSchedules.count - 1
+        return (
+            "the schedule of \(key)\(others > 0 ? " and \(others) more" : "") is blocked, because "
+                + "the clock was set back",
+            "if the clock is correct now, run 'holdfast delete \(Printable.shellWord(key.text))' "
+                + "and apply the job again. 'holdfast ps --failed' lists all affected jobs."
+        )
+    }
+
+    private static func list(_ hosts: [HostName]) -> String {
+        hosts.map(\.text).joined(separator: ", ")
+    }
+
+    private static func text(_ duration: Duration) -> String {
+        DurationText.format(.milliseconds(duration.wholeNanoseconds / 100_000_000 * 100))
+    }
+}

@@ -1,0 +1,71 @@
+import Foundation
+import HoldfastAPI
+import HoldfastCore
+import HoldfastDaemon
+import HoldfastNode
+import Testing
+
+@Suite("Host diagnosis")
+struct HostDiagnosisTests {
+    private func diagnosis() throws -> HostDiagnosis {
+        let status = NodeStatus(
+            session: .serving(1, left: .seconds(3)), quorum: .init(have: 1, need: 1, of: 1),
+            silence: .seconds(3), containment: nil, isFenced: false, runCount: 0)
+        return HostDiagnosis(host: try HostName("h1"), status: status)
+    }
+
+    @Test("A slow commit is a problem until a fast one follows, and then a warning for a while")
+    func slowCommit() throws {
+        var diagnosis = try self.diagnosis()
+        #expect(diagnosis.problems.isEmpty && diagnosis.warnings.isEmpty)
+        diagnosis.slowCommit = .init(duration: .milliseconds(2500), age: .zero, isLatest: true)
+        #expect(diagnosis.problems.map(\.kind) == [.diskSlow] && diagnosis.warnings.isEmpty)
+        diagnosis.slowCommit?.isLatest = false
+        #expect(diagnosis.problems.isEmpty && diagnosis.warnings.count == 1)
+        diagnosis.slowCommit?.age = HostDiagnosis.reportingPeriod
+        #expect(diagnosis.warnings.isEmpty)
+    }
+
+    @Test(
+        "Low disk space is a warning, and no space or no inodes is a problem",
+        arguments: [(1000, true, 0, 0), (100, true, 0, 1), (3, true, 1, 0), (1000, false, 1, 0)])
+    func diskSpace(freeMiB: Int, hasFreeInodes: Bool, problems: Int, warnings: Int) throws {
+        var diagnosis = try self.diagnosis()
+        diagnosis.diskSpace = .init(
+            directory: "/data", freeBytes: UInt64(freeMiB) << 20, totalBytes: 10 << 30,
+            hasFreeInodes: hasFreeInodes)
+        #expect(diagnosis.problems.count == problems && diagnosis.warnings.count == warnings)
+    }
+
+    @Test("The crash history keeps reasons across restarts until an orderly exit")
+    func crashHistory() {
+        let socket = NSTemporaryDirectory() + "/hf-crashes-\(UUID())"
+        defer { CrashHistory.clear(socket: socket) }
+        let now = WallTime(milliseconds: 1_000_000)
+        #expect(CrashHistory(socket: socket, at: now).recentReasons(at: now).isEmpty)
+        CrashHistory.recordFailure("disk\nfull", socket: socket, at: now)
+        #expect(CrashHistory(socket: socket, at: now).recentReasons(at: now) == ["disk full"])
+        let history = CrashHistory(socket: socket, at: now)
+        #expect(
+            history.recentReasons(at: now) == [
+                "disk full", "it was killed, or the machine was reset",
+            ])
+        #expect(history.recentReasons(at: WallTime(milliseconds: 1_600_000)).isEmpty)
+        CrashHistory.clear(socket: socket)
+        #expect(CrashHistory(socket: socket, at: now).recentReasons(at: now).isEmpty)
+    }
+
+    @Test(
+        "The fault tolerance warning appears exactly when one more failure loses the quorum",
+        arguments: [
+            (1, 1, 0, "Add two hosts"), (2, 1, 0, "join --replace HOST"), (3, 1, 0, "voters 3"),
+            (3, 3, 0, nil), (3, 3, 1, "join --replace h1"), (3, 3, 2, nil), (5, 5, 1, nil),
+            (5, 5, 2, "h1, h2 cannot vote"), (0, 0, 0, nil),
+        ] as [(Int, Int, Int, String?)])
+    func faultTolerance(hosts: Int, voters: Int, unavailable: Int, text: String?) throws {
+        let names = try (0..<voters).map { try HostName("h\($0 + 1)") }
+        let warning = FaultTolerance.warning(
+            hostCount: hosts, voters: names, unavailable: Array(names.prefix(unavailable)))
+        #expect(text.map { warning?.contains($0) == true } ?? (warning == nil))
+    }
+}
