@@ -161,13 +161,9 @@ package final class HostPort {
     /// What one of them has to do, it does. Two may think so for a while.
     func isFirstVoter(at now: Now) -> Bool {
         let view = self.view
-        guard self.hearsAll, view.vitals.status.quorum.isThere, view.vitals.openSession != nil
-        else { return false }
-        let first = view.configuration?.voters.map(\.host).sorted().first { host in
-            host == self.host
-                || view.sessions[host]?.record.isOpen == true && view.isHeard(host, at: now)
+        return view.vitals.isFirstVoter(self.host) {
+            view.sessions[$0]?.record.isOpen == true && view.isHeard($0, at: now)
         }
-        return first == self.host
     }
 
     /// What was counted, and what waits; of the disk as at the last look for warnings.

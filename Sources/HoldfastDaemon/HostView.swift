@@ -108,8 +108,8 @@ struct HostView {
         guard let index = self.tasks[key], let id = index.newestTrouble,
             let name = TaskName(id, in: key)
         else { return nil }
-        return self.entries[name.entry]?.record.task?.trouble(
-            id, others: index.failedCount + index.heldCount - 1)
+        return self.entries[name.entry]?.record.task?.troubleWithAdvice(
+            name, others: index.failedCount + index.heldCount - 1)
     }
 
     func isUnready(_ key: Key, _ record: KeyRecord) -> Bool {

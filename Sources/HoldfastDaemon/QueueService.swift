@@ -98,7 +98,7 @@ final class QueueService: QueueBackend {
                 try self.name(request.key, in: queue), try self.task(request, queue)
             )
             self.declare(queue, { answer(.failure($0)) }) { isNew in
-                self.port.ask(.write(task, name, if: .absent)) { response in
+                self.port.ask(.write(task, name, if: .absent, at: WallClock.read())) { response in
                     guard case .entry(let entry, let refusal) = response, let found = entry?.task
                     else {
                         return answer(.failure(self.failure("add", name, response)))
@@ -232,27 +232,16 @@ final class QueueService: QueueBackend {
             guard case .entry(let entry, _) = response, tries > 0 else {
                 return answer(.failure(self.failure("\(order)", name, response)))
             }
-            guard let entry, var task = entry.task else { return answer(.failure(absence)) }
-            guard states.isEmpty || states.contains(task.state),
-                order != .retry || [.waiting, .failed, .held].contains(task.phase)
+            guard let entry, let task = entry.task else { return answer(.failure(absence)) }
+            let next = order == .retry ? task.retried(at: self.now) : task.dropped
+            guard states.isEmpty || states.contains(task.state), order != .retry || next != nil
             else {
                 return answer(.failure(Self.refusal("\(order)", name, task)))
             }
-            switch order {
-            case .show: return answer(.success(self.describe(name, task)))
-            case .retry:
-                (task.phase, task.failureCount, task.due) = (.waiting, 0, min(task.due, self.now))
-            case .drop:
-                if let assignment = task.assignment {
-                    task.phase = .assigned(assignment, isDropped: true)
-                }
-            }
-            var document = self.describe(name, task)
+            if order == .show { return answer(.success(self.describe(name, task))) }
+            var document = self.describe(name, next ?? task)
             if order == .drop { document.state = .dropped }
-            self.port.ask(
-                .write(
-                    order == .drop && !task.isDropped ? nil : task, name, if: .token(entry.token))
-            ) {
+            self.port.ask(.write(next, name, if: .token(entry.token), at: WallClock.read())) {
                 if case .entry(_, nil) = $0 {
                     answer(.success(document))
                 } else {
@@ -283,6 +272,16 @@ final class QueueService: QueueBackend {
 }
 
 extension QueuedTask {
+    /// The trouble of a failed or held task; that of a held task names the command to release it.
+    func troubleWithAdvice(_ name: TaskName, others: Int = 0) -> KeyTrouble? {
+        var trouble = self.trouble(name.id, others: others)
+        if self.phase == .held {
+            let command = TaskDocument.retryCommand(name.id.text, in: name.queue.text)
+            trouble?.text += "; run it again with '\(command)'"
+        }
+        return trouble
+    }
+
     fileprivate var state: TaskDocument.State {
         switch self.phase {
         case .waiting: .waiting

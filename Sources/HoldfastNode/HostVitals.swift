@@ -73,6 +73,17 @@ extension Node {
 }
 
 extension HostVitals {
+    /// Whether the host with these vitals is the first by name of the voters that are up.
+    ///
+    /// Two hosts can believe this for a while, so it must only be used to avoid duplicate work.
+    package func isFirstVoter(_ host: HostName, isUp: (HostName) -> Bool) -> Bool {
+        guard self.knowsMost, self.status.quorum.isThere, self.openSession != nil else {
+            return false
+        }
+        let voters = self.status.configuration?.voters.map(\.host).sorted()
+        return voters?.first { $0 == host || isUp($0) } == host
+    }
+
     /// Whether this host was removed from the cluster, as others say.
     package var isRemoved: Bool { self.isShutOut || self.status.removed != nil }
 }

@@ -70,6 +70,7 @@ struct Checker: Sendable {
     private var beats: [Beat: Epoch] = [:]
     var stale: [Stale] = []
     var ticks: [String: Ticks] = [:]
+    var tasks = TaskWatch()
     var entries = EntryWatch()
     var votes = VoteWatch()
 
@@ -112,6 +113,7 @@ struct Checker: Sendable {
         if name.token <= self.over[name.key] ?? 0 || self.given.contains(name) {
             self.fail(.closedIsOver, "\(name) executes after its holding was chosen to be over")
         }
+        self.beganTask(name)
         if isLaunch {
             self.checkLaunch(execution)
             self.launchedTick(name)
@@ -228,6 +230,7 @@ struct Checker: Sendable {
         {
             self.fail(.linearizable, "one request changed \(key) twice")
         }
+        self.tasks.chose(key, record)
         self.checkRest(key, record, after: before)
         if record.schedule != before.schedule {
             self.checkPause(key, record, after: before)

@@ -68,6 +68,15 @@ package struct Figures: Equatable, Sendable {
     /// Processes that wanted a lock, and how many of them got it.
     package var lockers = 0
     package var locks = 0
+    /// Tasks whose addition was acknowledged, and processes that executed for tasks.
+    package var tasks = 0
+    package var taskRuns = 0
+    /// How often a task took its host down.
+    package var poisonings = 0
+    /// Tasks that were held at the end.
+    package var heldTasks = 0
+    /// Operations of schedulers that acted without being the first voter.
+    package var rivalOperations = 0
     package var launches = 0
     package var freezes = 0
     package var failovers = 0
@@ -121,6 +130,8 @@ package struct Figures: Equatable, Sendable {
             ("votes changed", \.voteChanges), ("hosts admitted", \.admissions),
             ("hosts removed", \.removals), ("disks lost", \.lostDisks),
             ("disks found again", \.foundDisks), ("lockers", \.lockers), ("locks held", \.locks),
+            ("tasks", \.tasks), ("runs of tasks", \.taskRuns), ("poisonings", \.poisonings),
+            ("tasks held", \.heldTasks), ("rival dispatches", \.rivalOperations),
             ("claims", \.claims),
             ("launches", \.launches), ("freezes", \.freezes),
             ("failovers", \.failovers), ("conflicts", \.conflicts),

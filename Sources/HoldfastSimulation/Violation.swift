@@ -18,6 +18,8 @@ package struct Violation: Error, Hashable, Sendable, CustomStringConvertible {
         case restsWhenOver = "C3"
         /// Every tick has one fate, and runs only as often as the job allows.
         case oneFate = "C7"
+        /// A task runs in one slot at a time, only as often as its queue allows, and is never lost.
+        case taskRuns = "I17"
         /// In a view every number is given once, and none that any of its hosts knew of.
         case givenOnce = "N3"
         /// What was answered is on the disks of all hosts of the view.

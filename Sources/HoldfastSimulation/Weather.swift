@@ -20,6 +20,8 @@ package enum Weather: String, CaseIterable, Sendable {
     case entries
     /// Many processes that want locks, while hosts and agents come and go.
     case locks
+    /// Tasks in queues with several dispatchers, while hosts, guards and agents die.
+    case queues
     /// Hosts that join, are removed and replaced, and other hosts that vote, among all other faults.
     case members
     /// Partitions, and children that a kill doesn't end in time: promises are broken.
@@ -44,6 +46,10 @@ package enum Weather: String, CaseIterable, Sendable {
             settings.entryShare = 0.8
             return settings
         case .locks: return Self.short(seed, keys: 1, Self.locks(_:))
+        case .queues:
+            var settings = Self.short(seed, keys: 1, Self.queues(_:))
+            settings.hasQueues = true
+            return settings
         case .members: return Self.members(seed)
         case .undying:
             var settings = Self.short(seed, keys: 1, Self.partitions(_:))
@@ -195,6 +201,29 @@ package enum Weather: String, CaseIterable, Sendable {
         plan.wallSteps = 2
         plan.stubbornness = 0.2
         plan.requests = 1
+    }
+
+    private static func queues(_ plan: inout FaultPlan) {
+        plan.loss = 0.02
+        plan.repetition = 0.03
+        plan.lateness = 0.01
+        plan.longDelay = .seconds(2)
+        plan.delay = .milliseconds(5)
+        plan.isolations = 1.5
+        plan.partialCuts = 2
+        plan.cutLength = .seconds(4)
+        plan.agentCrashes = 3
+        plan.agentHangs = 1
+        plan.hangLength = .seconds(3)
+        plan.guardKills = 1
+        plan.guardDisconnections = 1
+        plan.powerCuts = 0.5
+        plan.departures = 1.5
+        plan.restartDelay = .milliseconds(500)
+        plan.stubbornness = 0.1
+        plan.impossibleLaunches = 0.03
+        plan.failures = 0.3
+        plan.requests = 0.3
     }
 
     private static func forgetful(_ plan: inout FaultPlan) {

@@ -132,6 +132,8 @@ extension World {
             self.send(envelope, from: host, to: name)
         case .askGuard(let request): self.ask(host, request, after: .zero)
         case .launch(let name, let epoch, let spec): self.launch(host, name, epoch, spec)
+        case .respond(let id, let response) where id >= QueueWorkload.firstRequest:
+            self.takeQueueResponse(id, response, host)
         case .respond(let id, let response): self.respond(id, response, host)
         case .lock(let id, let news): self.takeNews(news, for: id, host)
         case .observed(let event):
@@ -145,7 +147,8 @@ extension World {
                 "\(event.kind.rawValue) \(event.key?.text ?? "") \(event.text)")
         case .readZone(let name): self.readZone(name, on: host)
         case .watchProcess(let mark): self.watchProcess(mark, host)
-        case .learned, .scheduled, .members, .forgotten: break
+        case .learned: self.lookAtQueuesSoon(host)
+        case .scheduled, .members, .forgotten: break
         case .relayed(let bytes, _):
             self.note(host, "api", "is handed \(bytes.count) bytes")
         case .released:
@@ -205,6 +208,7 @@ extension World {
     }
 
     private mutating func launch(_ host: Int, _ name: RunName, _ epoch: Epoch, _ spec: JobSpec) {
+        self.checker.tasks.ordered(name, spec)
         let delay = self.preparationDelay()
         if !self.isQuiet, self.random.chance(self.plan.impossibleLaunches) {
             let life = self.hosts[host].agentLife

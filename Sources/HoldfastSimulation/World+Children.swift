@@ -24,6 +24,7 @@ extension World {
             lingers: self.random.chance(self.plan.stubbornness / 2),
             lifeLeft: tickLife ?? (isShort ? life : nil), status: .exited(code: 0))
         self.note(host, "child", "\(name) executes")
+        self.beginTask(host, name)
         // A guard can't know of a pause between its last look and the exec.
         if !wasPaused { self.checkLease(host, order) }
         let execution = Checker.Execution(host: host, name: name, epoch: order.epoch)

@@ -7,6 +7,7 @@ extension World {
         self.messagesBefore = self.figures.messages
         self.checker.checkStale()
         self.tendMembers()
+        self.tendQueues()
         if self.isQuiet {
             if !self.isInOrder { self.lastDisorder = self.now }
             return

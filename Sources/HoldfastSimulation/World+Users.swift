@@ -79,7 +79,7 @@ extension World {
         return spec
     }
 
-    private static func text(_ request: NodeRequest) -> String {
+    static func text(_ request: NodeRequest) -> String {
         switch request {
         case .read(let key): "read \(key)"
         case .change(let key, .declare(let spec)): "declare \(key) as \(spec.command[1])"

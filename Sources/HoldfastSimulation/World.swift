@@ -52,6 +52,7 @@ package struct World: Sendable {
     var cutUntil: [VirtualTime]
     /// Whether cuts of each ordered pair hold messages back instead of losing them.
     var buffers: [Bool]
+    var workload: QueueWorkload
     var resource: SimulatedResource
     var steward = Steward()
     var specCount = 0
@@ -79,6 +80,7 @@ package struct World: Sendable {
         self.checker = Checker(names: self.names)
         self.cutUntil = Array(repeating: .zero, count: settings.hostCount * settings.hostCount)
         self.buffers = self.cutUntil.map { _ in false }
+        self.workload = QueueWorkload(settings)
         self.resource = SimulatedResource(checksTokens: settings.checksTokens)
         for index in 0..<settings.hostCount { self.addHost(index) }
         self.queue.add(.tick, at: .zero + Self.tickLength)
@@ -105,7 +107,9 @@ package struct World: Sendable {
         let start = Moment(
             boot: Int64(self.random.below(1 << 40)), monotonic: Int64(self.random.below(1 << 40)),
             raw: Int64(self.random.below(1 << 40)))
-        let wall = 1_700_000_000_000 + Int64(self.random.below(7_200_000))
+        // Tasks are due by the median of the clocks, which jumps when a host goes down.
+        let spread = self.settings.hasQueues ? 1000 : 7_200_000
+        let wall = 1_700_000_000_000 + Int64(self.random.below(spread))
         let clock = SimulatedClock(
             start: start, wall: WallTime(milliseconds: wall), drift: self.drawDrift())
         self.hosts.append(
@@ -131,6 +135,7 @@ package struct World: Sendable {
             self.run(for: self.settings.quietPhase)
             self.requireOrder()
             self.requireEndings()
+            self.requireFinishedTasks()
         }
         self.noteEpilogue()
         if self.violation == nil {
@@ -202,6 +207,8 @@ package struct World: Sendable {
         case .linkStops(let from, let to, let end): self.stopLink(from, to, until: end)
         case .lockerActs(let host, let id): self.actAsLocker(host, id)
         case .lockerReturns(let host, let id): self.returnLocker(host, id)
+        case .queueEvent(let host, let life, let event): self.take(event, host, life)
+        case .poisonStrikes(let host, let name): self.strike(host, name)
         case .guardLooks(let host, let stamp): self.lookAtClock(host, stamp)
         case .tick: self.tick()
         case .requested: self.requestSomething()

@@ -30,6 +30,9 @@ enum WorldEvent: Sendable {
     case slewEnds(Int, stamp: UInt64)
     case linkStops(Int, Int, until: VirtualTime)
 
+    case queueEvent(Int, life: UInt64, QueueWorkload.Event)
+    case poisonStrikes(Int, RunName)
+
     case lockerActs(Int, LockID)
     case lockerReturns(Int, LockID)
 
@@ -49,6 +52,7 @@ extension WorldEvent {
             .guardContinues(let host, _),
             .guardKilledByTimer(let host, _, _), .childEnds(let host, _, _),
             .childFreezes(let host, _, _), .childDies(let host, _), .slewEnds(let host, _),
+            .queueEvent(let host, _, _), .poisonStrikes(let host, _),
             .lockerActs(let host, _), .lockerReturns(let host, _):
             host
         case .hostResumes, .linkStops, .tick, .requested: nil
@@ -61,6 +65,7 @@ extension WorldEvent {
         case .childFreezes, .childDies: true
         case .delivered, .agentStarts, .agentWakes, .agentResumes, .agentHears, .diskSynced,
             .connects, .connectionEnds, .requestArrives, .reportArrives, .guardStarts,
+            .queueEvent, .poisonStrikes,
             .guardWakes, .guardLooks, .guardContinues, .guardKilledByTimer, .childEnds,
             .hostResumes, .slewEnds, .linkStops, .lockerActs, .lockerReturns, .tick, .requested:
             false
@@ -92,6 +97,7 @@ extension WorldEvent {
         case .childEnds(_, let name, let stamp): .childEnds(host, name, stamp: stamp)
         case .childFreezes(_, let name, let stamp): .childFreezes(host, name, stamp: stamp)
         case .childDies(_, let name): .childDies(host, name)
+        case .queueEvent, .poisonStrikes: nil
         case .slewEnds(_, let stamp): .slewEnds(host, stamp: stamp)
         case .delivered, .hostResumes, .linkStops, .lockerActs, .lockerReturns, .tick, .requested:
             nil

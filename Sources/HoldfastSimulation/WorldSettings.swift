@@ -30,6 +30,8 @@ package struct WorldSettings: Sendable {
     package var resumeGap = Duration.zero
     /// Whether users declare jobs with schedules.
     package var hasSchedules = false
+    /// Whether users add tasks to queues, and agents dispatch them.
+    package var hasQueues = false
     /// Whether users also ask for lists of keys.
     package var listsKeys = false
     /// The `stepLimit` and `idleLimit` of nodes.

@@ -3,7 +3,10 @@ internal import HoldfastRecords
 
 /// What makes a job a queue; under `queues` its parts stand beside the other fields.
 extension FieldForm {
-    static let queueParts = ["at_once", "retries", "backoff", "timeout", "keep", "delivery"]
+    static let queueParts = [
+        "at_once", "retries", "backoff", "timeout", "keep", "delivery", "lost_retries",
+        "lost_backoff",
+    ]
     /// Fields of a job that a queue doesn't have.
     static let unfitForQueues: [JobField] = [
         .command, .shell, .number, .port, .socket, .start, .schedule, .restart, .expect,
@@ -35,6 +38,10 @@ extension FieldForm {
             (first, longest) = (parts["delay"], parts["max_delay"])
         }
         queue.delay = span(first, "backoff", from: .zero) ?? queue.delay
+        queue.lostRetries = count("lost_retries", 0...1000) ?? queue.lostRetries
+        queue.lostDelay =
+            span(table["lost_backoff"], "lost_backoff", from: .zero)
+            ?? (first == nil ? queue.lostDelay : queue.delay)
         queue.maximumDelay =
             span(longest, "max_delay", from: queue.delay) ?? max(queue.delay, queue.maximumDelay)
         let words = QueuePolicy.Delivery.allCases.map { ($0.word, $0) }
@@ -50,6 +57,7 @@ extension FieldForm {
             .word("\(queue.atOnce)"), .word("\(queue.retries)"),
             .mapping([("delay", span(queue.delay)), ("max_delay", span(queue.maximumDelay))]),
             queue.timeout.map(span), span(queue.keep), .text(queue.delivery.word),
+            .word("\(queue.lostRetries)"), span(queue.lostDelay),
         ]
         return zip(Self.queueParts, parts).compactMap { name, part in part.map { (name, $0) } }
     }

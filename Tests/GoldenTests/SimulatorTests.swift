@@ -29,6 +29,7 @@ struct SimulatorTests {
         case .schedules: ([1], [\.wallSteps, \.powerCuts, \.launches])
         case .entries: ([1], [\.agentCrashes, \.isolations, \.endings])
         case .locks: ([1], [\.agentCrashes, \.isolations, \.locks])
+        case .queues: ([1], [\.tasks, \.taskRuns, \.poisonings, \.rivalOperations])
         case .members: ([1, 2], [\.admissions, \.removals, \.voteChanges])
         case .undying: ([5], [\.undying])
         }

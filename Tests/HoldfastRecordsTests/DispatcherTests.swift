@@ -32,6 +32,7 @@ struct DispatcherTests {
             let name = try Key("q")
             var (spec, policy) = (JobSpec(command: QueuePolicy.noCommand), QueuePolicy())
             (policy.atOnce, policy.retries, policy.delay) = (2, 1000, .zero)
+            (policy.lostRetries, policy.lostDelay) = (1000, .zero)
             spec.queue = policy
             self.queue = Declaration(spec: spec, generation: 1, isWanted: true, isTransient: false)
             self.names = try ["a", "b", "c"].compactMap { TaskName(try Key($0), in: name) }

@@ -11,7 +11,7 @@ struct QueueFileTests {
             version: 1
             defaults: {user: media, restart: never, shell: id}
             queues:
-              media: {at_once: 4, retries: 5, backoff: {delay: 2s, max_delay: 1m}, timeout: 1h, keep: 2d, delivery: at most once}
+              media: {at_once: 4, retries: 5, backoff: {delay: 2s, max_delay: 1m}, timeout: 1h, keep: 2d, delivery: at most once, lost_retries: 7, lost_backoff: 3s}
             """
         let job = try #require(JobsFile.read(text: text, file: "f").jobs.first)
         var policy = QueuePolicy()
@@ -21,11 +21,21 @@ struct QueueFileTests {
         (policy.timeout, policy.keep, policy.delivery) = (
             .seconds(3600), .seconds(172_800), .atMostOnce
         )
+        (policy.lostRetries, policy.lostDelay) = (7, .seconds(3))
         #expect(job.spec.queue == policy && job.spec.user == "media")
         #expect(try JobDocument(job.spec).spec() == job.spec)
         #expect(
             try JobsFile.read(text: JobsFile.write([(job.key, job.spec)]), file: "f").jobs.map(
                 \.spec) == [job.spec])
+    }
+
+    @Test(
+        "lost_backoff defaults to backoff if that is set",
+        arguments: [("", 2), ("backoff: 1m", 60)])
+    func lostBackoff(fields: String, seconds: Int) throws {
+        let file = try JobsFile.read(text: "{version: 1, queues: {q: {\(fields)}}}", file: "f")
+        #expect(file.jobs.first?.spec.queue?.lostDelay == .seconds(seconds))
+        #expect(file.jobs.first?.spec.queue?.lostRetries == 3)
     }
 
     @Test(

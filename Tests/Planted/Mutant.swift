@@ -435,6 +435,37 @@ package enum Mutant: UInt8, Hashable, Sendable, CaseIterable {
 
     /// A task that was handed to a slot before a recovery runs there after it.
     case c11NotOverRecovery
+    /// A dispatcher writes a task that has changed since it was read.
+    case c11CompareAndSwap
+    /// A slot takes a turn again when a late order arrives.
+    case c11TurnIsTakenOnce
+    /// A slot takes the next turn while its task is still running.
+    case c11OnlyWhileIdle
+    /// A task runs under a token that is not above that of its last run.
+    case c11AboveLastRun
+    /// A task leaves its slot before the end of its run is chosen.
+    case c11WaitsForEnd
+    /// A task that never ran takes the end of the slot's previous run for its own.
+    case c11OwnEndOnly
+    /// A task takes the end of another task, which had the turn, for its own.
+    case c11OwnTurnOnly
+    /// The next turn is assigned before the previous task has recorded its end.
+    case c11EndIsKept
+    /// A user can restart or delete the key of a slot.
+    case c11SlotRefusesUsers
+    /// A task that may run at most once runs again after it was interrupted.
+    case c11AtMostOnceIsHeld
+
+    /// A task that is lost with its host runs again without limit.
+    case c12LossesAreBounded
+    /// A task that was lost with its host runs again without a pause.
+    case c12LossBacksOff
+    /// An orderly shutdown of a host counts as a loss of its tasks.
+    case c12ShutdownIsNoLoss
+    /// A service that takes down every host fails over without delay for ever.
+    case c12ServiceBacksOff
+    /// Losses of a service add up over long runs, until an ordinary failover is delayed.
+    case c12LongRunResets
 
     /// A view is joined together without what a host knows that has not promised yet.
     case n1AllHavePromised

@@ -94,7 +94,7 @@ struct PlantedBug: Sendable {
     static let all: [PlantedBug] =
         (Self.inWeather + Self.inSchedules + Self.inCores + Self.aboutAmnesia
         + Self.aboutClocks + Self.aboutEntries + Self.aboutTicks + Self.aboutLocks
-        + Self.aboutSequences + Self.aboutMembers + Self.aboutSuccessions
+        + Self.aboutQueues + Self.aboutSequences + Self.aboutMembers + Self.aboutSuccessions
         + Self.aboutVersions + Self.aboutSweeps + Self.aboutRecoveries)
         .sorted { $0.mutant.rawValue < $1.mutant.rawValue }
 }

@@ -31,7 +31,7 @@ package struct TaskDocument: Codable, Sendable {
         case done
         /// Its last retry has failed.
         case failed
-        /// It was lost with its host, and is to run at most once.
+        /// It was interrupted and may run at most once, or it was lost more often than `lost_retries`.
         case held
         /// It is forgotten, or will be once it has stopped.
         case dropped
@@ -90,4 +90,14 @@ package struct QueueList: Codable, Sendable {
     package var queues: [QueueDocument]
 
     package init(queues: [QueueDocument]) { self.queues = queues }
+}
+
+extension TaskDocument {
+    /// The shell command that runs a held or failed task again.
+    package static func retryCommand(_ id: String, in queue: String) -> String {
+        let words = [queue, id]
+        let separator = words.contains { $0.hasPrefix("-") } ? ["--"] : []
+        return (["holdfast queue retry"] + separator + words.map(Printable.shellWord))
+            .joined(separator: " ")
+    }
 }

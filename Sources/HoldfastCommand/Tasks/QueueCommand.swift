@@ -164,11 +164,12 @@ struct QueueListCommand: ParsableCommand {
     }
 
     private func listTasks(_ queue: Key, _ client: APIClient) throws -> Int {
-        var (list, count) = (TaskList(), 0)
+        var (list, count, held) = (TaskList(), 0, TaskDocument?.none)
         var table = Table(["TASK", "STATE", "RUNS", "COMMAND"], rightAligned: ["RUNS"])
         try client.eachPage(ofTasks: queue, in: self.states.all) { tasks in
             count += tasks.count
             guard !self.json, !tasks.isEmpty else { return list.tasks += tasks }
+            held = held ?? tasks.first { $0.state == .held }
             for task in tasks {
                 let line = task.line.count > 60 ? task.line.prefix(59) + "…" : task.line
                 table.add([
@@ -180,6 +181,10 @@ struct QueueListCommand: ParsableCommand {
             Output.lines(of: &table)
         }
         if self.json { try Output.json(list) }
+        if let held {
+            let command = TaskDocument.retryCommand(held.id, in: queue.text)
+            Output.error("hint: to run a held task again: \(command)")
+        }
         return count
     }
 }
@@ -223,6 +228,10 @@ struct QueueShowCommand: ParsableCommand {
         Output.line(
             "added \(Words.spoken(task.added))\(task.priority == 0 ? "" : ", priority \(task.priority)"): \(task.line)"
         )
+        if task.state == .held {
+            Output.line(
+                "to run it again: \(TaskDocument.retryCommand(task.id, in: self.queue.text))")
+        }
         if !task.runs.isEmpty { for line in [""] + past.lines(style) { Output.line(line) } }
         guard let slot = task.slot.flatMap({ try? Key($0) }),
             let token = task.token ?? task.runs.last?.token

@@ -75,7 +75,9 @@ extension KeyRecord {
                 return self.trouble(.restarts, last)
             case .interrupted where self.rest == .finished,
                 .interrupted where last.how == .lost && !self.isSettled(at: now):
-                return self.trouble(.lost, last)
+                var trouble = self.trouble(.lost, last)
+                if self.losses > 1 { trouble.text += " \(self.losses) times in a row" }
+                return trouble
             case .succeeded, .failed, .interrupted, .none: break
             }
         } else if job.spec.schedule != nil, let ending = self.lastTickEnding,
@@ -175,10 +177,13 @@ extension QueuedTask {
     package func trouble(_ id: Key, others: Int = 0) -> KeyTrouble? {
         guard self.phase == .failed || self.phase == .held, let last = self.attempts.last?.ending
         else { return nil }
+        let isHeld = self.phase == .held
+        var text =
+            "task '\(id)' \(isHeld ? "is held" : "has failed"): \(last.how.text(by: last.cause))"
+        if isHeld, self.lossCount > 1 { text += " (\(self.lossCount) runs were lost)" }
+        if others > 0 { text += "; \(others) more before it" }
         return KeyTrouble(
-            self.phase == .held ? .held : .failed, token: last.token, host: last.session.host,
-            "task '\(id)' \(self.phase == .held ? "is held" : "has failed"): \(last.how.text(by: last.cause))"
-                + (others > 0 ? "; \(others) more before it" : ""))
+            isHeld ? .held : .failed, token: last.token, host: last.session.host, text)
     }
 }
 

@@ -101,6 +101,7 @@ package enum KeyChange: Hashable, Sendable {
         to record: KeyRecord?, counter: UInt64, isClosed: (SessionID) -> Bool
     ) -> Result {
         var next = record ?? KeyRecord()
+        // mutant c11SlotRefusesUsers: false
         if next.task != nil, self.wouldUpsetSlot { return .keep(.declared) }
         switch self {
         case .declare(let spec, let request):
@@ -274,6 +275,7 @@ package enum KeyChange: Hashable, Sendable {
 
     private static func forgetFailures(_ next: inout KeyRecord) {
         next.restarts = 0
+        next.losses = 0
         next.delay = .zero
         next.recentEnds = []
         next.rest = .none
@@ -293,6 +295,8 @@ package enum KeyChange: Hashable, Sendable {
         if let holder = next.holder {
             next.lose(holder, at: now)
             guard next.isRunWanted, next.mayBegin(at: now) else { return .write(next) }
+            // C12: the backoff of a service starts when this record is chosen.
+            if !next.isScheduled, next.delay > .zero { return .write(next) }
         }
         guard next.mayBegin(at: now) else { return .keep(.notWanted) }
         if next.dropOldTick(at: now), !next.isRunWanted { return .write(next) }
@@ -306,6 +310,7 @@ package enum KeyChange: Hashable, Sendable {
             next.job?.isWanted = false
             return .write(next)
         }
+        // mutant c11AboveLastRun: false
         if let floor = next.task?.floor, counter <= floor { return .needsCounter(above: floor) }
         next.token = counter
         next.holder = Holder(

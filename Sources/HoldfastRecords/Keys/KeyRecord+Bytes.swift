@@ -4,7 +4,7 @@ package import HoldfastCore
 ///
 /// A record of an unknown format is not guessed at: whoever meets one refuses to build on it.
 extension KeyRecord {
-    private static let format: UInt8 = 4
+    private static let format: UInt8 = 5
 
     package var bytes: [UInt8] {
         var out = ByteWriter(reserving: 256)
@@ -14,6 +14,7 @@ extension KeyRecord {
         out.write(self.job) { $0.write($1) }
         out.write(self.last) { $0.write($1) }
         out.write(self.restarts)
+        out.write(self.losses)
         out.write(self.delay)
         out.write(list: self.recentEnds) { $0.write($1.milliseconds) }
         out.write(self.rest.rawValue)
@@ -34,6 +35,7 @@ extension KeyRecord {
         self.job = try input.optional { (r) throws(MalformedBytes) in try r.declaration() }
         self.last = try input.optional { (r) throws(MalformedBytes) in try r.ending() }
         self.restarts = try input.integer(in: 0...1_000_000)
+        self.losses = try input.integer()
         self.delay = try input.configured()
         self.recentEnds = try input.list(limit: 100) { (r) throws(MalformedBytes) in
             try r.wallTime()

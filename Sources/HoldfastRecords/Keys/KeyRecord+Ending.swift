@@ -3,10 +3,15 @@ import HoldfastCore
 extension KeyRecord {
     /// The delay after a guard refused a launch: it would refuse the same again at once.
     static let refusalDelay = Duration.seconds(1)
+    /// A service fails over without delay after up to this many early losses in a row (C12).
+    private static let immediateFailoverCount: UInt8 = 10
+    /// A loss is early if the run started less than this duration before it was recorded.
+    private static let earlyLossLimit = Duration.seconds(10)
 
     /// Ends a holding as its host reports it, and decides what follows (C3).
     mutating func end(_ holder: Holder, _ vacancy: KeyChange.Vacancy) {
         self.holder = nil
+        if vacancy.how != .neverStarted { self.losses = 0 }
         self.last = Ending(
             token: self.token, session: holder.session, how: vacancy.how, cause: vacancy.cause,
             at: vacancy.at, ran: vacancy.ran, leftOverCount: vacancy.leftOverCount)
@@ -50,6 +55,20 @@ extension KeyRecord {
         guard let job = self.job else { return }
         if job.spec.schedule != nil { return self.afterForeignHolding(at: now) }
         self.afterLoss(job)
+        self.backOffAfterLoss(job.spec.restart, ran: ran)
+    }
+
+    /// Delays a service that keeps being lost right after its start: it may be the cause (C12).
+    ///
+    /// Losses do not count toward `give_up`, because the other jobs of the host are lost as often.
+    private mutating func backOffAfterLoss(_ policy: RestartPolicy, ran: Duration) {
+        // mutant c12LongRunResets: true
+        let isEarly = ran < Self.earlyLossLimit
+        self.losses = isEarly && self.isRunWanted ? min(self.losses, .max - 1) + 1 : 0
+        // mutant c12ServiceBacksOff: false
+        guard self.losses > Self.immediateFailoverCount else { return }
+        self.delay = Self.delay(
+            after: UInt32(self.losses - Self.immediateFailoverCount - 1), policy)
     }
 
     /// Goes on after a holding that began before the job had its schedule.

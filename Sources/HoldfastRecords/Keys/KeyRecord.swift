@@ -14,6 +14,8 @@ package struct KeyRecord: Hashable, Sendable {
     package var last: Ending?
     /// How many ends in a row were failures; sets the delay (C3).
     package var restarts: UInt32 = 0
+    /// How many runs in a row were lost with their host soon after they started (C12).
+    package var losses: UInt8 = 0
     /// How long the key may not be claimed after this record was chosen (C3).
     ///
     /// Each host counts from when it learns the record: no clock is compared.

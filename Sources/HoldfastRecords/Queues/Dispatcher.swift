@@ -88,6 +88,7 @@ package struct Dispatcher: Sendable {
             guard let id = due.first, record?.isKnown != true || record?.isIdleSlot == true else {
                 continue
             }
+            // mutant c11EndIsKept: false
             if let last = record?.task, !self.isSettled(last, known) {
                 add(.read(last.assignment), last.id, slot)
             } else if let entry = self.entry(id, known), var task = entry.task {
@@ -140,9 +141,13 @@ package struct Dispatcher: Sendable {
             return .hand(key, spec)
         }
         // C11: another task has had the turn, so this one never will.
+        // mutant c11OwnTurnOnly: true
         guard present.isSame(id, assignment) else { return settle(nil) }
+        // mutant c11WaitsForEnd: true
         if record.isIdleSlot {
-            return settle(record.last.flatMap { $0.token > present.floor ? $0 : nil })
+            // mutant c11OwnEndOnly: record.last
+            let ending = record.last.flatMap { $0.token > present.floor ? $0 : nil }
+            return settle(ending)
         }
         guard record.isRunWanted, var spec = record.job?.spec else { return nil }
         // One that waits for hosts which its queue names no more would do so for ever.

@@ -7,7 +7,7 @@ package import HoldfastCore
 package struct QueuePolicy: Hashable, Sendable {
     /// What becomes of a task of which nobody knows how far it came.
     package enum Delivery: UInt8, Hashable, Sendable, CaseIterable {
-        /// It runs again.
+        /// It runs again, up to `lostRetries` times.
         case atLeastOnce = 1
         /// It is held until somebody has looked.
         case atMostOnce = 2
@@ -25,6 +25,10 @@ package struct QueuePolicy: Hashable, Sendable {
     /// The pause after a first failure; it doubles up to `maximumDelay`.
     package var delay = Duration.seconds(10)
     package var maximumDelay = Duration.seconds(3600)
+    /// How many times a task runs again after it was lost with its host, before it is held (C12).
+    package var lostRetries: UInt16 = 3
+    /// The backoff after a first loss; it doubles up to `maximumDelay`.
+    package var lostDelay = Duration.seconds(2)
     package var timeout: Duration?
     /// For how long a task is known after it was done.
     package var keep = Duration.seconds(86_400)
@@ -72,6 +76,8 @@ extension ByteWriter {
         for span in [queue.delay, queue.maximumDelay, queue.keep] { self.write(span) }
         self.write(queue.timeout) { $0.write($1) }
         self.write(queue.delivery.rawValue)
+        self.write(queue.lostRetries)
+        self.write(queue.lostDelay)
     }
 }
 
@@ -85,6 +91,8 @@ extension ByteReader {
         queue.keep = try self.configured()
         queue.timeout = try self.optional { (r) throws(MalformedBytes) in try r.configured() }
         queue.delivery = try self.tag()
+        queue.lostRetries = try self.integer()
+        queue.lostDelay = try self.configured()
         return queue
     }
 }

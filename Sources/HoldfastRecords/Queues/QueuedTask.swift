@@ -9,6 +9,10 @@ package struct QueuedTask: Hashable, Sendable {
         package var turn: UInt64
         /// The token that the entry had while the task waited: no other assignment of its name has the same.
         package var ticket: Token
+
+        package init(slot: UInt16, turn: UInt64, ticket: Token) {
+            (self.slot, self.turn, self.ticket) = (slot, turn, ticket)
+        }
     }
 
     package enum Phase: Hashable, Sendable {
@@ -17,7 +21,7 @@ package struct QueuedTask: Hashable, Sendable {
         case done
         /// Its last retry has failed.
         case failed
-        /// It was lost with its host, and is to run at most once.
+        /// It was interrupted and may run at most once, or it was lost too often (C12).
         case held
     }
 
@@ -30,7 +34,9 @@ package struct QueuedTask: Hashable, Sendable {
     package static let byteLimit = 32 * 1024
     package static let priorities: ClosedRange<Int8> = -100...100
     private static let attemptLimit = 10
-    private static let format: UInt8 = 1
+    /// After this many shutdowns in a row, the task may be their cause.
+    private static let suspiciousShutdownCount = 4
+    private static let format: UInt8 = 2
 
     package var phase = Phase.waiting
     @Exact package var command: [String]
@@ -44,6 +50,8 @@ package struct QueuedTask: Hashable, Sendable {
     package var due: WallTime
     /// Since it was added, or retried by hand.
     package var failureCount: UInt32 = 0
+    /// How many runs were lost with their host since the task was added or retried by hand.
+    package var lossCount: UInt32 = 0
     package var attemptCount: UInt64 = 0
     /// The last ones, oldest first.
     package var attempts: [Attempt] = []
@@ -69,7 +77,7 @@ package struct QueuedTask: Hashable, Sendable {
     /// The task once its assignment is over; `nil` if it was dropped.
     ///
     /// Without an ending it has not run.
-    func settled(_ ending: Ending?, _ queue: QueuePolicy, at now: WallTime) -> QueuedTask? {
+    package func settled(_ ending: Ending?, _ queue: QueuePolicy, at now: WallTime) -> QueuedTask? {
         guard let assignment, !self.isDropped else { return nil }
         var next = self
         next.phase = .waiting
@@ -79,20 +87,56 @@ package struct QueuedTask: Hashable, Sendable {
                 Attempt(assignment: assignment, ending: ending)
             ]
         next.attemptCount += 1
+        func backOff(_ first: Duration, doublings: UInt32) {
+            let policy = RestartPolicy(delay: first, maximumDelay: queue.maximumDelay)
+            next.due = Self.time(KeyRecord.delay(after: doublings, policy), after: now)
+        }
+        // mutant c11AtMostOnceIsHeld: false
+        let isAtMostOnce = queue.delivery == .atMostOnce
+        // mutant c12ShutdownIsNoLoss: false
+        let isShutdown = ending.cause == .hostEnding
         switch ending.outcome {
         case .succeeded: next.phase = .done
-        case .interrupted: if queue.delivery == .atMostOnce { next.phase = .held }
-        // Somebody has stopped it.
-        case .none where queue.delivery == .atMostOnce: next.phase = .held
+        case .interrupted where isAtMostOnce, .none where isAtMostOnce: next.phase = .held
+        case .interrupted where isShutdown:
+            // C12: a task that reboots its host is never held for that, but it is slowed down.
+            let count = next.attempts.reversed().prefix { $0.ending.cause == .hostEnding }.count
+            guard count >= Self.suspiciousShutdownCount else { break }
+            backOff(queue.lostDelay, doublings: UInt32(count - Self.suspiciousShutdownCount))
+        case .interrupted:
+            // C12: the task may be the reason why its host died or missed its lease.
+            next.lossCount += 1
+            // mutant c12LossBacksOff: ()
+            backOff(queue.lostDelay, doublings: self.lossCount)
+            // mutant c12LossesAreBounded: false
+            if next.lossCount > queue.lostRetries { next.phase = .held }
         case .failed, .none:
-            let backOff = RestartPolicy(delay: queue.delay, maximumDelay: queue.maximumDelay)
-            next.due = Self.time(KeyRecord.delay(after: self.failureCount, backOff), after: now)
+            backOff(queue.delay, doublings: self.failureCount)
             if self.failureCount < queue.retries {
                 next.failureCount += 1
             } else {
                 next.phase = .failed
             }
         }
+        return next
+    }
+
+    /// The task after `queue retry`: due now, with all of its retries again.
+    ///
+    /// - Returns: `nil` if the task is running or done.
+    package func retried(at now: WallTime) -> QueuedTask? {
+        guard [.waiting, .failed, .held].contains(self.phase) else { return nil }
+        var next = self
+        (next.phase, next.due) = (.waiting, min(self.due, now))
+        (next.failureCount, next.lossCount) = (0, 0)
+        return next
+    }
+
+    /// The task after `queue drop`; `nil` if it has no slot, so that it can be deleted at once.
+    package var dropped: QueuedTask? {
+        guard let assignment else { return nil }
+        var next = self
+        next.phase = .assigned(assignment, isDropped: true)
         return next
     }
 
@@ -124,6 +168,7 @@ package struct QueuedTask: Hashable, Sendable {
         out.write(self.added)
         out.write(self.due)
         out.write(self.failureCount)
+        out.write(self.lossCount)
         out.write(self.attemptCount)
         out.write(list: self.attempts) {
             $0.write($1.assignment)
@@ -152,6 +197,7 @@ package struct QueuedTask: Hashable, Sendable {
         guard !self.command.isEmpty else { throw .unknown }
         self.due = try input.wallTime()
         self.failureCount = try input.integer()
+        self.lossCount = try input.integer()
         self.attemptCount = try input.ordinal()
         self.attempts = try input.list(limit: Self.attemptLimit) { (r) throws(MalformedBytes) in
             Attempt(assignment: try r.assignment(), ending: try r.ending())

@@ -42,7 +42,9 @@ extension KeyRecord {
             next.job?.isWanted = false
             return .write(next)
         }
+        // mutant c11OnlyWhileIdle: true
         guard self.isIdleSlot || !self.isKnown,
+            // mutant c11TurnIsTakenOnce: true
             task.assignment.turn > self.task?.assignment.turn ?? 0
         else { return .keep(.declared) }
         var spec = spec

@@ -111,13 +111,39 @@ extension EndToEndTests {
             }
         }
 
+        @Test("A task that takes its host down is held with an alert, and the advice releases it")
+        func poison() throws {
+            try Cluster.runFormed { cluster in
+                try self.declare(
+                    "q: {lost_retries: 1, lost_backoff: 100ms, on_failure: cat > \(cluster.scratch.path)/mail}",
+                    cluster)
+                try cluster.type(
+                    "holdfast queue add q --key pill -- sh -c 'echo $HOLDFAST_HOST >> runs; test -e fixed || sleep 1000'"
+                )
+                // The task runs as a user who may not signal the guard.
+                for run in 1...2 {
+                    try cluster.until("[ $(cat runs | wc -l) = \(run) ]")
+                    let name = try cluster.type("tail -n 1 runs | tr -d '\\n'")
+                    try cluster.crash(try #require(cluster.hosts.first { $0.name == name }))
+                }
+                let advice = "holdfast queue retry q pill"
+                try cluster.until("grep \"2 runs were lost.*\(advice)\" mail")
+                try cluster.type("holdfast ps --failed", status: 1, says: "'pill' is held", advice)
+                try cluster.type("holdfast queue ls q", says: "held", advice)
+                try cluster.type("holdfast queue show q pill -n 0", status: 1, says: advice)
+                try cluster.type("[ $(wc -l < runs) = 2 ] && touch fixed && \(advice)")
+                try cluster.until("holdfast queue show q pill -n 0")
+            }
+        }
+
         /// `HOLDFAST_TASKS=10000` takes some minutes.
         @Test("While hosts are killed at random each task is done, and none runs twice at once")
         func many() throws {
             let count = getenv("HOLDFAST_TASKS").flatMap { Int(String(cString: $0)) } ?? 600
             try Cluster.runFormed { cluster in
                 try self.declare(
-                    "q: {at_once: 8, retries: 9, backoff: 0s, on_quorum_loss: kill}", cluster)
+                    "q: {at_once: 8, retries: 9, lost_retries: 1000, backoff: 0s, on_quorum_loss: kill}",
+                    cluster)
                 try cluster.type("mkdir -m 777 locks; holdfast stop q")
                 let (queue, folder, clients) = (
                     try Key("q"), cluster.scratch.path, cluster.hosts.map(\.api)
