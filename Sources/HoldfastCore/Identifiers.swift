@@ -43,7 +43,7 @@ package typealias Nonce = Identifier128
 /// The name of a formatted data directory: host, configuration and disk have different ones (M4).
 package typealias AcceptorID = Identifier128
 
-/// The name of a cluster, derived from the acceptors that formed it (M2).
+/// The name of a cluster, derived from the acceptor of its first host.
 package typealias ClusterID = Identifier128
 
 /// The fencing token of a holding, which rises with each holding of a key, for ever (P12).

@@ -300,8 +300,7 @@ package final class Agent: Sendable {
     ) -> NodeSettings {
         var settings = NodeSettings(
             host: configuration.name, incarnation: incarnation, labels: configuration.labels,
-            address: configuration.listen.map { "\($0)" } ?? "", lease: configuration.lease,
-            clusterName: "", hosts: [])
+            address: configuration.listen.map { "\($0)" } ?? "", lease: configuration.lease)
         settings.release = Version.text
         return settings
     }

@@ -105,8 +105,7 @@ struct DiskMemory: Sendable {
 
     /// Asks the others what they have seen of this directory, once the configuration is known.
     ///
-    /// A host asks after the first formation, too: only the others can tell whether it was the
-    /// first.
+    /// A host that has just joined asks too, because its directory may have been a member before.
     ///
     /// - Returns: Whether this voter votes from now on.
     mutating func begin(_ configuration: ClusterConfiguration, _ outbox: inout Outbox) -> Bool {

@@ -3,22 +3,8 @@ import HoldfastPaxos
 import HoldfastRecords
 import HoldfastSessions
 
-/// Which cluster this host belongs to, who else does, and how that is agreed on at the first boot
-/// (M2).
-///
-/// All intended voters agree on one configuration before ballot 1. Each host announces its
-/// acceptor. Once it knows all of them, it computes the first configuration and announces that it
-/// agrees to that. Once all agree to the same one, it writes that down. A host that belongs to the
-/// cluster keeps announcing the configuration, which is proof enough for those that were cut off.
+/// The configuration of the cluster that this host belongs to, and the members of that cluster.
 struct Membership: Sendable {
-    /// What follows from a notice of another host.
-    enum Finding: Equatable, Sendable {
-        /// This is the cluster's configuration, to be written down.
-        case formed(ClusterConfiguration)
-        /// Why the two hosts do not work together, for people.
-        case objection(String)
-    }
-
     /// What somebody is who speaks for a host of the cluster (M4).
     enum Standing: Equatable, Sendable {
         case member
@@ -29,8 +15,6 @@ struct Membership: Sendable {
         case stranger
     }
 
-    private static let announcementInterval = Duration.milliseconds(200)
-
     private let settings: NodeSettings
     /// The data directory of this host, as a voter.
     let acceptor: AcceptorID
@@ -38,16 +22,13 @@ struct Membership: Sendable {
     /// Everybody who belongs to the cluster or still votes in it, this host included, by name.
     private(set) var members: [Member]
     /// The names of the members.
-    private(set) var hosts: [HostName]
+    private(set) var hosts: [HostName] = []
     private var acceptors: [HostName: AcceptorID] = [:]
     /// What is known to be chosen about hosts.
     private var records: [HostName: HostRecord] = [:]
     /// Whether this version understands the configuration that the disk holds.
     let isReadable: Bool
 
-    private var notices: [HostName: FormationNotice] = [:]
-    /// The configuration this host would form, once every voter's acceptor is known.
-    private var candidate: ClusterConfiguration?
     /// The configuration that is being written; it counts once it is durable.
     private var writing: (configuration: ClusterConfiguration, number: UInt64)?
     /// The version that was known before the present one.
@@ -61,7 +42,6 @@ struct Membership: Sendable {
         }
         self.isReadable = durable.configuration == nil || self.configuration != nil
         self.members = durable.members.flatMap { try? Member.list(bytes: $0) } ?? []
-        self.hosts = settings.hosts
         self.listMembers([:])
     }
 
@@ -71,26 +51,6 @@ struct Membership: Sendable {
         // Voters wait for T before they give a host up; with another one it would run on (S7).
         guard configuration.term == self.settings.lease.term else {
             return .changedConfiguration("lease.term was \(configuration.term.inSeconds) s")
-        }
-        // A host that forms no cluster by a list learns from the others what has become of it.
-        guard !self.settings.hosts.isEmpty, configuration.version == 1 else { return nil }
-        // mutant m4OwnDirectory: true
-        guard configuration.voter(self.settings.host)?.acceptor == self.acceptor else {
-            // M4: this directory was formed into another place.
-            return .foreignDirectory(cluster: configuration.name)
-        }
-        return self.difference(from: configuration).map { .changedConfiguration($0) }
-    }
-
-    /// How the host's file differs from the configuration that the cluster was formed with; a file
-    /// alone changes no membership (M1).
-    private func difference(from configuration: ClusterConfiguration) -> String? {
-        let voters = configuration.voters.map(\.host)
-        if configuration.name != self.settings.clusterName {
-            return "cluster.name was '\(configuration.name)'"
-        }
-        if voters != self.settings.hosts {
-            return "cluster.hosts were " + voters.map(\.text).joined(separator: ", ")
         }
         return nil
     }
@@ -207,108 +167,13 @@ struct Membership: Sendable {
     /// Whether a newer configuration is being written down: the one before counts no longer (M4).
     var isSealing: Bool { self.configuration != nil && self.writing != nil }
 
-    // MARK: The first configuration
-
-    /// Begins to form the cluster.
-    ///
-    /// - Returns: Its configuration, where nobody else is needed for it.
-    mutating func begin(_ outbox: inout Outbox) -> ClusterConfiguration? {
-        guard !self.settings.hosts.isEmpty else {
-            outbox.observe(.warning, host: self.settings.host, "this host is in no cluster")
-            return nil
-        }
-        outbox.observe(
-            .warning, host: self.settings.host,
-            "waiting for all \(self.settings.hosts.count) hosts of cluster "
-                + "'\(self.settings.clusterName)' to form it")
-        self.announce(&outbox)
-        return self.agreed(&outbox)
-    }
-
-    /// Says again and again which directory this host has, until it belongs to a cluster.
-    func announce(_ outbox: inout Outbox) {
-        guard self.configuration == nil else { return }
-        self.tellOthers(&outbox)
-        outbox.setTimer(.formation, after: Self.announcementInterval)
-    }
-
-    private func tellOthers(_ outbox: inout Outbox) {
-        // Only a first configuration came about by a list.
-        guard self.configuration.map({ $0.version == 1 }) ?? true else { return }
-        for host in self.settings.hosts where host != self.settings.host {
-            outbox.send(.formation(self.notice), to: host)
-        }
-    }
-
-    private var notice: FormationNotice {
-        FormationNotice(
-            intention: self.settings.intention, acceptor: self.acceptor,
-            agreed: self.candidate?.cluster, formed: self.configuration)
-    }
-
-    mutating func receive(
-        _ notice: FormationNotice, from host: HostName, _ outbox: inout Outbox
-    ) -> Finding? {
-        // A host that belongs to no cluster yet understands no other message, and is to know why it
-        // stays out.
-        if self.configuration != nil, notice.formed == nil {
-            outbox.send(.formation(self.notice), to: host)
-        }
-        guard notice.intention == self.settings.intention else {
-            return .objection(
-                "\(host) is configured for another cluster name, size, list of hosts or lease "
-                    + "term: compare the cluster and lease sections of both files")
-        }
-        if let configuration = self.configuration {
-            guard configuration.voter(host)?.acceptor != notice.acceptor else { return nil }
-            return .objection(
-                "\(host) has another data directory than the one that formed this cluster: "
-                    + "it cannot vote")
-        }
-        self.notices[host] = notice
-        guard let formed = notice.formed else {
-            return self.agreed(&outbox).map { .formed($0) }
-        }
-        guard formed.voter(self.settings.host)?.acceptor == self.acceptor else {
-            return .objection(
-                "the cluster was formed with another data directory of this host: it cannot "
-                    + "vote; put the old directory back")
-        }
-        return self.writing == nil ? .formed(formed) : nil
-    }
-
-    /// The configuration to which all have agreed; `nil` as long as somebody hasn't.
-    private mutating func agreed(_ outbox: inout Outbox) -> ClusterConfiguration? {
-        guard self.configuration == nil, self.writing == nil else { return nil }
-        var voters = [
-            ClusterConfiguration.Voter(host: self.settings.host, acceptor: self.acceptor)
-        ]
-        // M2: all that are intended, not whoever happens to be up.
-        // mutant m2IntendedSize:
-        //   self.settings.hosts.filter { $0 != self.settings.host && self.notices[$0] != nil }
-        let others = self.settings.hosts.filter { $0 != self.settings.host }
-        for host in others {
-            guard let notice = self.notices[host] else { return nil }
-            voters.append(ClusterConfiguration.Voter(host: host, acceptor: notice.acceptor))
-        }
-        let candidate = ClusterConfiguration.first(
-            name: self.settings.clusterName, voters: voters, term: self.settings.lease.term)
-        if self.candidate != candidate {
-            self.candidate = candidate
-            self.announce(&outbox)
-        }
-        let haveAgreed = others.allSatisfy { self.notices[$0]?.agreed == candidate.cluster }
-        // mutant m2AllAgree: candidate
-        return haveAgreed ? candidate : nil
-    }
-
     /// Has a configuration count once this write is durable.
     mutating func adopt(_ configuration: ClusterConfiguration, onceWritten number: UInt64) {
         self.writing = (configuration, number)
     }
 
     /// - Returns: Whether this host belongs to the cluster from now on.
-    mutating func didWrite(through number: UInt64, _ outbox: inout Outbox) -> Bool {
+    mutating func didWrite(through number: UInt64) -> Bool {
         guard let writing = self.writing, writing.number <= number else { return false }
         self.writing = nil
         let isFirst = self.configuration == nil
@@ -316,8 +181,6 @@ struct Membership: Sendable {
         self.configuration = writing.configuration
         // Later ones are followed by `learn`, which tells what has changed.
         if isFirst { self.listMembers([:]) }
-        self.tellOthers(&outbox)
-        outbox.timers.cancel(.formation)
         return true
     }
 }

@@ -19,29 +19,13 @@ extension Node {
         guard self.isInOwnMachine() else { return self.fallSilent() }
         if let failure = self.membership.failure { return self.outbox.add(.halt(failure)) }
         if self.configuration == nil {
-            self.adopt(self.membership.begin(&self.outbox))
+            self.outbox.observe(.warning, host: self.settings.host, "this host is in no cluster")
         } else {
             self.didForm()
         }
     }
 
     // MARK: The cluster
-
-    mutating func receive(_ notice: FormationNotice, from host: HostName) {
-        switch self.membership.receive(notice, from: host, &self.outbox) {
-        case .formed(let configuration): self.adopt(configuration)
-        case .objection(let text): self.object(to: host, text)
-        case nil: break
-        }
-    }
-
-    /// Has the configuration of the cluster written down, once there is one.
-    private mutating func adopt(_ configuration: ClusterConfiguration?) {
-        guard let configuration else { return }
-        let number = self.acceptor.nextWrite()
-        self.membership.adopt(configuration, onceWritten: number)
-        self.write([.configuration(configuration.bytes)], number: number)
-    }
 
     /// Begins to work in the cluster; the host votes once its disk is known to be complete (D4).
     mutating func didForm() {

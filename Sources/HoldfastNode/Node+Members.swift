@@ -12,7 +12,7 @@ extension Node {
         return voters.contains(self.settings.host) ? self.hosts : voters
     }
 
-    /// All hosts of the cluster, sorted; before there is one, those that are to form it.
+    /// All hosts of the cluster, sorted.
     package var hosts: [HostName] { self.membership.hosts }
 
     /// Whether others may have been a cluster before this host.
@@ -81,7 +81,7 @@ extension Node {
         let voter = ClusterConfiguration.Voter(
             host: self.settings.host, acceptor: self.membership.acceptor)
         var configuration = ClusterConfiguration.first(
-            name: name, voters: [voter], term: self.settings.lease.term, seats: 3)
+            name: name, founder: voter, term: self.settings.lease.term)
         if let longest = self.entrance.restoredLongest {
             // R4: as after a loss, with the backup as all that is left.
             configuration.longest = max(longest, configuration.longest)

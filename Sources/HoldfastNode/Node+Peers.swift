@@ -8,11 +8,6 @@ extension Node {
     /// Takes a message from another host, if it is of our cluster (M1, M3, M4).
     mutating func receive(_ envelope: Envelope, from host: HostName) {
         guard host != self.settings.host else { return }
-        if case .formation(let notice) = envelope.message {
-            guard self.settings.hosts.contains(host) else { return }
-            self.receive(notice, from: host)
-            return
-        }
         guard let configuration = self.configuration else { return }
         // mutant m1OneCluster: true
         guard envelope.cluster == configuration.cluster else {
@@ -201,7 +196,7 @@ extension Node {
             // What this host holds as a voter is forgotten with the next sweep.
             self.forget(registers.filter { self.acceptor.acceptedBallot(of: $0) == nil })
             self.forgetUnheardOf(registers)
-        case .formation, .configuration: break
+        case .configuration: break
         }
     }
 

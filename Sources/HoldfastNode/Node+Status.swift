@@ -111,7 +111,7 @@ package struct NodeStatus: Hashable, Sendable {
 }
 
 extension Node {
-    /// Whether the hosts have agreed on the first configuration (M2).
+    /// Whether this host belongs to a cluster.
     package var isFormed: Bool { self.configuration != nil }
     var voterCount: Int { self.configuration?.voters.count ?? self.hosts.count }
 

@@ -39,7 +39,6 @@ package struct Node: Sendable {
         case digest
         case rescan
         case reconcileAll
-        case formation
         case recall
         case entry(EntryID)
         case suspicion
@@ -280,7 +279,6 @@ package struct Node: Sendable {
         case .digest: self.exchangeDigest()
         case .rescan: self.rescan()
         case .reconcileAll: self.reconcileAll()
-        case .formation: self.membership.announce(&self.outbox)
         case .recall: self.askPeersAgain()
         case .entry(let entry): self.endIfOver(entry)
         case .suspicion: self.noteSuspicions()
@@ -343,7 +341,7 @@ package struct Node: Sendable {
         // Before a newer configuration counts, which was always written later.
         if let goingOn = self.handover.didWrite(through: number) { self.didGoOn(goingOn) }
         let wasFormed = self.configuration != nil
-        let isNewer = self.membership.didWrite(through: number, &self.outbox)
+        let isNewer = self.membership.didWrite(through: number)
         // First: with the newest configuration the way on begins again.
         if let goingOn = self.handover.didWrite(through: number) { self.didGoOn(goingOn) }
         if isNewer {

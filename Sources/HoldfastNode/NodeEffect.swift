@@ -122,7 +122,6 @@ package struct ObservedEvent: Hashable, Sendable {
 package enum NodeFailure: OperatorFacing, Hashable {
     /// One of the two was never allowed to be proposed (P13).
     case twoValuesAtOneBallot(RegisterID, Ballot)
-    case foreignDirectory(cluster: String)
     /// The machine was copied, and this is the copy (M4).
     case copiedMachine
     /// The guard serves a session that an agent with another data directory opened.
@@ -144,8 +143,6 @@ package enum NodeFailure: OperatorFacing, Hashable {
             "two different values were seen for \(register) at ballot \(ballot)"
         case .twoConfigurations(let version):
             "another host has a different list of voters under the same version, \(version)"
-        case .foreignDirectory(let cluster):
-            "the data directory belongs to another host or cluster (\(cluster))"
         case .copiedMachine:
             "this virtual machine was loaded from a saved state: it is a copy, with the name and "
                 + "the data directory of a host that may run beside it"
@@ -167,8 +164,6 @@ package enum NodeFailure: OperatorFacing, Hashable {
         switch self {
         case .twoValuesAtOneBallot, .twoConfigurations:
             "keep the data directories of all hosts as they are and report this as a defect"
-        case .foreignDirectory:
-            "give this host its own data directory, or an empty one to join as new"
         case .copiedMachine:
             "give this machine another name and an empty data directory, and start holdfast-guard "
                 + "and holdfastd anew; the directory that was copied never votes again"
@@ -188,8 +183,7 @@ package enum NodeFailure: OperatorFacing, Hashable {
     package var exitStatus: ExitStatusCode {
         switch self {
         case .twoValuesAtOneBallot, .twoConfigurations: .software
-        case .foreignDirectory, .copiedMachine, .changedConfiguration, .foreignGuard,
-            .unreadableConfiguration:
+        case .copiedMachine, .changedConfiguration, .foreignGuard, .unreadableConfiguration:
             .configuration
         case .lostWrites: .inputOutput
         }

@@ -14,9 +14,6 @@ package struct NodeSettings: Sendable {
     /// The version of this agent, for people.
     package var release = ""
     package var lease: LeaseSettings
-    package var clusterName: String
-    /// The intended voters, this host among them, sorted (M2).
-    package var hosts: [HostName]
     /// How long a user's request may take; then it is answered with what is known.
     package var requestTimeout: Duration = .seconds(5)
     /// How many keys or timers one step looks at; the next step goes on.
@@ -33,22 +30,12 @@ package struct NodeSettings: Sendable {
 
     package init(
         host: HostName, incarnation: UInt64, labels: [Label], address: String,
-        lease: LeaseSettings, clusterName: String, hosts: [HostName]
+        lease: LeaseSettings
     ) {
         self.host = host
         self.incarnation = incarnation
         self.labels = labels
         self.address = address
         self.lease = lease
-        self.clusterName = clusterName
-        self.hosts = hosts.sorted()
-    }
-
-    /// What all intended voters must agree on before ballot 1, as one number (M2).
-    var intention: UInt64 {
-        let names = self.hosts.map(\.text).joined(separator: ",")
-        return StableHash.of(
-            self.clusterName, "\(self.hosts.count)", names,
-            "\(self.lease.term.wholeNanoseconds)")
     }
 }

@@ -39,7 +39,7 @@ extension Node.TimerName {
     /// there are.
     fileprivate var isUrgent: Bool {
         switch self {
-        case .beat, .voterCheck, .closing, .examine, .formation, .recall, .suspicion,
+        case .beat, .voterCheck, .closing, .examine, .recall, .suspicion,
             .succession, .snapshot:
             true
         case .attempt, .retry, .read, .forward, .claim, .reconcile, .lockAttempt, .advanceLock,

@@ -58,20 +58,18 @@ package struct ClusterConfiguration: Hashable, Sendable {
         self.before = []
     }
 
-    /// The first configuration: the same on every host that knows the same voters (M2).
+    /// The configuration that `holdfast init` creates: one voter, and seats for three.
     ///
-    /// The cluster's identity is a hash of its name, its lease and the random identities of its
-    /// first data directories: two clusters that were formed apart never share one.
+    /// The cluster's identity is a hash of its name, its lease term and the random identity of the
+    /// founder's data directory, so two clusters never share one.
     package static func first(
-        name: String, voters: [Voter], term: Duration, seats: Int? = nil
+        name: String, founder: Voter, term: Duration
     ) -> ClusterConfiguration {
-        let sorted = voters.sorted { $0.host < $1.host }
-        let text = sorted.map { "\($0.host)=\($0.acceptor)" }.joined(separator: ",")
-        let whole = "\(name);\(term.wholeNanoseconds);\(text)"
+        let whole = "\(name);\(term.wholeNanoseconds);\(founder.host)=\(founder.acceptor)"
         let cluster = ClusterID(
             high: StableHash.of("cluster-high", whole), low: StableHash.of("cluster-low", whole))
         return ClusterConfiguration(
-            cluster: cluster, name: name, version: 1, voters: sorted, term: term, seats: seats)
+            cluster: cluster, name: name, version: 1, voters: [founder], term: term, seats: 3)
     }
 
     /// The configuration that follows this one, with these voters (M1).

@@ -341,7 +341,7 @@ struct Checker: Sendable {
             .wouldCloseAnswer, .forward, .forwarded, .forwardEntry, .wouldExpire,
             .wouldExpireAnswer, .whichKeys, .keys, .whichBallots, .whatIsKnown, .forgetful,
             .breakLock,
-            .formation, .relay,
+            .relay,
             .recall, .recalled, .clock, .configuration, .copyAhead, .isAhead, .fetch, .rows,
             .wentOn,
             .removed, .forget, .snapshot:

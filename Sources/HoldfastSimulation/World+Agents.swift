@@ -10,8 +10,7 @@ extension World {
         guard self.hosts[host].node == nil, self.settleDisk(host) else { return }
         var settings = NodeSettings(
             host: self.names[host], incarnation: self.random.next(), labels: [],
-            address: "\(self.names[host]):7000", lease: self.settings.lease,
-            clusterName: Self.clusterName, hosts: self.founders(as: host))
+            address: "\(self.names[host]):7000", lease: self.settings.lease)
         settings.machine = self.machine(of: host)
         self.hosts[host].agentGeneration = self.hosts[host].generation
         settings.stepLimit = self.settings.stepLimit

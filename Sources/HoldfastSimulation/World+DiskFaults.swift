@@ -36,22 +36,25 @@ extension World {
         }
     }
 
-    private var majority: Int { self.settings.hostCount / 2 + 1 }
+    /// The number of voters that may fail.
+    private var minority: Int { self.initialVoterCount / 2 }
 
-    /// Whether the disk of a host may forget; those of a minority may.
+    /// Whether the disk of a host may forget; those of a minority of the initial voters may.
     private func mayForget(_ host: Int) -> Bool {
-        let rank = (host + Int(self.settings.seed % 97)) % self.settings.hostCount
-        return rank < self.settings.hostCount - self.majority
+        let rank = (host + Int(self.settings.seed % 97)) % self.initialVoterCount
+        return host < self.initialVoterCount && rank < self.minority
     }
 
-    /// Whether enough others have written down that a disk held more than this.
+    /// Whether enough other voters have written down that a disk held more than this.
     private func isNoticeable(_ state: DurableState, of host: Int) -> Bool {
-        // Clones answer nobody.
-        let witnesses = self.originals.filter { other in
+        // A host asks the voters that its disk names, and earlier voters may have seen nothing.
+        guard state.configuration == nil || state.configuration == self.chosenConfiguration?.bytes
+        else { return false }
+        let witnesses = self.hosts.prefix(self.initialVoterCount).filter { other in
             other.index != host && !self.mayForget(other.index)
                 && other.disk.durable.heard[state.acceptor] ?? 0 > state.nameableOperation
         }
-        return witnesses.count > self.settings.hostCount - self.majority
+        return witnesses.count > self.minority
     }
 
     // MARK: Taking effect
@@ -199,23 +202,20 @@ extension World {
 
     /// Whether enough hosts still vote for anything to be chosen.
     var hasVoters: Bool {
+        guard let configuration = self.chosenConfiguration else { return false }
         // Where hosts come and go, no disk is lost that is needed.
-        guard self.settings.founderCount == nil else { return self.checker.votes.newest != nil }
-        return self.canForm
-            && self.originals.count(where: \.diskTrouble.mayVote) >= self.majority
+        guard self.settings.founderCount == nil else { return true }
+        let sound = self.originals.filter(\.diskTrouble.mayVote)
+        func hasMajority(_ voters: [ClusterConfiguration.Voter]) -> Bool {
+            sound.count { host in voters.contains { $0.host == host.name } } > voters.count / 2
+        }
+        return hasMajority(configuration.voters)
+            && (sound.contains(where: self.isServing) || hasMajority(configuration.before))
     }
 
     /// Whether a host is of the cluster.
     func belongs(_ host: SimulatedHost) -> Bool {
         self.settings.founderCount == nil ? host.diskTrouble.belongs : self.isMember(host)
-    }
-
-    /// Whether the cluster is formed, or all hosts are there to form it (M2).
-    private var canForm: Bool {
-        self.originals.count(where: \.diskTrouble.belongs) == self.settings.hostCount
-            || self.originals.contains {
-                $0.diskTrouble.belongs && $0.disk.durable.configuration != nil
-            }
     }
 
     /// Whether a host that is still there may run a key.

@@ -39,13 +39,32 @@ extension World {
     private static let hostLimit = 14
     private static let timeout = Duration.seconds(6)
 
-    /// Whom a host expects to form the cluster with (M2); none: it founds it, or joins.
-    func founders(as host: Int) -> [HostName] {
-        guard let count = self.settings.founderCount else {
-            return Array(self.names.prefix(self.settings.hostCount))
+    // MARK: The initial cluster
+
+    /// The number of hosts that vote when the world begins: the first ones, and an odd number.
+    var initialVoterCount: Int {
+        let count = self.settings.founderCount ?? self.settings.hostCount
+        return count.isMultiple(of: 2) ? count - 1 : count
+    }
+
+    /// Forms the cluster as an operator does: `init`, `join`, and `voters` for more than three.
+    mutating func formCluster() {
+        let founders = 0..<(self.settings.founderCount ?? self.settings.hostCount)
+        let voters = Array(self.names.prefix(self.initialVoterCount))
+        for host in founders.dropFirst() { self.join(host) }
+        let deadline = self.now + .seconds(30) + self.settings.lease.term
+        while self.violation == nil, self.now < deadline {
+            self.run(for: Self.tickLength)
+            guard founders.allSatisfy({ self.chosenSession(of: $0)?.isOpen == true }) else {
+                continue
+            }
+            if self.chosenConfiguration?.voters.map(\.host) != voters {
+                if voters.count > 3 { self.request(.seats(voters.count, voters), on: 0) }
+            } else if voters.indices.allSatisfy({ self.isServing(self.hosts[$0]) }) {
+                return
+            }
         }
-        let isFounder = host < count && !self.hosts[host].diskTrouble.isEmptied
-        return isFounder && count > 1 ? Array(self.names.prefix(count)) : []
+        self.fail("the hosts did not form a cluster")
     }
 
     // MARK: What an onlooker knows
@@ -67,16 +86,19 @@ extension World {
         return self.chosenConfiguration?.voter(host.name)?.acceptor == disk.acceptor
     }
 
+    /// Whether the disk of a host votes under the newest chosen configuration.
+    func isServing(_ host: SimulatedHost) -> Bool {
+        let disk = host.disk.durable
+        let seat = VoteWatch.Seat(
+            acceptor: disk.acceptor, configuration: self.chosenConfiguration,
+            serving: disk.serving?.version ?? 1)
+        return disk.configuration != nil && seat.isServing
+    }
+
     /// Whether the cluster goes on if the disk of a host is gone for good.
     package func canLose(_ host: Int) -> Bool {
         guard let configuration = self.chosenConfiguration else { return false }
-        let voters = self.hosts.filter { other in
-            let seat = VoteWatch.Seat(
-                acceptor: other.disk.durable.acceptor, configuration: configuration,
-                serving: other.disk.durable.serving?.version ?? 1)
-            return other.disk.durable.configuration != nil && seat.isServing
-                && !self.isReplaced(other)
-        }
+        let voters = self.hosts.filter { self.isServing($0) && !self.isReplaced($0) }
         let left = voters.count { $0.index != host }
         // A change that is under way may need it as well.
         let acceptor = self.hosts[host].disk.durable.acceptor
@@ -93,10 +115,7 @@ extension World {
             }
             return next.version > configuration.version && others < next.majority
         }
-        guard !isNeededNext else { return false }
-        // A list is waited for as a whole.
-        let isFormed = configuration.version > 1 || voters.count == configuration.voters.count
-        return isFormed && left >= configuration.majority
+        return !isNeededNext && left >= configuration.majority
     }
 
     /// Whether another host has taken the place of this one, or is about to: then nobody reaches it
@@ -112,10 +131,8 @@ extension World {
     // MARK: What people do
 
     mutating func tendMembers() {
-        guard let founders = self.settings.founderCount, !self.steward.isOver else { return }
-        if founders == 1, self.chosenConfiguration == nil {
-            self.request(.found(name: Self.clusterName), on: 0)
-        }
+        guard !self.steward.isOver else { return }
+        if self.chosenConfiguration == nil { self.request(.found(name: Self.clusterName), on: 0) }
         for host in self.steward.joiners.keys.sorted() { self.tend(host) }
         guard !self.isQuiet else { return self.askBackIn() }
         for _ in 0..<self.drawCount(self.plan.memberChanges) { self.changeMembers() }
@@ -136,7 +153,7 @@ extension World {
         guard joiner.question == nil || answer != nil || self.now - joiner.asked > Self.timeout
         else { return }
         if case .membership(.refused(let refusal)) = answer { joiner.take(refusal) }
-        let members = self.hosts.filter { $0.disk.durable.configuration != nil }
+        let members = self.originals.filter { $0.disk.durable.configuration != nil }
         guard !members.isEmpty, self.mayTakePlace(of: joiner.replaces) else { return }
         joiner.asked = self.now
         joiner.question = self.request(
@@ -181,7 +198,7 @@ extension World {
     /// Has a host join that is in no cluster.
     package mutating func join(_ host: Int, replacing replaced: HostName? = nil) {
         guard self.hosts[host].disk.durable.configuration == nil,
-            self.steward.joiners[host] == nil, self.founders(as: host).isEmpty
+            self.steward.joiners[host] == nil
         else { return }
         self.steward.joiners[host] = Steward.Joiner(replaces: replaced)
     }
@@ -223,6 +240,9 @@ extension World {
 
     /// Has everybody join who is in no cluster, once nothing else goes wrong.
     private mutating func askBackIn() {
-        for host in self.hosts where host.node != nil { self.join(host.index) }
+        for host in self.originals where host.node != nil {
+            // Without membership changes, only a disk that was restored to before `join` returns.
+            if self.settings.founderCount != nil || self.belongs(host) { self.join(host.index) }
+        }
     }
 }

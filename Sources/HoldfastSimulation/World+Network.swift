@@ -173,7 +173,6 @@ extension PeerMessage {
         case .ballots(let attempt, let ballots, let isEnd):
             "\(ballots.count) ballots \(attempt)\(isEnd ? ", the last" : "")"
         case .breakLock(let key, let token): "break lock \(key) #\(token)"
-        case .formation: "formation"
         case .configuration(let configuration): "configuration \(configuration.version)"
         case .copyAhead(let attempt): "copy ahead \(attempt)"
         case .isAhead(let attempt, let isAhead): "\(isAhead ? "" : "not ")ahead \(attempt)"

@@ -6,7 +6,7 @@ import HoldfastRecords
 
 /// A simulated cluster: several hosts in virtual time, and everything outside of the cores.
 ///
-///     settings ──▶ hosts form a cluster ──▶ faults and users ──▶ quiet ──▶ liveness is required
+///     settings ──▶ init, join ──▶ faults and users ──▶ quiet ──▶ liveness is required
 ///
 /// A world is a value. Equal worlds run alike, event by event, so a failure can be repeated:
 /// nothing in it reads a clock, draws from the system or iterates over a set.
@@ -67,9 +67,10 @@ package struct World: Sendable {
     package internal(set) var answers: [RequestID: NodeResponse] = [:]
     package internal(set) var observed: [(host: Int, event: ObservedEvent)] = []
 
+    /// Creates the hosts, and runs without faults until the initial ones are a cluster.
     package init(_ settings: WorldSettings) {
         self.settings = settings
-        self.plan = settings.plan
+        self.plan = .calm
         self.transcript = Transcript(keepsLines: settings.keepsTranscript)
         self.random = Randomness(seed: settings.seed)
         let names = (0..<settings.hostCount).map(Self.name(of:))
@@ -84,6 +85,8 @@ package struct World: Sendable {
         self.resource = SimulatedResource(checksTokens: settings.checksTokens)
         for index in 0..<settings.hostCount { self.addHost(index) }
         self.queue.add(.tick, at: .zero + Self.tickLength)
+        if settings.founderCount != 1 { self.formCluster() }
+        self.plan = settings.plan
     }
 
     static let tickLength = Duration.milliseconds(250)

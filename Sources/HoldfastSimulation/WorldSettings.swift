@@ -5,9 +5,10 @@ package import HoldfastSessions
 package struct WorldSettings: Sendable {
     package var seed: UInt64
     package var hostCount: Int
-    /// How many of them form the cluster by a list; one founds it by itself.
+    /// How many hosts are in the cluster when the world begins.
     ///
-    /// The others join, and all may be removed and replaced; `nil`: all form it, and stay.
+    /// The other hosts join later, and any host may be removed or replaced. With 1, even `init`
+    /// runs under faults. With `nil`, all hosts have joined, and none leaves.
     package var founderCount: Int?
     package var keyCount: Int
     /// The number of entries that users put, get and delete.

@@ -146,7 +146,7 @@ final class LoneHost: Sendable {
     private static let settings: NodeSettings = {
         var settings = NodeSettings(
             host: LoneHost.host, incarnation: 7, labels: [], address: "",
-            lease: .defaults(term: .seconds(180)), clusterName: "", hosts: [])
+            lease: .defaults(term: .seconds(180)))
         settings.requestTimeout = .seconds(60)
         return settings
     }()

@@ -195,15 +195,17 @@ struct AmnesiaTests {
 
     @Test("D4: nothing is named that was written before the others have answered")
     func namedBeforeVoting() {
-        var cluster = Cluster(size: 3)
+        var cluster = Cluster(apart: [self.a, self.b])
         let named = Named()
-        // It is told of the cluster, and its questions are lost.
+        // It joins the cluster, and its questions are lost.
         cluster.passes = { [a = self.a] envelope, from, _ in
             if from == a { named.operations.append(envelope.operation) }
             if case .recall = envelope.message { return from != a }
             return true
         }
         cluster.start()
+        _ = cluster.answer(.found(name: "test"), at: self.b)
+        cluster.join(self.a, through: self.b)
         cluster.run(for: .seconds(3))
         #expect(cluster.hosts[self.a]?.disk.configuration != nil)
         #expect(cluster.hosts[self.a]?.disk.operation ?? 0 > 0)

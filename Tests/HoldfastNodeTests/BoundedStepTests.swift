@@ -44,7 +44,9 @@ struct BoundedStepTests {
     ) -> Cluster {
         var cluster = Cluster(size: size)
         cluster.stepLimit = 4
-        let ballot = Ballot(counter: 1, incarnation: 1)
+        cluster.start()
+        cluster.run(for: .seconds(1))
+        let ballot = Ballot(counter: cluster.base + 1, incarnation: 1)
         var registers: [RegisterID: Accepted] = [:]
         for index in 0..<count {
             registers[.key(key("k\(index)"))] = Accepted(ballot: ballot, value: Self.job())
@@ -52,8 +54,8 @@ struct BoundedStepTests {
                 ballot: ballot, value: Self.record(1, bindings))
         }
         for host in Cluster.names.prefix(size) {
-            cluster.hosts[host]?.disk.registers = registers
-            cluster.hosts[host]?.disk.operation = 9
+            cluster.crashAgent(host)
+            cluster.hosts[host]?.disk.registers.merge(registers) { $1 }
         }
         return cluster
     }
@@ -226,6 +228,8 @@ struct BoundedStepTests {
     @Test("D2: a host alone whose disk shows that it has lost writes does not go on")
     func lostAlone() {
         var cluster = Cluster(size: 1)
+        cluster.start()
+        cluster.crashAgent(self.a)
         cluster.hosts[self.a]?.disk.lost = Self.lost()
         cluster.start()
         cluster.run(for: .seconds(1))

@@ -58,8 +58,8 @@ struct Cluster {
     private var lastRequest: RequestID = 0
     private var diskCount: UInt64 = 0
     private var newestToken: [String: Token] = [:]
-    /// The hosts that form the cluster by a list; none: each waits until it is told.
-    private let formers: [HostName]
+    /// The hosts that the next `start()` makes a cluster of.
+    private var founders: [HostName] = []
 
     // What a test may turn.
     var latency: (HostName, HostName) -> Duration = { _, _ in .milliseconds(1) }
@@ -82,13 +82,12 @@ struct Cluster {
     var passes: (Envelope, HostName, HostName) -> Bool = { _, _, _ in true }
 
     init(size: Int = 3) {
-        self.formers = Array(Self.names.prefix(size))
-        for host in self.formers { self.add(host) }
+        self.founders = Array(Self.names.prefix(size))
+        for host in self.founders { self.add(host) }
     }
 
     /// Hosts that belong to no cluster yet.
     init(apart names: [HostName]) {
-        self.formers = []
         for host in names { self.add(host) }
     }
 
@@ -117,8 +116,38 @@ struct Cluster {
 
     // MARK: Lives
 
+    /// Starts all agents, and forms the cluster of `init(size:)` the first time.
     mutating func start() {
         for host in self.all { self.start(host) }
+        let founders = self.founders
+        self.founders = []
+        guard let first = founders.first else { return }
+        _ = self.answer(.found(name: "test"), at: first)
+        for host in founders.dropFirst() { self.join(host, through: first) }
+        let isFormed = self.run(
+            until: { cluster in
+                founders.allSatisfy { cluster.hosts[$0]?.node?.mayVote == true }
+            }, within: .seconds(30))
+        #expect(isFormed, "the hosts did not form a cluster")
+    }
+
+    /// Has `member` admit `host`, which then enters the cluster.
+    mutating func join(
+        _ host: HostName, through member: HostName, replacing replaced: HostName? = nil
+    ) {
+        let acceptor = self.hosts[host]?.disk.acceptor ?? Identifier128(high: 0, low: 0)
+        let admission = Admission(
+            host: host, acceptor: acceptor, address: "\(host):1", replaces: replaced)
+        let answer = self.answer(.admit(admission), at: member)
+        guard case .membership(.welcome(let welcome)) = answer else {
+            Issue.record("\(host) was not admitted: \(String(describing: answer))")
+            return
+        }
+        let entered = self.answer(.enter(welcome), at: host)
+        guard case .membership(.done) = entered else {
+            Issue.record("\(host) did not enter: \(String(describing: entered))")
+            return
+        }
     }
 
     /// Begins a life of the agent of `host`, with what its disk holds.
@@ -128,7 +157,7 @@ struct Cluster {
         var settings = NodeSettings(
             host: host, incarnation: StableHash.of(host.text, "\(entry.life)"),
             labels: [Label(name: "zone", value: host.text)], address: "\(host):1",
-            lease: self.lease, clusterName: "test", hosts: self.formers)
+            lease: self.lease)
         settings.machine = self.machine
         settings.release = self.releases[host] ?? Version.text
         settings.idleLimit = self.idleLimit
@@ -261,6 +290,9 @@ struct Cluster {
     }
 
     // MARK: Questions
+
+    /// The counter with which the voters began their version; they refuse ballots up to it (M6).
+    var base: UInt64 { self.hosts.values.compactMap(\.disk.serving?.base).max() ?? 0 }
 
     func run(of key: Key, on host: HostName) -> RunName? {
         self.hosts[host]?.guardProcess?.live.keys.sorted().first { $0.key == key.text }

@@ -120,12 +120,12 @@ struct EntryTests {
             return try #require(all.last)
         }
         for voter in [self.b, name("c")] {
-            let winner = Ballot(counter: 5, incarnation: 1)
+            let winner = Ballot(counter: cluster.base + 5, incarnation: 1)
             cluster.say(.nack(attempt: try attempt(), promised: winner), from: voter, to: self.a)
         }
         cluster.run(for: .milliseconds(300))
         let lone = Accepted(
-            ballot: Ballot(counter: 4, incarnation: 1),
+            ballot: Ballot(counter: cluster.base + 4, incarnation: 1),
             value: self.record("x", version: 10, by: [1, 2, 3]).bytes)
         cluster.say(.promise(attempt: try attempt(), accepted: lone), from: self.b, to: self.a)
         cluster.run(for: .milliseconds(20))
@@ -246,7 +246,8 @@ struct EntryTests {
             phase: .starting, generation: 0, since: WallTime(milliseconds: 0))
         for count in 1...1000 where end() == nil {
             let record = Accepted(
-                ballot: Ballot(counter: UInt64(count), incarnation: 1), value: held.bytes)
+                ballot: Ballot(counter: cluster.base + UInt64(count), incarnation: 1),
+                value: held.bytes)
             for host in Cluster.names {
                 let other = host == self.a ? self.b : self.a
                 cluster.say(.chosen(.key(lock), record), from: other, to: host)

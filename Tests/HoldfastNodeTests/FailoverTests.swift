@@ -7,7 +7,7 @@ import Testing
 
 @testable import HoldfastNode
 
-/// Whole hosts, driven by hand from formation to take-over.
+/// Whole hosts, driven by hand from `init` to failover.
 @Suite("A job on exactly one of three hosts")
 struct FailoverTests {
     private let job = key("jobs/one")
@@ -27,21 +27,6 @@ struct FailoverTests {
         try #require(runs)
         cluster.run(for: .milliseconds(300))
         return (cluster, cluster.runners(of: self.job)[0])
-    }
-
-    @Test("M2: nothing happens until all three hosts have agreed on the configuration")
-    func formation() {
-        var cluster = Cluster()
-        cluster.start(name("a"))
-        cluster.start(name("b"))
-        cluster.run(for: .seconds(10))
-        #expect(cluster.hosts.values.allSatisfy { $0.disk.configuration == nil })
-        cluster.start(name("c"))
-        let isUp = cluster.run(
-            until: { cluster in Cluster.names.allSatisfy(cluster.isServing) },
-            within: .seconds(3))
-        #expect(isUp)
-        #expect(Set(cluster.hosts.values.map(\.disk.configuration)).count == 1)
     }
 
     @Test("C1, C3: a job is claimed, launched, exits, is vacated and runs again")
@@ -138,7 +123,7 @@ struct FailoverTests {
         record.token += 1
         record.holder?.session = SessionID(host: other, epoch: 1)
         record.holder?.nonce = Nonce(high: 4, low: 2)
-        let ballot = Ballot(counter: 1000, incarnation: 1)
+        let ballot = Ballot(counter: cluster.base + 1000, incarnation: 1)
         cluster.say(
             .chosen(.key(self.job), Accepted(ballot: ballot, value: record.bytes)), from: other,
             to: host)
@@ -169,7 +154,7 @@ struct FailoverTests {
         cluster.run(for: .seconds(5))
         let record = try #require(cluster.known(self.job, on: name("a")))
         // Some three changes a second, not some hundred.
-        #expect((3...30).contains(record.token))
+        #expect((3...30).contains(record.token - cluster.base))
         #expect(record.last?.how == .neverStarted && record.last?.cause == .itself)
         #expect(record.isRunWanted)
     }
@@ -259,8 +244,9 @@ struct FailoverTests {
     func quorumWithoutGuard() throws {
         for size in [1, 3] {
             var cluster = Cluster(size: size)
-            cluster.hosts[name("a")]?.guardProcess = nil
             cluster.start()
+            cluster.crashMachine(name("a"))
+            cluster.start(name("a"))
             cluster.run(for: .seconds(10))
             #expect(cluster.hosts[name("a")]?.node?.timeout == .seconds(5))
             guard size > 1 else { continue }

@@ -36,7 +36,7 @@ struct HoldingTests {
         let before = record
         record.phase = .closed(.byHolder)
         let stray = Accepted(
-            ballot: Ballot(counter: open.ballot.counter + 7, incarnation: 9),
+            ballot: Ballot(counter: max(open.ballot.counter, cluster.base) + 7, incarnation: 9),
             value: record.bytes)
         cluster.say(
             .accept(attempt: 1, register, stray, promiseNext: false), from: self.b, to: self.c)
@@ -57,7 +57,7 @@ struct HoldingTests {
         let epoch = record.epoch
         record.phase = .closed(.byHolder)
         let stray = Accepted(
-            ballot: Ballot(counter: open.ballot.counter + 7, incarnation: 9),
+            ballot: Ballot(counter: max(open.ballot.counter, cluster.base) + 7, incarnation: 9),
             value: record.bytes)
         for (voter, other) in [(self.b, self.c), (self.c, self.b)] {
             cluster.say(
@@ -305,6 +305,13 @@ struct HoldingTests {
         }
         for host in [self.b, self.c] { cluster.hosts[host]?.guardProcess = TestGuard() }
         cluster.start()
+        _ = cluster.answer(.found(name: "test"), at: self.b)
+        cluster.join(self.c, through: self.b)
+        let acceptor = try #require(cluster.hosts[self.a]?.disk.acceptor)
+        let admission = Admission(host: self.a, acceptor: acceptor, address: "a:1")
+        if case .membership(.welcome(let welcome)) = cluster.answer(.admit(admission), at: self.b) {
+            _ = cluster.ask(.enter(welcome), at: self.a)
+        }
         cluster.run(for: .seconds(3))
         #expect(cluster.failures == [.foreignGuard(1)])
         #expect(cluster.hosts[self.a]?.node == nil)

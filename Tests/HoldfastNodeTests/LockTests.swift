@@ -102,7 +102,7 @@ struct LockTests {
         let first = try newest()
         cluster.say(.promise(attempt: first.attempt, accepted: nil), from: c, to: a)
         cluster.run(for: .milliseconds(20))
-        let rival = Ballot(counter: 9, incarnation: 1)
+        let rival = Ballot(counter: cluster.base + 9, incarnation: 1)
         for voter in [b, c] {
             cluster.say(.nack(attempt: first.attempt, promised: rival), from: voter, to: a)
         }
@@ -366,7 +366,7 @@ struct LockTests {
         for (token, isOver) in [(known.token - 1, false), (known.token, true)] {
             var record = KeyRecord()
             record.token = token
-            let ballot = Ballot(counter: 1000 + token, incarnation: 1)
+            let ballot = Ballot(counter: cluster.base + 1000 + token, incarnation: 1)
             cluster.say(
                 .chosen(.key(Self.key), Accepted(ballot: ballot, value: record.bytes)),
                 from: Cluster.names[1], to: host)

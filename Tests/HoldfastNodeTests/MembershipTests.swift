@@ -54,19 +54,7 @@ struct MembershipTests {
         _ host: HostName, _ cluster: inout Cluster, through member: HostName,
         replacing replaced: HostName? = nil
     ) {
-        let acceptor = cluster.hosts[host]?.disk.acceptor ?? Identifier128(high: 0, low: 0)
-        let admission = Admission(
-            host: host, acceptor: acceptor, address: "\(host):1", replaces: replaced)
-        let answer = cluster.answer(.admit(admission), at: member)
-        guard case .membership(.welcome(let welcome)) = answer else {
-            Issue.record("\(host) was not admitted: \(String(describing: answer))")
-            return
-        }
-        let entered = cluster.answer(.enter(welcome), at: host)
-        guard case .membership(.done) = entered else {
-            Issue.record("\(host) did not enter: \(String(describing: entered))")
-            return
-        }
+        cluster.join(host, through: member, replacing: replaced)
     }
 
     private func voters(_ cluster: Cluster, at host: HostName) -> [HostName] {

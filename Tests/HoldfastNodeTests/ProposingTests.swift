@@ -90,8 +90,10 @@ struct ProposingTests {
         cluster.run(for: .milliseconds(20))
         // A ballot is under way; what is forwarded now may ride only on a later one.
         let nonce = Nonce(high: 1, low: 1)
+        let (above, through) = (cluster.base + 40, cluster.base + 60)
         cluster.say(
-            .forward(attempt: 5, key, .run(self.spec, request: nonce), above: 40, through: 60),
+            .forward(
+                attempt: 5, key, .run(self.spec, request: nonce), above: above, through: through),
             from: self.b, to: self.a)
         cluster.run(for: .milliseconds(5))
         for attempt in self.attempts(recorder, from: self.a) {
@@ -99,10 +101,10 @@ struct ProposingTests {
         }
         cluster.run(for: .milliseconds(20))
         let first = try #require(self.proposals(recorder, from: self.a).first)
-        #expect(first.0.ballot.counter <= 40)
+        #expect(first.0.ballot.counter <= above)
         for (accepted, record) in self.proposals(recorder, from: self.a)
         where record.lastRequest == nonce {
-            #expect(accepted.ballot.counter > 40 && accepted.ballot.counter <= 60)
+            #expect(accepted.ballot.counter > above && accepted.ballot.counter <= through)
         }
     }
 
@@ -114,7 +116,7 @@ struct ProposingTests {
         let key = self.primaryKey(self.b)
         _ = cluster.ask(.change(key, .run(self.spec)), at: self.a)
         cluster.run(for: .milliseconds(20))
-        let winner = Ballot(counter: 5, incarnation: 1)
+        let winner = Ballot(counter: cluster.base + 5, incarnation: 1)
         for attempt in Set(self.attempts(recorder, from: self.a)).sorted() {
             for voter in [self.b, self.c] {
                 cluster.say(.nack(attempt: attempt, promised: winner), from: voter, to: self.a)
@@ -146,7 +148,7 @@ struct ProposingTests {
         cluster.run(for: .milliseconds(20))
         let first = try #require(self.attempts(recorder, from: self.a).last)
         for voter in [self.b, self.c] {
-            let winner = Ballot(counter: 5, incarnation: 1)
+            let winner = Ballot(counter: cluster.base + 5, incarnation: 1)
             cluster.say(.nack(attempt: first, promised: winner), from: voter, to: self.a)
         }
         cluster.run(for: .milliseconds(20))
@@ -184,7 +186,7 @@ struct ProposingTests {
         cluster.say(.promise(attempt: attempt, accepted: nil), from: self.b, to: self.a)
         cluster.run(for: .milliseconds(20))
         #expect(!self.proposals(recorder, from: self.a).isEmpty)
-        let winner = Ballot(counter: 9, incarnation: 1)
+        let winner = Ballot(counter: cluster.base + 9, incarnation: 1)
         for voter in [self.b, self.c] {
             cluster.say(.nack(attempt: attempt, promised: winner), from: voter, to: self.a)
         }
@@ -205,7 +207,8 @@ struct ProposingTests {
         let request = cluster.ask(.change(key, .remove), at: self.a)
         cluster.run(for: .milliseconds(5))
         // Another proposer has been here: what is proposed now lies with nobody but b.
-        let (low, high) = (Ballot(counter: 1, incarnation: 0), Ballot(counter: 9, incarnation: 1))
+        let low = Ballot(counter: cluster.base + 1, incarnation: 0)
+        let high = Ballot(counter: cluster.base + 9, incarnation: 1)
         cluster.say(.prepare(attempt: 1, register, high), from: self.c, to: self.a)
         cluster.run(for: .milliseconds(5))
         var record = KeyRecord()

@@ -19,8 +19,9 @@ struct LoneNode {
     init(voters: [Int] = [0, 1, 2], longest: Duration = .seconds(6)) {
         let seats = voters.map(Self.seat(_:))
         self.configuration = ClusterConfiguration.first(
-            name: "planted", voters: seats, term: .seconds(6)
+            name: "planted", founder: seats[0], term: .seconds(6)
         ).next(voters: seats, seats: seats.count)
+        self.configuration.before = seats
         self.configuration.longest = longest
         self.disk = DurableState(
             acceptor: PlantedBug.acceptor(0), configuration: self.configuration.bytes)

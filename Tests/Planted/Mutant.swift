@@ -95,18 +95,12 @@ package enum Mutant: UInt8, Hashable, Sendable, CaseIterable {
 
     /// Messages of other clusters and versions are taken.
     case m1OneCluster
-    /// Whoever is up forms the cluster, whatever its intended size.
-    case m2IntendedSize
-    /// The cluster is formed before all agree to the same configuration.
-    case m2AllAgree
     /// A later proposal replaces the successor of a configuration.
     case m1FirstSuccessorStays
     /// A successor is told to others as soon as one voter has accepted it.
     case m1ToldOnceChosen
     /// A voter may speak with another data directory.
     case m4KnownDirectory
-    /// A host votes with a data directory that did not form the cluster.
-    case m4OwnDirectory
     /// An agent goes on though its machine has become a copy of another.
     case m4CopyIsSilent
     /// The next agent of a copied machine starts over the directory that was copied with it.

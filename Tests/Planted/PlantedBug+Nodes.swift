@@ -14,8 +14,8 @@ extension PlantedBug {
         AcceptorID(high: 5, low: UInt64(index))
     }
 
-    private static let configuration = ClusterConfiguration.first(
-        name: "planted",
+    private static let configuration = ClusterConfiguration(
+        cluster: ClusterID(high: 5, low: 5), name: "planted", version: 1,
         voters: Self.names.indices.map {
             ClusterConfiguration.Voter(host: Self.names[$0], acceptor: Self.acceptor($0))
         }, term: .seconds(6))
@@ -25,24 +25,17 @@ extension PlantedBug {
     }
 
     /// A node of `h0`, not started.
-    static func node(
-        directory: Int = 0, isFormed: Bool = true
-    ) -> Node {
-        Self.node(Self.durable(directory: directory, isFormed: isFormed))
-    }
+    static func node() -> Node { Self.node(Self.durable(directory: 0)) }
 
-    static func durable(directory: Int, isFormed: Bool = true) -> DurableState {
-        var durable = DurableState(acceptor: Self.acceptor(directory))
-        if isFormed { durable.configuration = Self.configuration.bytes }
-        return durable
+    static func durable(directory: Int) -> DurableState {
+        DurableState(acceptor: Self.acceptor(directory), configuration: Self.configuration.bytes)
     }
 
     static func node(
         _ durable: DurableState, machine: MachineImage? = nil
     ) -> Node {
         var settings = NodeSettings(
-            host: Self.names[0], incarnation: 3, labels: [], address: "h0:1", lease: .defaults(),
-            clusterName: "planted", hosts: Self.names)
+            host: Self.names[0], incarnation: 3, labels: [], address: "h0:1", lease: .defaults())
         settings.machine = machine
         return Node(
             settings: settings, durable: durable, randomness: Randomness(seed: 1),
@@ -182,34 +175,6 @@ extension PlantedBug {
                 .oneConfiguration
             ) {
                 Self.answersOnlyFriends(Self.envelope(Self.prepare, from: 2))
-            },
-            Self.core(
-                .m4OwnDirectory, "a host with another's data directory stops", .oneConfiguration
-            ) {
-                var node = Self.node(directory: 1)
-                return Self.halts(node.receive(.started, at: Self.now(0)))
-            },
-            Self.core(
-                .m2AllAgree, "no cluster is formed before all agree", .oneConfiguration
-            ) {
-                var node = Self.node(isFormed: false)
-                var effects = node.receive(.started, at: Self.now(0))
-                let intention = effects.lazy.compactMap { effect -> UInt64? in
-                    guard case .send(let envelope, _) = effect,
-                        case .formation(let notice) = envelope.message
-                    else { return nil }
-                    return notice.intention
-                }.first
-                for index in 1...2 {
-                    let notice = FormationNotice(
-                        intention: intention ?? 0, acceptor: Self.acceptor(index), agreed: nil,
-                        formed: nil)
-                    effects += node.receive(
-                        .received(
-                            Self.envelope(.formation(notice), from: index),
-                            from: Self.names[index]), at: Self.now(1))
-                }
-                return intention != nil && !Self.writes(effects)
             },
         ]
     }

@@ -54,7 +54,6 @@ extension PlantedBug {
         Self.weather(.crowd, .p9ReleaseByNonce, breaks: [.closedIsOver, .linearizable]),
         Self.weather(.crowd, .p9RetryMayBeUnknown, breaks: [.linearizable]),
         Self.weather(.crowd, .p10CacheIsNoRead, breaks: [.linearizable]),
-        Self.weather(.crowd, .m2IntendedSize, breaks: [.linearizable, .oneConfiguration]),
     ]
 
     private static let amongPartitions: [PlantedBug] = [

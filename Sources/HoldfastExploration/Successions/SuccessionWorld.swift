@@ -172,7 +172,9 @@ struct SuccessionSetting: Sendable {
             let voters = places.map { Self.seat($0) }
             configurations.append(
                 configurations.last?.next(voters: voters, seats: voters.count)
-                    ?? .first(name: "small", voters: voters, term: .seconds(1)))
+                    ?? ClusterConfiguration(
+                        cluster: ClusterID(high: 1, low: 1), name: "small", version: 1,
+                        voters: voters, term: .seconds(1)))
         }
         self.configurations = configurations
     }

@@ -41,7 +41,7 @@ private enum Kind: UInt8 {
     case heartbeat, heartbeatAcknowledged, heartbeatRefused, probe, probeAnswered
     case wouldClose, wouldCloseAnswer
     case forward, forwarded
-    case formation, relay
+    case relay = 21
     case recall, recalled
     case clock = 48
     case forwardEntry = 64
@@ -142,12 +142,6 @@ extension ByteWriter {
             self.write(Kind.breakLock.rawValue)
             self.write(key.text)
             self.write(token)
-        case .formation(let notice):
-            self.write(Kind.formation.rawValue)
-            self.write(notice.intention)
-            self.write(notice.acceptor)
-            self.write(notice.agreed) { $0.write($1) }
-            self.write(notice.formed) { $0.write($1) }
         case .configuration, .copyAhead, .isAhead, .fetch, .rows, .wentOn, .removed, .forget:
             self.writeVersions(message)
         case .relay(let bytes):
@@ -360,7 +354,6 @@ extension ByteReader {
         case .known:
             return .known(attempt: try self.integer(), try self.rows(), next: try self.place())
         case .breakLock: return .breakLock(try self.key(), try self.ordinal())
-        case .formation: return .formation(try self.formation())
         case .configuration, .copyAhead, .isAhead, .fetch, .rows, .wentOn, .removed, .forget:
             return try self.versionMessage(kind)
         case .relay: return .relay(try self.blob(limit: Limits.peerFrameBytes))
@@ -462,13 +455,6 @@ extension ByteReader {
         try self.list(limit: Limits.inventoryCount) { (r) throws(MalformedBytes) in
             KnownBallot(register: try r.register(), ballot: try r.ballot())
         }
-    }
-
-    private mutating func formation() throws(MalformedBytes) -> FormationNotice {
-        FormationNotice(
-            intention: try self.integer(), acceptor: try self.identifier(),
-            agreed: try self.optional { (r) throws(MalformedBytes) in try r.identifier() },
-            formed: try self.optional { (r) throws(MalformedBytes) in try r.configuration() })
     }
 
     private mutating func forwardOutcome() throws(MalformedBytes) -> ForwardOutcome {

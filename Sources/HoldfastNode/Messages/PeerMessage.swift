@@ -65,7 +65,6 @@ package enum PeerMessage: Hashable, Sendable {
     /// End what holds this lock under this token, at the receiver's host.
     case breakLock(Key, Token)
 
-    case formation(FormationNotice)
     /// The sender's configuration; whoever knows a newer one answers with that (M3).
     case configuration(ClusterConfiguration)
     /// Copy what the voters hold, for you are to vote soon (M11).
@@ -155,26 +154,6 @@ package enum ForwardOutcome: Hashable, Sendable {
     case refusedEntry(EntryRecordChange.Refusal, Accepted?)
     /// Never proposed, and never will be.
     case notProposed
-}
-
-/// What hosts tell each other until all intended voters agree on the first configuration (M2).
-package struct FormationNotice: Hashable, Sendable {
-    /// The cluster's name, size, lease and intended voters, hashed: must be equal everywhere.
-    package var intention: UInt64
-    package var acceptor: AcceptorID
-    /// The configuration that the sender would form, once it knows every voter's acceptor.
-    package var agreed: ClusterID?
-    /// The configuration that the sender has formed, durably.
-    package var formed: ClusterConfiguration?
-
-    package init(
-        intention: UInt64, acceptor: AcceptorID, agreed: ClusterID?, formed: ClusterConfiguration?
-    ) {
-        self.intention = intention
-        self.acceptor = acceptor
-        self.agreed = agreed
-        self.formed = formed
-    }
 }
 
 /// A message with the marks by which that of a stranger is known (M1, M4).

@@ -76,7 +76,7 @@ package enum HostChange: Hashable, Sendable {
         }
     }
 
-    /// The record of a voter of the first configuration, which never joined.
+    /// The record of the host that created the cluster, which never joined.
     private static func voter(
         _ acceptor: AcceptorID, _ request: Nonce, _ now: WallTime
     ) -> HostRecord {

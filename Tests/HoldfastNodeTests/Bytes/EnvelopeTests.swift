@@ -146,9 +146,7 @@ struct EnvelopeTests {
     func countLimits() {
         var configuration = Samples.configuration
         configuration.voters.append(configuration.voters[0])
-        let formed = FormationNotice(
-            intention: 1, acceptor: Samples.nonce, agreed: nil, formed: configuration)
-        #expect(Self.refuses(.formation(formed)))
+        #expect(Self.refuses(.configuration(configuration)))
         #expect(Self.refuses(.digest([UInt64](repeating: 0, count: 257))))
         let entry = KnownBallot(register: Samples.register, ballot: Samples.ballot)
         let many = [KnownBallot](repeating: entry, count: Limits.inventoryCount + 1)

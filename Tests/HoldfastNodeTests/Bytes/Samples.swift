@@ -121,12 +121,12 @@ enum Samples {
         SessionRecord(epoch: 3, nonce: nonce, phase: .closed(.byHolder)),
     ]
 
-    static let configuration = ClusterConfiguration.first(
-        name: "test",
+    static let configuration = ClusterConfiguration(
+        cluster: ClusterID(high: 1, low: 2), name: "test", version: 1,
         voters: (0..<15).map {
             ClusterConfiguration.Voter(
                 host: name("h\($0)"), acceptor: Identifier128(high: 1, low: UInt64($0)))
-        },
+        }.sorted { $0.host < $1.host },
         term: .seconds(6))
 
     static let changes: [KeyChange] =
@@ -220,11 +220,6 @@ enum Samples {
             .forwarded(attempt: 15, .won(accepted)), .forwarded(attempt: 15, .notProposed),
             .forwarded(attempt: 15, .refused(.held, nil)),
             .forwarded(attempt: 15, .refused(.running, accepted)),
-            .formation(
-                FormationNotice(intention: 1, acceptor: nonce, agreed: nil, formed: nil)),
-            .formation(
-                FormationNotice(
-                    intention: 1, acceptor: nonce, agreed: nonce, formed: configuration)),
             .relay([]), .relay([0, 255]), .recall(attempt: 19), .recalled(attempt: .max),
             .clock(time, [], wantsAnswer: true),
             .clock(

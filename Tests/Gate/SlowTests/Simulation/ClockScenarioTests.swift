@@ -59,9 +59,12 @@ import Testing
     @Test("23: and it is not, where clocks differ by far more than ρ")
     func wildDrifts() throws {
         // Kills that always take K from the kernel's timer on; 15 % each way.
-        let scenario = try self.disagreement(.defaults(), seed: 1, drift: 150_000)
-        let rule = scenario.world.violation?.rule
-        #expect(rule == .onePerKey || rule == .closedIsOver)
+        let isBroken = try (UInt64(1)...20).contains { seed in
+            let scenario = try self.disagreement(.defaults(), seed: seed, drift: 150_000)
+            let rule = scenario.world.violation?.rule
+            return rule == .onePerKey || rule == .closedIsOver
+        }
+        #expect(isBroken)
     }
 
     /// The clocks of the holder are slewed back while its guard is stopped: only the kernel's timer

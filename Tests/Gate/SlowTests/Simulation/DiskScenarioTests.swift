@@ -12,7 +12,7 @@ import Testing
     /// Goal: no moment of a host's life with its disk is one at which a power cut breaks a promise.
     ///
     /// Method: one life is run once to count those moments (a write is asked for, its sync begins,
-    /// is over, is durable and not yet reported), from the cluster's first to the last change; then
+    /// is over, is durable and not yet reported), from `init` or `join` to the last change; then
     /// again for each of them, with the power cut there, and of what was not synced nothing or
     /// everything on the disk afterwards.
     @Test(
@@ -32,11 +32,17 @@ import Testing
 
     /// A cluster forms; a job is declared, restarted, stopped and started; all comes to rest.
     private static func life(_ trap: DiskTrap) -> World {
-        var world = World(.calm(seed: 11))
+        var settings = WorldSettings.calm(seed: 11)
+        settings.founderCount = 1
+        // A short lease lets the other hosts get their votes sooner.
+        settings.lease = .defaults(term: .seconds(2))
+        var world = World(settings)
         world.plan.syncDelay = .milliseconds(8)
         world.plan.restartDelay = .milliseconds(100)
         world.diskTrap = trap
-        world.run(for: .seconds(2))
+        for host in 1..<3 { world.join(host) }
+        let hasGrown = world.run(within: .seconds(20)) { $0.chosenConfiguration?.voters.count == 3 }
+        #expect(hasGrown, "boundary \(trap.boundary)")
         for change in [.declare(Scenario.spec), .restart, .stop, .start] as [RequestedChange] {
             for host in 0..<3 { world.request(.change(world.key(0), change), on: host) }
             world.run(for: .milliseconds(900))
@@ -133,13 +139,13 @@ import Testing
         scenario.conclude()
     }
 
-    @Test("14: a directory restored from before the cluster was formed votes no more")
-    func backupBeforeFormation() throws {
+    @Test("14: a directory restored from before `join` does not vote when it joins again")
+    func backupBeforeJoining() throws {
         var scenario = Scenario()
-        let fresh = scenario.world.disk(of: 1)
-        #expect(fresh.configuration == nil)
+        let fresh = DurableState(acceptor: scenario.world.disk(of: 1).acceptor)
         _ = try scenario.begin()
         scenario.strike(1) { $0.restoreDisk(1, fresh) }
+        scenario.world.join(1)
         scenario.expectAmnesia(of: 1)
         scenario.conclude()
     }

@@ -129,8 +129,10 @@ import Testing
 
     @Test("two hosts that lost each other find each other again", arguments: 1...10)
     func twoHosts(seed: UInt64) throws {
-        var scenario = Scenario(seed: seed, hosts: 2)
+        var scenario = Scenario(seed: seed)
         let holder = try scenario.begin()
+        // With the third voter down, each of the two needs the other for a majority.
+        scenario.world.cutPower(scenario.other(than: holder))
         // The other takes in a closing to which the holder's own voter is never asked to agree.
         scenario.world.intercept = { envelope, from, to in
             switch envelope.message {

@@ -20,8 +20,7 @@ import Testing
         var settings = WorldSettings.calm(hostCount: Self.voterCount + workers, keyCount: keys)
         settings.founderCount = Self.voterCount
         var world = World(settings)
-        let isFormed = world.run(within: .seconds(10)) { $0.chosenConfiguration != nil }
-        try #require(isFormed)
+        try #require(world.chosenConfiguration?.voters.count == Self.voterCount)
         for host in Self.voterCount..<settings.hostCount { world.join(host) }
         for _ in 0..<60 {
             world.run(for: .seconds(1))

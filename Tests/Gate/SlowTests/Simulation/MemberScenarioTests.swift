@@ -26,6 +26,14 @@ import Testing
         try #require(came, "\(String(describing: scenario.world.violation))")
     }
 
+    @Test("a world begins with an odd number of voters", arguments: zip(1...5, [1, 1, 3, 3, 5]))
+    func initialVoters(hosts: Int, voters: Int) {
+        let world = World(.calm(hostCount: hosts))
+        #expect(world.violation == nil)
+        #expect(world.chosenConfiguration?.voters.count == voters)
+        #expect(world.names.dropFirst().allSatisfy { world.chosenHost($0)?.isMember == true })
+    }
+
     @Test("one host founds a cluster, and the third brings the votes from one to three")
     func growing() throws {
         var scenario = try self.grown()

@@ -24,7 +24,7 @@ struct Scenario {
             stop: StopPolicy(grace: .seconds(1)))
     }
 
-    /// Forms the cluster, declares the key and waits until it runs.
+    /// Declares the key and waits until it runs.
     ///
     /// - Returns: The host that runs it.
     mutating func begin(_ spec: JobSpec = Scenario.spec) throws -> Int {
