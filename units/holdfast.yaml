@@ -7,8 +7,11 @@
 # For 'hosts: {require: …}' in jobs, and to spread votes over zones.
 #labels: {zone: a}
 
-# Where the other hosts reach this one. With 0.0.0.0 they are told the address that leads here.
+# Where this host listens for the other hosts. 0.0.0.0 means all IPv4 and IPv6 addresses.
 listen: 0.0.0.0:7411
+
+# The address at which the other hosts reach this one. By default the agent finds it out.
+#advertise: 203.0.113.7:7411
 
 # Users that jobs may run as, and the one of those that name none.
 users: any

@@ -21,6 +21,8 @@ import NIOPosix
 /// Ending an agent ends no job: the guard keeps them, and the next agent finds them there (S11).
 package final class Agent: Sendable {
     private let configuration: HostConfiguration
+    /// `nil` if this host does not listen for other hosts.
+    private let addresses: AddressPlan?
     private let logger: Logger
     /// The loop that renews the lease; nothing that waits for users runs there.
     private let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
@@ -36,7 +38,8 @@ package final class Agent: Sendable {
     private let box: NIOLoopBoundBox<HostParts?>
 
     package init(configuration: HostConfiguration, logger: Logger) {
-        self.configuration = configuration.withAddress
+        self.configuration = configuration
+        self.addresses = AddressPlan(configuration)
         self.logger = logger
         self.loop = self.group.next()
         self.entrances = .makeBoxSendingValue(nil, eventLoop: self.streamGroup.next())
@@ -101,6 +104,7 @@ package final class Agent: Sendable {
             let port = HostPort(
                 host: self.configuration.name, vitals: vitals, orders: orders, logs: logs,
                 logger: self.logger, loop: apiLoop)
+            port.addresses = self.addresses.map { AddressService(port: port, plan: $0) }
             // Both live as long as the process.
             let api = HostAPI(
                 configuration: self.configuration, facts: facts, port: port,
@@ -114,14 +118,14 @@ package final class Agent: Sendable {
         logs.loop.scheduleRepeatedTask(initialDelay: .minutes(1), delay: .hours(1)) { _ in
             logs.tidy(prefixes: MadeUpKeys.passing, olderThan: .seconds(2 * 86_400))
         }
-        self.followAddress()
         self.logger.notice(
             "serving",
             metadata: [
                 "host": "\(self.configuration.name)",
                 "cluster": "\(Self.cluster(of: durable))",
                 "socket": "\(self.configuration.socket)",
-                "listen": "\(self.configuration.listen.map { "\($0)" } ?? "nowhere")",
+                "listen": "\(self.addresses.map { "\($0.listen)" } ?? "nowhere")",
+                "advertise": "\(self.addresses.map { "\($0.advertised)" } ?? "nothing")",
             ])
         Readiness.notify("READY=1\nSTATUS=serving")
         self.feedWatchdog()
@@ -146,28 +150,6 @@ package final class Agent: Sendable {
         let pause = TimeAmount.nanoseconds(span.wholeNanoseconds / 4)
         self.loop.scheduleRepeatedTask(initialDelay: .zero, delay: pause) { _ in
             Readiness.notify("WATCHDOG=1")
-        }
-    }
-
-    /// Begins anew when others reach this machine at another address than they were told.
-    private func followAddress() {
-        guard let wildcard = self.configuration.binds else { return }
-        let present = self.configuration.listen
-        let loop = self.logGroup.next()
-        let last = NIOLoopBoundBox.makeBoxSendingValue(present, eventLoop: loop)
-        loop.scheduleRepeatedTask(initialDelay: .seconds(5), delay: .seconds(5)) { task in
-            // One that still leads here is as good as any other.
-            guard present.map(OwnAddress.isHere) != true,
-                let found = OwnAddress.find(for: wildcard)
-            else { return }
-            defer { last.value = found }
-            // One look may fall between two steps of a change.
-            guard found != present, found == last.value else { return }
-            self.logger.notice(
-                "this machine has another address now; beginning anew, jobs run on",
-                metadata: ["address": "\(found)"])
-            task.cancel()
-            AgentProcess.beginAnew()
         }
     }
 
@@ -236,20 +218,22 @@ package final class Agent: Sendable {
         var randomness = SystemRandomness.seed()
         let incarnation = randomness.next()
         // Without an address the host stays alone.
-        let network = configuration.listen.map { address in
+        let network = self.addresses.map { addresses in
             PeerNetwork(
                 local: configuration.name, incarnation: incarnation, directory: durable.acceptor,
-                listen: configuration.binds ?? address,
-                address: configuration.binds.map { _ in address },
+                listen: addresses.listen, address: addresses.advertised,
                 silence: configuration.lease.heartbeat * 3, security: security,
                 loop: loop, delegate: peers)
         }
+        network?.savedAddresses = self.addresses?.book.peers ?? [:]
+        network?.onRoute = { news.post(.route($0, $1)) }
         network?.onStreams = { [entrances = self.entrances] descriptor in
             entrances.eventLoop.execute {
                 if entrances.value?.switchboard.adopt(descriptor) == nil { close(descriptor) }
             }
         }
         var settings = Self.settings(configuration, incarnation: incarnation)
+        settings.address = self.addresses.map { "\($0.advertised)" } ?? ""
         settings.machine = Self.image(of: machine)
         let node = Node(
             settings: settings,
@@ -300,7 +284,7 @@ package final class Agent: Sendable {
     ) -> NodeSettings {
         var settings = NodeSettings(
             host: configuration.name, incarnation: incarnation, labels: configuration.labels,
-            address: configuration.listen.map { "\($0)" } ?? "", lease: configuration.lease)
+            address: "", lease: configuration.lease)
         settings.release = Version.text
         return settings
     }
@@ -321,19 +305,6 @@ package final class Agent: Sendable {
                 "what": "\(failure.what)", "why": "\(failure.why)", "next": "\(failure.next)",
             ])
         exit(failure.exitStatus.rawValue)
-    }
-}
-
-extension HostConfiguration {
-    /// With an address that others can use, where the file says only to listen everywhere.
-    fileprivate var withAddress: HostConfiguration {
-        guard let wildcard = self.listen, wildcard.isWildcard else { return self }
-        var configuration = self
-        configuration.binds = wildcard
-        configuration.listen =
-            OwnAddress.find(for: wildcard)
-            ?? (try? PeerAddress(host: "127.0.0.1", port: wildcard.port))
-        return configuration
     }
 }
 

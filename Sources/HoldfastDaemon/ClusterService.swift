@@ -132,6 +132,7 @@ package final class ClusterService: ClusterBackend {
             summary: StatusText.summary(status, jobs, problems: problems, isHere: isHere))
         document.problems = problems
         document.guardPower = self.port.guardPower
+        document.address = self.port.addresses.map { "\($0.advertised)" }
         return document
     }
 

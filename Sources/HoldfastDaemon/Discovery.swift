@@ -28,7 +28,7 @@ struct Discovery: Sendable {
     }
 
     /// All addresses of a name.
-    private static func lookUp(_ name: String, _ port: UInt16) -> [PeerAddress] {
+    static func lookUp(_ name: String, _ port: UInt16) -> [PeerAddress] {
         var hints = addrinfo()
         hints.ai_socktype = CInt(SOCK_STREAM.rawValue)
         var first: UnsafeMutablePointer<addrinfo>?

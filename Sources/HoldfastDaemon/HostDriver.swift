@@ -216,6 +216,10 @@ package final class HostDriver {
         case .answer(let number, let bytes):
             self.questions.removeValue(forKey: number)?(bytes)
         case .suppose(let host, let address): self.network?.suppose(host, at: address)
+        case .advertise(let address):
+            self.logger.notice("advertising another address", metadata: ["address": "\(address)"])
+            self.network?.address = address
+            self.step(.addressChanged("\(address)"))
         case .stop(let runs):
             for run in runs { self.guardLink?.send(.stop(run, immediately: false)) }
         case .giveBack: self.giveBack()
@@ -251,10 +255,7 @@ package final class HostDriver {
             guard let index = vitals.status.peers.firstIndex(where: { $0.host == host }) else {
                 continue
             }
-            vitals.status.peers[index].objection =
-                why == Verdict.impostor.description
-                ? "another key answers at the address of \(host); if it has a new disk, 'holdfast join --replace \(host)' there"
-                : "\(host) refuses it, since \(why)"
+            vitals.status.peers[index].objection = why
         }
         return vitals
     }

@@ -13,8 +13,6 @@ package struct HostFacts: Sendable {
     /// Shown in every status.
     package var warnings: [String]
     package var lease: LeaseSettings
-    /// Where other hosts reach this one; `nil`: nowhere, so that it stays alone.
-    package var listen: PeerAddress?
     /// Where other hosts may be.
     var discovery: Discovery?
     var crashHistory: CrashHistory?
@@ -23,7 +21,7 @@ package struct HostFacts: Sendable {
 
     package init(
         host: HostName, acceptor: AcceptorID, version: String, users: String,
-        warnings: [String], lease: LeaseSettings, listen: PeerAddress?,
+        warnings: [String], lease: LeaseSettings,
         security: PeerSecurity? = nil
     ) {
         self.host = host
@@ -32,7 +30,6 @@ package struct HostFacts: Sendable {
         self.users = users
         self.warnings = warnings
         self.lease = lease
-        self.listen = listen
         self.security = security
     }
 }
@@ -46,7 +43,7 @@ extension HostFacts {
             users: Self.text(configuration.users) + Self.text(configuration.allow)
                 + (configuration.user.map { "; \($0), where a job names none" } ?? ""),
             warnings: Self.warnings(configuration),
-            lease: configuration.lease, listen: configuration.listen,
+            lease: configuration.lease,
             security: security)
         self.discovery = configuration.discover.map {
             Discovery(source: $0, port: configuration.listen?.port ?? 7411)

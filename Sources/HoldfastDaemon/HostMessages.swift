@@ -2,6 +2,7 @@ package import HoldfastCore
 package import HoldfastGuardCore
 package import HoldfastNode
 package import HoldfastRecords
+package import HoldfastTransport
 
 /// A run that is launched once its port and the number of its host are there.
 package struct NumberedLaunch: Sendable {
@@ -26,8 +27,10 @@ package enum HostOrder: Sendable {
     case goOn(NumberedLaunch)
     /// What a stranger is answered, by the number of its question.
     case answer(UInt64, [UInt8])
-    /// A member says on another way where it listens now.
+    /// A member has shown its key at this address.
     case suppose(HostName, at: PeerAddress)
+    /// This host advertises another address from now on.
+    case advertise(PeerAddress)
     /// Has the guard begin the stop sequence of these.
     case stop([RunName])
     /// Has the guard end all that it runs, and gives the session back; then `gaveBack` comes.
@@ -55,6 +58,8 @@ package enum HostNews: Sendable {
     case lock(LockID, LockNews)
     case relayed([UInt8], from: HostName)
     case members([Member])
+    /// The connections to and from a host have changed; `nil` if it is no longer a peer.
+    case route(HostName, PeerRoute?)
     /// The connection to a host has ended.
     case disconnected(HostName, at: Now)
     /// A host that belongs to no cluster asks something; the number is for the answer.

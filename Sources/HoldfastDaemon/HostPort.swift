@@ -4,6 +4,7 @@ import HoldfastGuardCore
 package import HoldfastNode
 import HoldfastRecords
 import HoldfastSpec
+import HoldfastTransport
 package import Logging
 package import NIOCore
 
@@ -49,6 +50,10 @@ package final class HostPort {
 
     /// Gets what a host asks that belongs to no cluster, and where the answer goes.
     var onQuestion: ((StrangerQuestion, @escaping ([UInt8]) -> Void) -> Void)?
+    /// Gets each change of the connections to and from a host.
+    var onRoute: ((HostName, PeerRoute?) -> Void)?
+    /// Knows the addresses of this host and its peers; `nil` if this host does not listen.
+    var addresses: AddressService?
     /// Is called once nothing of this host runs any more, as `giveBack` wants it.
     private var onGivenBack: (() -> Void)?
 
@@ -106,7 +111,13 @@ package final class HostPort {
     /// Has a launch go on that waited for a port.
     func goOn(with launch: NumberedLaunch) { self.orders.post(.goOn(launch)) }
 
-    /// Has a member dialled at another address than before, unless it is connected.
+    /// Advertises another address in greetings and in the session record.
+    func advertise(_ address: PeerAddress) { self.orders.post(.advertise(address)) }
+
+    /// The members, each with the address at which this host reaches it.
+    var reachableMembers: [Member] { self.view.members.map { self.addresses?.reachable($0) ?? $0 } }
+
+    /// Has a member dialled at an address where it has shown its key, unless it is connected.
     func suppose(_ host: HostName, at address: PeerAddress) {
         self.orders.post(.suppose(host, at: address))
     }
@@ -235,6 +246,7 @@ package final class HostPort {
         case .lock(let id, let news): self.onLock?(id, news)
         case .relayed(let bytes, let host): self.onRelay?(bytes, host)
         case .disconnected(let host, let now): self.view.disconnections[host] = now
+        case .route(let host, let route): self.onRoute?(host, route)
         case .members(let members): self.view.members = members
         case .asked(let number, let question):
             self.onQuestion?(question) { self.orders.post(.answer(number, $0)) }

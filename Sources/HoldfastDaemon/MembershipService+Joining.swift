@@ -17,13 +17,14 @@ extension MembershipService {
                 return answer(.failure(self.failure(.inNoCluster, what)))
             }
             // Whoever answers can let others in, and voters are there longest.
-            let members = self.view.members.filter { !$0.isLeaving }
+            let members = self.port.reachableMembers.filter { !$0.isLeaving }
             let voters = members.filter { configuration.voter($0.host) != nil }
             let others = voters.filter { $0.host != self.facts.host }.map(\.address)
-            let own = self.facts.listen.map { "\($0)" }
-            let addresses = ([own].compactMap(\.self) + others).compactMap {
-                try? PeerAddress($0)
-            }
+            let own = self.port.addresses
+            let addresses =
+                [own?.advertised].compactMap(\.self) + others.compactMap { try? PeerAddress($0) }
+                + (own?.alternatives ?? [])
+            let warnings = own?.warningsForJoining ?? []
             guard request.accepted != nil || !addresses.isEmpty else {
                 return answer(
                     .failure(
@@ -49,13 +50,14 @@ extension MembershipService {
                     .success(
                         InvitationDocument(
                             invitation: invitation.text, uses: request.uses,
-                            until: Timestamp.text(until))))
+                            until: Timestamp.text(until),
+                            warnings: warnings.isEmpty ? nil : warnings)))
             }
         }
     }
 
     package func join(_ request: JoinRequest, _ answer: @escaping Answer<MembershipDocument>) {
-        guard self.facts.listen != nil, let security = self.facts.security else {
+        guard let own = self.port.addresses?.advertised, let security = self.facts.security else {
             return answer(
                 .failure(
                     Self.refusal(
@@ -68,7 +70,7 @@ extension MembershipService {
             return self.join(request, at: addresses, with: security, answer)
         }
         discovery.find(on: self.port.loop).assumeIsolated().whenComplete { result in
-            let found = ((try? result.get()) ?? []).filter { $0 != self.facts.listen }
+            let found = ((try? result.get()) ?? []).filter { $0 != own }
             self.join(request, at: found, with: security, answer)
         }
     }
@@ -97,15 +99,20 @@ extension MembershipService {
             let question = JoinQuestion(
                 admission: Admission(
                     host: self.facts.host, acceptor: self.facts.acceptor,
-                    address: self.facts.listen.map { "\($0)" } ?? "", replaces: request.replaces),
+                    address: self.port.addresses.map { "\($0.advertised)" } ?? "",
+                    replaces: request.replaces),
                 term: self.facts.lease.term, cluster: configuration?.cluster)
             self.ask(question, at: addresses[...], with: security, by: request.invitation) {
                 result in
-                switch result {
-                case .success(.welcome(let welcome)):
+                switch result.map({ ($0.answer, $0) }) {
+                case .success((.welcome(let welcome), let reply)):
+                    if configuration == nil, let local = reply.local {
+                        self.port.addresses?.didJoin(over: local.host)
+                    }
                     self.enter(
-                        welcome, replacing: request.replaces ?? self.replaced(in: welcome), answer)
-                case .success(.refused(let refusal)):
+                        welcome, from: reply,
+                        replacing: request.replaces ?? self.replaced(in: welcome), answer)
+                case .success((.refused(let refusal), _)):
                     self.isToldRemoved =
                         refusal.why
                         == self.failure(.wasRemoved(self.facts.host), "cannot join").why
@@ -124,11 +131,23 @@ extension MembershipService {
         APIFailure(status: 409, what: "cannot join", why: why, next: next, exit: exit)
     }
 
+    /// An authenticated answer to a question, and the connection that carried it.
+    private struct Reply {
+        var answer: JoinAnswer
+        /// The address that was dialled, and the key of the host there.
+        var address: PeerAddress
+        var key: Identifier128
+        /// The address of this machine from which the connection was made.
+        var local: PeerAddress?
+    }
+
     /// Asks one host after the other, until one gives an answer that counts.
+    ///
+    /// A failure lists the reason for every address.
     private func ask(
         _ question: JoinQuestion, at addresses: ArraySlice<PeerAddress>,
         with security: PeerSecurity, by invitation: Invitation?,
-        _ answer: @escaping (Result<JoinAnswer, APIFailure>) -> Void
+        _ answer: @escaping (Result<Reply, APIFailure>) -> Void
     ) {
         guard let address = addresses.first else { return }
         let own = self.facts.acceptor
@@ -139,14 +158,25 @@ extension MembershipService {
                 verifier: InvitationVerifier(of: invitation), by: .joiner, joiner: own, member: key
             ).bytes
         }.assumeIsolated().whenComplete { result in
-            let checked: Result<JoinAnswer, APIFailure>
+            var checked: Result<Reply, APIFailure>
             switch result {
-            case .success(let said): checked = self.check(said, from: address, by: invitation)
+            case .success(let said):
+                checked = self.check(said, from: address, by: invitation).map {
+                    Reply(answer: $0, address: address, key: said.key, local: said.local)
+                }
+                // The host that made an invitation may use it, too. That changes nothing.
+                if said.key == security.identity, invitation == nil || (try? checked.get()) == nil {
+                    checked = .failure(
+                        Self.refusal(
+                            "\(address) leads to this host itself", next: Self.otherAddress,
+                            .unavailable))
+                }
             case .failure(Inquiry.Failure.notReached(let why)):
                 checked = .failure(
                     Self.refusal(
                         "no host can be reached at \(address): \(why)",
-                        next: "see that holdfastd runs there, and what 'listen' in its file is",
+                        next: "check that holdfastd runs there and that its port is open, or "
+                            + Self.otherAddress,
                         .unavailable))
             case .failure:
                 checked = .failure(
@@ -156,13 +186,24 @@ extension MembershipService {
                             + "and try again", .unavailable))
             }
             // The next one may be a host of the cluster.
-            if case .failure = checked, addresses.count > 1 {
-                return self.ask(
-                    question, at: addresses.dropFirst(), with: security, by: invitation, answer)
+            guard case .failure(let first) = checked, addresses.count > 1 else {
+                return answer(checked)
             }
-            answer(checked)
+            self.ask(question, at: addresses.dropFirst(), with: security, by: invitation) {
+                answer(
+                    $0.mapError { last in
+                        // A host that has answered gives better advice than an unreachable one.
+                        var failure = first.next.hasSuffix(Self.otherAddress) ? last : first
+                        failure.document.why = "\(first.why); \(last.why)"
+                        return failure
+                    })
+            }
         }
     }
+
+    private static let otherAddress =
+        "name an address at which this machine reaches a host of the cluster "
+        + "('holdfast join --at ADDRESS' or 'holdfast reach ADDRESS')"
 
     /// Believes only who has the right to answer: whoever knows the invitation, or a host of this
     /// one's cluster.
@@ -218,11 +259,14 @@ extension MembershipService {
     }
 
     private func enter(
-        _ welcome: Welcome, replacing replaced: HostName?,
+        _ welcome: Welcome, from reply: Reply, replacing replaced: HostName?,
         _ answer: @escaping Answer<MembershipDocument>
     ) {
         self.ask(.enter(welcome), "cannot join") { result in
             if case .failure(let failure) = result { return answer(.failure(failure)) }
+            if let member = welcome.members.first(where: { ($0.key ?? $0.acceptor) == reply.key }) {
+                self.port.suppose(member.host, at: reply.address)
+            }
             // The host that was replaced may be listed until this one has learned the records of hosts.
             func isListed() -> Bool {
                 self.view.hosts.contains { $0 == replaced && $0 != self.facts.host }
@@ -232,11 +276,17 @@ extension MembershipService {
             }) {
                 let quorum = self.view.vitals.status.quorum
                 guard quorum.isThere else {
+                    let problems = self.port.addresses?.warnings ?? []
+                    let next =
+                        "this host stays a member and need not join again; "
+                        + (problems.isEmpty
+                            ? "see 'holdfast status' on each host"
+                            : problems.joined(separator: "; "))
                     return answer(
                         .failure(
                             .noQuorum(
                                 "\(self.facts.host) belongs to \(self.clusterName), but cannot "
-                                    + "work yet", have: quorum.have, of: quorum.of)))
+                                    + "work yet", have: quorum.have, of: quorum.of, next: next)))
                 }
                 answer(
                     .success(
@@ -249,14 +299,21 @@ extension MembershipService {
     // MARK: A stranger's question
 
     func take(_ question: StrangerQuestion, _ answer: @escaping ([UInt8]) -> Void) {
+        // Until a second host has joined, nothing has shown that the advertised address works.
+        let isAlone = self.view.hosts.count == 1
         func note(_ reply: JoinAnswer) {
+            if case .welcome = reply, isAlone, question.key != self.facts.security?.identity,
+                let interface = question.address.flatMap({ OwnAddress.source(to: $0.host) })
+            {
+                self.port.addresses?.didJoin(over: interface)
+            }
             guard case .refused(let refusal) = reply else { return }
             self.port.noteStranger(at: question.address, because: refusal.why)
         }
         guard SealedMessage.begins(question.bytes) else {
             return self.take(question.bytes, question.key, guestOf: nil) { reply in
                 note(reply)
-                answer(reply.bytes)
+                answer(self.withWorkingAddresses(reply).bytes)
             }
         }
         let key = question.key
@@ -275,11 +332,21 @@ extension MembershipService {
                 note(reply)
                 answer(
                     SealedMessage(
-                        reply.bytes, invitation: sealed.invitation, verifier: record.verifier,
+                        self.withWorkingAddresses(reply).bytes, invitation: sealed.invitation,
+                        verifier: record.verifier,
                         by: .member, joiner: key, member: own
                     ).bytes)
             }
         }
+    }
+
+    /// Gives each member in a welcome the address at which this host reaches it.
+    private func withWorkingAddresses(_ reply: JoinAnswer) -> JoinAnswer {
+        guard case .welcome(var welcome) = reply, let addresses = self.port.addresses else {
+            return reply
+        }
+        welcome.members = welcome.members.map(addresses.reachable)
+        return .welcome(welcome)
     }
 
     /// What somebody hears whose invitation nobody here knows.
@@ -327,9 +394,6 @@ extension MembershipService {
                     && ($0.key ?? $0.acceptor) == key
             }
             if isMember {
-                if let address = try? PeerAddress(admission.address) {
-                    self.port.suppose(admission.host, at: address)
-                }
                 return answer(
                     .welcome(Welcome(configuration: configuration, members: self.view.members)))
             }
@@ -403,7 +467,14 @@ extension MembershipService {
         self.ask(.admit(admission), "cannot join") { result in
             switch result {
             case .success(.welcome(let welcome)): answer(.welcome(welcome))
-            case .failure(let failure): answer(JoinAnswer(failure))
+            case .failure(var failure):
+                // The invitation is spent, and a replacement may have stopped after the admission.
+                if failure.status == 503 {
+                    failure.document.next =
+                        "the join may be partly done; once there is a quorum, repeat it on this "
+                        + "host with the same invitation"
+                }
+                answer(JoinAnswer(failure))
             case .success:
                 let why = "it is not known whether it was let in"
                 answer(JoinAnswer(Self.refusal(why, next: "try again", .temporary)))
@@ -423,7 +494,7 @@ extension MembershipService {
                 guard self.view.configuration != nil, !self.view.vitals.status.quorum.isThere
                 else { return }
                 discovery.find(on: self.port.loop).assumeIsolated().whenSuccess { addresses in
-                    for address in addresses where address != self.facts.listen {
+                    for address in addresses where address != self.port.addresses?.advertised {
                         self.join(JoinRequest(address: address)) { _ in }
                     }
                 }

@@ -52,8 +52,10 @@ package final class MembershipService: MembershipBackend {
             }
             self.settle({ self.isServing }) {
                 let others =
-                    self.facts.listen.map { _ in
-                        "With two more hosts it outlives any one of them: holdfast invite"
+                    self.port.addresses.map { addresses in
+                        "It advertises \(addresses.advertised). "
+                            + "With two more hosts it outlives any one of them: holdfast invite"
+                            + addresses.warningsForJoining.map { ". Warning: \($0)" }.joined()
                     } ?? "It stays alone: its file has no 'listen', where others would reach it"
                 answer(.success(self.document("\(name) runs: 1 host, 1 vote. \(others)")))
             }
@@ -291,6 +293,12 @@ package final class MembershipService: MembershipBackend {
     ) {
         let (host, what) = (self.facts.host, "cannot leave")
         func undo(_ failure: APIFailure) {
+            var failure = failure
+            if failure.status == 503 {
+                failure.document.next =
+                    "the jobs of \(host) were stopped; once there is a quorum, run 'holdfast leave' "
+                    + "again, or 'holdfast undrain \(host)' to stay"
+            }
             self.port.takeUp()
             self.port.ask(.drain(host, nil)) { _ in answer(.failure(failure)) }
         }

@@ -12,42 +12,41 @@ enum OwnAddress {
         return text.isEmpty ? nil : text
     }
 
-    /// Chooses the address that other hosts are told by one that listens at every address.
+    /// Guesses the IP address at which other hosts reach this machine.
     ///
-    /// It is the one from which this machine talks to the world, or to a network beside it.
+    /// It is the source address of the default route, or else the first address of an interface.
+    /// IPv4 is preferred in both cases.
     ///
-    /// - Parameter wildcard: `0.0.0.0` or `[::]`, with the port.
     /// - Returns: The address; `nil` while the machine is on no network.
-    static func find(for wildcard: PeerAddress) -> PeerAddress? {
-        let family = wildcard.host.contains(":") ? [AF_INET, AF_INET6] : [AF_INET]
+    static func guess() -> String? {
         // Addresses of examples (RFC 5737, RFC 3849): nothing is sent to them.
-        let worlds = [AF_INET: "192.0.2.1", AF_INET6: "2001:db8::1"]
-        let found =
-            family.lazy.compactMap { family in
-                worlds[family].flatMap { Self.source(to: $0, family) }
-            }
-            .first ?? family.lazy.compactMap(Self.ofAnInterface).first
-        return found.flatMap { try? PeerAddress(host: $0, port: wildcard.port) }
+        let all = Self.all
+        return ["192.0.2.1", "2001:db8::1"].lazy.compactMap(Self.source).first(where: all.contains)
+            ?? all.first
     }
 
-    /// Whether this machine still has an address by which others can reach it.
-    static func isHere(_ address: PeerAddress) -> Bool {
-        [AF_INET, AF_INET6].contains { Self.addresses($0).contains(address.host) }
+    /// The IP addresses of this machine that other machines may reach, IPv4 first.
+    static var all: [String] { Self.addresses(AF_INET) + Self.addresses(AF_INET6) }
+
+    /// Whether a host name resolves, and only to loopback addresses; may block.
+    static func resolvesToLoopback(_ name: String) -> Bool {
+        let addresses = Discovery.lookUp(name, 1)
+        return !addresses.isEmpty && addresses.allSatisfy(\.isLoopback)
     }
 
     /// The address from which this machine would talk to another one.
-    private static func source(to address: String, _ family: Int32) -> String? {
-        let file = socket(family, Int32(SOCK_DGRAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue), 0)
-        guard file >= 0 else { return nil }
-        defer { close(file) }
+    static func source(to address: String) -> String? {
         var hints = addrinfo()
-        hints.ai_family = family
         hints.ai_flags = AI_NUMERICHOST
         var list: UnsafeMutablePointer<addrinfo>?
         guard getaddrinfo(address, "9", &hints, &list) == 0, let entry = list?.pointee else {
             return nil
         }
         defer { freeaddrinfo(list) }
+        let kind = Int32(SOCK_DGRAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue)
+        let file = socket(entry.ai_family, kind, 0)
+        guard file >= 0 else { return nil }
+        defer { close(file) }
         guard connect(file, entry.ai_addr, entry.ai_addrlen) == 0 else { return nil }
         var own = sockaddr_storage()
         var size = socklen_t(MemoryLayout<sockaddr_storage>.size)
@@ -58,9 +57,6 @@ enum OwnAddress {
         }
     }
 
-    /// The first address of an interface that leads to other machines.
-    private static func ofAnInterface(_ family: Int32) -> String? { Self.addresses(family).first }
-
     /// The addresses of all interfaces that are up and lead to other machines.
     private static func addresses(_ family: Int32) -> [String] {
         var list: UnsafeMutablePointer<ifaddrs>?
@@ -69,17 +65,19 @@ enum OwnAddress {
         let size =
             family == AF_INET ? MemoryLayout<sockaddr_in>.size : MemoryLayout<sockaddr_in6>.size
         var found: [String] = []
+        // A routed address may be assigned to the loopback interface. Such addresses come last.
+        var routed: [String] = []
         var next = list
         while let entry = next?.pointee {
             next = entry.ifa_next
             let flags = Int32(bitPattern: entry.ifa_flags)
-            guard flags & Int32(IFF_UP) != 0, flags & Int32(IFF_LOOPBACK) == 0,
+            guard flags & Int32(IFF_UP) != 0,
                 let address = entry.ifa_addr, address.pointee.sa_family == sa_family_t(family),
-                let text = Self.text(address, socklen_t(size)), !text.contains("%")
+                let text = Self.text(address, socklen_t(size)), IPLiteral(text)?.isLoopback == false
             else { continue }
-            found.append(text)
+            if flags & Int32(IFF_LOOPBACK) == 0 { found.append(text) } else { routed.append(text) }
         }
-        return found
+        return found + routed
     }
 
     private static func text(_ address: UnsafePointer<sockaddr>, _ size: socklen_t) -> String? {

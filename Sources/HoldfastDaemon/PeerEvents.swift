@@ -84,13 +84,27 @@ final class PeerEvents: PeerNetworkDelegate {
     func isKnown(by key: Identifier128, to host: HostName) { self.onWrongKey?(key) }
 
     func refused(_ verdict: Verdict, by host: HostName) {
-        if verdict != .impostor, verdict != .wrongReceiver { self.lastRefusals[host] = .now() }
+        if ![.impostor, .wrongReceiver, .ownAddress].contains(verdict) {
+            self.lastRefusals[host] = .now()
+        }
         if verdict == .unknownSender, self.strangers.insert(host).inserted { return }
         if verdict == .removed { self.isRemoved = true }
-        let text = "\(verdict)"
+        let text = Self.complaint(verdict, about: host)
         guard self.complaints[host] != text else { return }
         self.complaints[host] = text
         self.logger.error(
             "another host refuses this one", metadata: ["host": "\(host)", "why": "\(text)"])
+    }
+
+    private static func complaint(_ verdict: Verdict, about host: HostName) -> String {
+        let reach = "if \(host) has moved, run 'holdfast reach ADDRESS' with its address"
+        return switch verdict {
+        case .ownAddress: "the address of \(host) leads to this host itself; \(reach)"
+        case .wrongReceiver: "another host answers at the address of \(host); \(reach)"
+        case .impostor:
+            "another key answers at the address of \(host); \(reach); if it has a new disk, "
+                + "'holdfast join --replace \(host)' there"
+        default: "\(host) refuses it, since \(verdict)"
+        }
     }
 }

@@ -155,7 +155,7 @@ final class PortService {
                 address: try? self.entrance(of: $0), within: $0.within,
                 hasProxyHeader: $0.hasProxyHeader)
         }
-        let peers = view.members.filter { !$0.isLeaving }.map(ListedPeer.init)
+        let peers = self.port.reachableMembers.filter { !$0.isLeaving }.map(ListedPeer.init)
         var leaseEnd = NIODeadline.distantPast
         if case .serving(_, let left?) = view.vitals.status.session, !view.vitals.status.isFenced {
             leaseEnd =

@@ -91,7 +91,7 @@ extension Node {
             self.forgetRows()
         }
         let member = Member(
-            host: voter.host, acceptor: voter.acceptor, address: self.settings.address)
+            host: voter.host, acceptor: voter.acceptor, address: self.session.address)
         self.begin(with: configuration, [member])
         self.entrance.answerOnceFormed(id)
         self.outbox.observe(.hostAdmitted, host: voter.host, "makes the cluster \(name)")

@@ -57,6 +57,12 @@ extension Node {
         self.describeSession()
     }
 
+    /// Publishes a new address of this host in its session record.
+    mutating func advertise(_ address: String) {
+        self.session.address = address
+        self.describeSession()
+    }
+
     /// Has the others learn new labels, another address or another release of this host.
     private mutating func describeSession() {
         guard let known = self.learner.sessions[self.settings.host],

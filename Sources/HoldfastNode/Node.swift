@@ -188,6 +188,7 @@ package struct Node: Sendable {
             if !self.snapshots.holds(write: number) { self.didWrite(through: number) }
         case .woke: break
         case .diskStalled(let isStalled): self.session.isDiskStalled = isStalled
+        case .addressChanged(let address): self.advertise(address)
         case .guardReported(let report): self.receive(report)
         case .guardLost(let isDead): self.loseGuard(isDead: isDead)
         case .launchImpossible(let name, let reason, let isPassing):

@@ -15,6 +15,8 @@ package enum NodeEvent: Equatable, Sendable {
     case woke
     /// Whether writes to the disk take too long: heartbeats stop while they do (S11).
     case diskStalled(Bool)
+    /// This host advertises another address from now on.
+    case addressChanged(String)
     case guardReported(GuardReport)
     /// The connection to the guard ended; `isDead`: its process is known to be gone.
     case guardLost(isDead: Bool)

@@ -27,6 +27,8 @@ struct OwnSession: Sendable {
     }
 
     private let settings: NodeSettings
+    /// The address that this host advertises; empty if it has none.
+    var address: String
     private let acceptor: AcceptorID
     private(set) var phase: SessionPhase
     private(set) var guardLink: GuardLink?
@@ -50,6 +52,7 @@ struct OwnSession: Sendable {
         phase: SessionPhase = .idle, guardLink: GuardLink? = nil
     ) {
         self.settings = settings
+        self.address = settings.address
         self.acceptor = acceptor
         self.lastHeartbeat = lastHeartbeat
         self.phase = phase
@@ -175,7 +178,7 @@ struct OwnSession: Sendable {
     private var details: SessionDetails {
         SessionDetails(
             labels: self.settings.labels.map { SessionLabel(name: $0.name, value: $0.value) },
-            address: self.settings.address, term: self.settings.lease.term,
+            address: self.address, term: self.settings.lease.term,
             release: self.settings.release)
     }
 

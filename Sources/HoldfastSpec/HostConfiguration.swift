@@ -8,6 +8,8 @@ package import HoldfastSessions
 /// folder, as the caller named it.
 package struct HostConfiguration: Equatable, Sendable {
     package var name: HostName
+    /// Whether the file sets no name, so that `name` comes from the data directory or the machine.
+    package var hasDefaultName = false
     /// Sorted by name; without `host`, which is the host's own name.
     package var labels: [Label]
     package var dataDirectory: String
@@ -15,12 +17,10 @@ package struct HostConfiguration: Equatable, Sendable {
     /// The socket of the API.
     package var socket: String
     package var guardSocket: String
-    /// The address at which other hosts reach this one; `nil`: it stays alone.
-    ///
-    /// In a file it may be every address of the machine: `binds` is that then, once one was chosen.
+    /// The address at which this host listens for other hosts; `nil`: it stays alone.
     package var listen: PeerAddress?
-    /// Where to listen, if that isn't `listen`.
-    package var binds: PeerAddress?
+    /// The address that other hosts are told; `nil` to derive it from `listen`.
+    package var advertise: PeerAddress?
     /// Where everybody may look at the cluster with a browser; `nil`: nowhere.
     package var http: PeerAddress?
     /// The address at which this host answers for the ports of jobs.
@@ -139,7 +139,8 @@ package struct HostConfiguration: Equatable, Sendable {
     /// Reads a host's configuration; `file` is its path, to whose folder relative paths are
     /// relative.
     ///
-    /// `machine` is the name of this machine, which a host has whose file gives none.
+    /// If the file sets no name, the host has the one that `storedName` finds in the data
+    /// directory, or else `machine`, the name of this machine.
     ///
     /// Throws `InvalidFile` with all mistakes at once, also those against S6.
     package static func read(
@@ -150,10 +151,12 @@ package struct HostConfiguration: Equatable, Sendable {
 
     /// Like `read(text:file:)`, for bytes that may not even be text.
     package static func read(
-        bytes: [UInt8], file: String, machine: String? = nil
+        bytes: [UInt8], file: String, machine: String? = nil,
+        storedName: (_ dataDirectory: String) -> HostName? = { _ in nil }
     ) throws(InvalidFile) -> Self {
         var diagnosis = Diagnosis(file: file)
-        let configuration = HostConfigurationReader.read(bytes, machine: machine, &diagnosis)
+        let configuration = HostConfigurationReader.read(
+            bytes, machine: machine, storedName: storedName, &diagnosis)
         let problems = diagnosis.problems()
         guard problems.isEmpty, let configuration else {
             throw InvalidFile(file: file, problems: problems, exitStatus: .configuration)

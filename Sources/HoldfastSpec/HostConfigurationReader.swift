@@ -5,7 +5,7 @@ internal import HoldfastSessions
 /// Reads a host's configuration from a tree.
 struct HostConfigurationReader {
     private static let fields = [
-        "name", "labels", "data", "logs", "socket", "guard_socket", "listen", "http",
+        "name", "labels", "data", "logs", "socket", "guard_socket", "listen", "advertise", "http",
         "discover", "users", "user", "allow", "access", "api", "ports", "lease",
     ]
     private static let refused: [String: FieldRefusal] = [
@@ -22,7 +22,7 @@ struct HostConfigurationReader {
         "root": .belongs(under: "allow"), "shell": .belongs(under: "allow"),
         "directories": .belongs(under: "allow"),
         "others": .belongs(under: "access"), "group": .belongs(under: "access"),
-        "metrics": .means("http"),
+        "metrics": .means("http"), "advertise_addr": .means("advertise"),
         "host": .means("name"), "address": .means("listen"), "data_directory": .means("data"),
     ]
 
@@ -33,7 +33,8 @@ struct HostConfigurationReader {
 
     /// - Returns: The configuration; `nil` after a mistake, which was reported.
     static func read(
-        _ bytes: [UInt8], machine: String?, _ diagnosis: inout Diagnosis
+        _ bytes: [UInt8], machine: String?, storedName: (String) -> HostName?,
+        _ diagnosis: inout Diagnosis
     ) -> HostConfiguration? {
         guard let root = YAMLReader.read(bytes, beginsWith: "name: HOST", &diagnosis) else {
             return nil
@@ -47,13 +48,15 @@ struct HostConfigurationReader {
             &diagnosis)
         let folder = diagnosis.file.lastIndex(of: "/").map { String(diagnosis.file[...$0]) } ?? ""
         return Self(root: root, table: table, folder: folder, machine: machine)
-            .configuration(&diagnosis)
+            .configuration(storedName, &diagnosis)
     }
 
-    private func configuration(_ diagnosis: inout Diagnosis) -> HostConfiguration? {
-        let name = self.name(&diagnosis)
+    private func configuration(
+        _ storedName: (String) -> HostName?, _ diagnosis: inout Diagnosis
+    ) -> HostConfiguration? {
         let labels = self.labels(&diagnosis)
         let data = self.path("data", default: "data", &diagnosis)
+        let name = self.name(stored: data.flatMap(storedName), &diagnosis)
         let logs = self.path("logs", default: "logs", &diagnosis)
         let socket = self.socket("socket", default: "holdfast.sock", &diagnosis)
         let guardSocket = self.socket("guard_socket", default: "guard.sock", &diagnosis)
@@ -66,6 +69,7 @@ struct HostConfigurationReader {
         let listen = self.table["listen"].flatMap {
             diagnosis.address($0, of: "listen")
         }
+        let advertise = self.advertise(&diagnosis)
         let http = self.table["http"].flatMap { diagnosis.address($0, of: "http") }
         let api = self.api(&diagnosis)
         let ports = self.table["ports"].flatMap { diagnosis.text($0, of: "ports") }
@@ -82,6 +86,8 @@ struct HostConfigurationReader {
             name: name.value, labels: labels, dataDirectory: data, logsDirectory: logs,
             socket: socket, guardSocket: guardSocket, listen: listen?.value,
             discover: discover, users: users, allow: allow, access: access, lease: lease)
+        configuration.hasDefaultName = self.table["name"] == nil
+        configuration.advertise = advertise
         configuration.user = user
         configuration.api = api
         configuration.ports = ports?.value ?? configuration.ports
@@ -90,8 +96,27 @@ struct HostConfigurationReader {
         return configuration
     }
 
-    private func name(_ diagnosis: inout Diagnosis) -> Located<HostName>? {
+    private func advertise(_ diagnosis: inout Diagnosis) -> PeerAddress? {
+        guard let node = self.table["advertise"],
+            let address = diagnosis.address(node, of: "advertise")
+        else { return nil }
+        if address.value.isWildcard {
+            diagnosis.report(
+                address.position,
+                "'advertise' is \(address.value), to which no host can connect; set the address at "
+                    + "which other hosts reach this one, or remove the line")
+        } else if self.table["listen"] == nil {
+            diagnosis.report(
+                address.position, "'advertise' needs 'listen', such as 'listen: 0.0.0.0:7411'")
+        }
+        return address.value
+    }
+
+    private func name(
+        stored: @autoclosure () -> HostName?, _ diagnosis: inout Diagnosis
+    ) -> Located<HostName>? {
         guard let node = self.table["name"] else {
+            if let name = stored() { return Located(value: name, position: self.root.position) }
             // That of `db1.example.org` is db1. Many machines are called localhost.
             let machine = self.machine?.split(separator: ".").first.map(String.init)
             if let machine, machine != "localhost", let name = try? HostName(machine) {

@@ -6,10 +6,13 @@ internal import Glibc
 package enum DepartedDirectory {
     private static let mark = "left"
     /// What an agent keeps there; the lock stays.
-    private static let files = [
-        "store.db", "store.db-wal", "store.db-shm", "store.mark", "sequences.db",
-        "sequences.db-wal", "sequences.db-shm", "key", "key.next", "key.draft",
-    ]
+    ///
+    /// The key comes first. It must never outlive the store, because a new store would take over the
+    /// identity of the old one.
+    private static let files =
+        ["key.draft", "key.next", "key", "sequences.db", "sequences.db-wal", "sequences.db-shm"]
+        + NoteFile.allCases.map(\.rawValue)
+        + ["store.db", "store.db-shm", "store.mark", "store.db-wal"]
 
     /// Has the next start of the agent begin with nothing.
     package static func abandon(_ path: String) throws(StoreFailure) {

@@ -16,6 +16,8 @@ package enum StoreFailure: OperatorFacing, Hashable {
         case writeStore = "write to the store"
         case readKey = "read the key of this host"
         case writeKey = "write the key of this host"
+        case writeFile = "write"
+        case moveFile = "move"
         case startThread = "start the thread that writes to the store"
     }
 

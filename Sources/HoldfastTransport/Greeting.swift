@@ -5,8 +5,8 @@ internal import NIOCore
 ///
 /// Layout: "HOLDFAST", version (2 bytes), incarnation (8), data directory (16), sender and receiver
 /// (each 1 byte of length and a host name), where the sender listens (2 bytes of length and an
-/// address), CRC-32C of all that (4); integers are little-endian. "HOLDFAST" and the version come
-/// first in every version.
+/// address), optionally the two addresses of a fallback in the same form, CRC-32C of all that (4);
+/// integers are little-endian. "HOLDFAST" and the version come first in every version.
 ///
 /// A host greets with the newest version that it speaks. One that is older says which it speaks itself,
 /// and is greeted with that.
@@ -19,6 +19,8 @@ struct Greeting: Equatable {
     var directory: Identifier128
     /// Where the sender listens, as it says itself: a hint.
     var address: PeerAddress
+    /// Set if the sender could not connect to the receiver's advertised address.
+    var fallback: AddressFallback?
 
     static let magic: [UInt8] = Array("HOLDFAST".utf8)
     /// All that this release speaks.
@@ -27,7 +29,7 @@ struct Greeting: Equatable {
     private static let addressBytes = Limits.domainNameBytes + 8
     /// The greatest size of a greeting or an answer, in bytes.
     static let byteLimit =
-        8 + 2 + 8 + 16 + 2 * (1 + Limits.hostNameBytes) + 2 + Self.addressBytes + 4
+        8 + 2 + 8 + 16 + 2 * (1 + Limits.hostNameBytes) + 3 * (2 + Self.addressBytes) + 4
 
     init(
         version: UInt16, sender: HostName, receiver: HostName, incarnation: UInt64,
@@ -51,9 +53,11 @@ struct Greeting: Equatable {
             buffer.writeInteger(UInt8(name.text.utf8.count))
             buffer.writeString(name.text)
         }
-        let address = Array("\(self.address)".utf8)
-        buffer.writeInteger(UInt16(address.count), endianness: .little)
-        buffer.writeBytes(address)
+        for address in [self.address] + (self.fallback.map { [$0.failed, $0.used] } ?? []) {
+            let text = Array("\(address)".utf8)
+            buffer.writeInteger(UInt16(text.count), endianness: .little)
+            buffer.writeBytes(text)
+        }
         return Checksummed.seal(Array(buffer: buffer))
     }
 
@@ -82,13 +86,23 @@ struct Greeting: Equatable {
             let low = buffer.readInteger(endianness: .little, as: UInt64.self),
             let high = buffer.readInteger(endianness: .little, as: UInt64.self),
             let sender = Self.readName(&buffer), let receiver = Self.readName(&buffer),
-            let length = buffer.readInteger(endianness: .little, as: UInt16.self),
-            let text = buffer.readBytes(length: Int(length)), buffer.readableBytes == 0,
-            let address = try? PeerAddress(String(decoding: text, as: UTF8.self))
+            let address = Self.readAddress(&buffer)
         else { throw .malformed }
         self.init(
             version: version, sender: sender, receiver: receiver, incarnation: incarnation,
             directory: Identifier128(high: high, low: low), address: address)
+        guard buffer.readableBytes > 0 else { return }
+        guard let failed = Self.readAddress(&buffer), let used = Self.readAddress(&buffer),
+            buffer.readableBytes == 0
+        else { throw .malformed }
+        self.fallback = AddressFallback(failed: failed, used: used)
+    }
+
+    private static func readAddress(_ buffer: inout ByteBuffer) -> PeerAddress? {
+        guard let length = buffer.readInteger(endianness: .little, as: UInt16.self),
+            let text = buffer.readBytes(length: Int(length))
+        else { return nil }
+        return try? PeerAddress(String(decoding: text, as: UTF8.self))
     }
 
     private static func readName(_ buffer: inout ByteBuffer) -> HostName? {

@@ -31,6 +31,8 @@ package enum Inquiry {
         package var bytes: [UInt8]
         /// The key that the other end has shown.
         package var key: Identifier128
+        /// The address of this machine from which the connection was made.
+        package var local: PeerAddress?
     }
 
     /// Asks whoever listens at an address.
@@ -132,7 +134,8 @@ private final class InquiryHandler: ChannelInboundHandler {
             guard let answer = Inquiry.content(of: frame),
                 let key = context.pipeline.syncOperations.peerIdentity
             else { return self.promise.fail(Inquiry.Failure.noAnswer) }
-            self.promise.succeed(Inquiry.Answer(bytes: answer, key: key))
+            let local = context.localAddress.flatMap(PeerAddress.init(socket:))
+            self.promise.succeed(Inquiry.Answer(bytes: answer, key: key, local: local))
         } catch {
             self.promise.fail(Inquiry.Failure.noAnswer)
         }

@@ -52,9 +52,11 @@ package enum ListenFailure: OperatorFacing, Hashable {
 
     package var next: String {
         switch self {
-        case .addressInUse: "stop that process, or listen at another port"
-        case .notPermitted: "choose a port above 1023"
-        case .notLocal, .notResolved: "name an address of this machine"
+        case .addressInUse: "stop that process, or set another port in 'listen'"
+        case .notPermitted: "set a port above 1023 in 'listen'"
+        case .notLocal(let address), .notResolved(let address):
+            "set 'listen: 0.0.0.0:\(address.port)'; if other hosts reach this one at \(address), "
+                + "as through NAT, also set 'advertise' to that address"
         case .system, .other: "check the address and the network of this machine"
         case .stopped: "start it again"
         }

@@ -25,7 +25,10 @@ final class PeerLink {
     let host: HostName
     private(set) var droppedFrameCount: UInt64 = 0
 
-    /// `nil` until the peer has said where it listens.
+    private(set) var addresses: AddressCandidates
+    /// The address of the present attempt, until the peer has shown its key there.
+    private var unverified: PeerAddress?
+    /// The address of the present attempt or connection.
     private(set) var address: PeerAddress?
     private let loop: any EventLoop
     private var network: PeerNetwork?
@@ -64,9 +67,9 @@ final class PeerLink {
     /// urgent frame waits for no more than these.
     private static let bulkRoom = 64 * 1024
 
-    init(to host: HostName, at address: PeerAddress?, loop: any EventLoop) {
+    init(to host: HostName, at addresses: AddressCandidates, loop: any EventLoop) {
         self.host = host
-        self.address = address
+        self.addresses = addresses
         self.loop = loop
     }
 
@@ -80,10 +83,20 @@ final class PeerLink {
         self.dial()
     }
 
-    /// Takes another address for the next tries; a connection that is up stays.
+    /// Takes the address that the peer advertises; a connection that is up stays.
     func redirect(to address: PeerAddress) {
-        guard address != self.address else { return }
-        self.address = address
+        if self.addresses.advertise(address) { self.dialAgain() }
+    }
+
+    /// Takes an address at which the peer has shown its key on another connection.
+    func found(at address: PeerAddress) {
+        if !self.isUp, !self.addresses.verify(address) { self.dialAgain() }
+    }
+
+    /// Sets the untested address that is dialled when the others fail.
+    func guess(_ address: PeerAddress?) { self.addresses.guess = address }
+
+    private func dialAgain() {
         switch self.phase {
         case .waiting(let timer):
             timer.cancel()
@@ -114,12 +127,12 @@ final class PeerLink {
     /// Dials at once, because the peer has just reached us and so can probably be reached.
     func hurry() {
         switch self.phase {
-        case .waiting(let timer):
-            timer.cancel()
-            self.dial()
-        case .dialling(let since) where since + Self.doubtfulTime <= .now(): self.dial()
-        case .idle, .dialling, .greeting, .up, .stopped: break
+        case .waiting(let timer): timer.cancel()
+        case .dialling(let since) where since + Self.doubtfulTime <= .now(): break
+        case .idle, .dialling, .greeting, .up, .stopped: return
         }
+        self.addresses.startRound()
+        self.dial()
     }
 
     func send(_ frame: [UInt8], isUrgent: Bool = true) {
@@ -196,9 +209,10 @@ final class PeerLink {
 
     private func dial() {
         if case .stopped = self.phase { return }
-        guard let address = self.address, let security = self.network?.security else {
+        guard let address = self.addresses.next, let security = self.network?.security else {
             return self.phase = .idle
         }
+        (self.address, self.unverified) = (address, address)
         self.attempt += 1
         self.phase = .dialling(since: .now())
         let attempt = self.attempt
@@ -261,14 +275,18 @@ extension PeerLink {
     /// - Returns: Whether the connection may go on.
     func shookHands(with key: Identifier128?, attempt: UInt64) -> Bool {
         guard attempt == self.attempt, case .greeting(let channel, _) = self.phase,
-            let network = self.network
+            let network = self.network, let address = self.address
         else { return false }
         guard let key, key == network.key(of: self.host) else {
-            network.linkRefused(.impostor, by: self.host)
+            network.link(self, metOtherKey: key, at: address)
             return false
         }
+        self.unverified = nil
+        guard self.addresses.verify(address) else { return false }
+        var greeting = network.greeting(to: self.host, version: self.version)
+        greeting.fallback = self.addresses.fallback(to: address)
         var buffer = ByteBuffer()
-        buffer.writeOpening(network.greeting(to: self.host, version: self.version).bytes)
+        buffer.writeOpening(greeting.bytes)
         channel.writeAndFlush(buffer, promise: nil)
         return true
     }
@@ -328,7 +346,10 @@ extension PeerLink {
         case .idle, .dialling, .waiting: break
         }
         var generator = SystemRandomNumberGenerator()
-        let delay = self.backoff.next(using: &generator)
+        let failed = self.unverified.take()
+        if failed == nil { self.addresses.startRound() }
+        let hasAlternative = failed.map { self.addresses.fail($0) } ?? false
+        let delay = hasAlternative ? 0 : self.backoff.next(using: &generator)
         let timer = self.loop.assumeIsolated().scheduleTask(in: .nanoseconds(delay)) {
             self.dial()
         }

@@ -18,6 +18,12 @@ package final class PeerNetwork {
     package private(set) var rejectionCount: UInt64 = 0
     /// Gets each socket that asks for streams, for a `Switchboard`; nobody has shown a key on it yet.
     package var onStreams: ((CInt) -> Void)?
+    /// Gets the state of a peer's connections when it changes; `nil` once the peer is dropped.
+    package var onRoute: ((HostName, PeerRoute?) -> Void)?
+    /// The address that greetings advertise; `nil` for the address to listen at.
+    package var address: PeerAddress?
+    /// Addresses that worked before a restart; each is used when its peer is first listed.
+    package var savedAddresses: [HostName: PeerAddress] = [:]
 
     private let incarnation: UInt64
     private let directory: Identifier128
@@ -27,7 +33,8 @@ package final class PeerNetwork {
     let versions: ClosedRange<UInt16>
     private var measure = HandshakeMeasure()
     private let listen: PeerAddress
-    private let address: PeerAddress?
+    /// The address of this host in the list of members, which may be out of date.
+    private var listedAddress: PeerAddress?
     private let loop: any EventLoop
     private var peers: [HostName: Peer] = [:]
     /// Hosts that were removed, and are told so.
@@ -51,6 +58,10 @@ package final class PeerNetwork {
         var origin: String?
         /// When the last frame came.
         var heard = NIODeadline.uptimeNanoseconds(0)
+        /// How the peer reached this host with `inbound`.
+        var arrival: PeerRoute.Inbound?
+        /// Whether the newest connection was opened while the other direction had none.
+        var isOneWay = false
     }
 
     /// - Parameters:
@@ -95,6 +106,7 @@ package final class PeerNetwork {
         self.loop.preconditionInEventLoop()
         guard !self.isStopped else { return }
         self.removed = removed
+        self.listedAddress = peers.first { $0.host == self.local }?.address
         let names = Set(peers.map(\.host))
         for name in self.peers.keys.sorted() where !names.contains(name) { self.drop(name) }
         for peer in peers where peer.host != self.local {
@@ -109,17 +121,32 @@ package final class PeerNetwork {
                 guard let address = peer.address, address != known.listed.address else { continue }
                 known.link.redirect(to: address)
             } else {
-                let link = PeerLink(to: peer.host, at: peer.address, loop: self.loop)
+                let addresses = AddressCandidates(
+                    advertised: peer.address,
+                    verified: self.savedAddresses.removeValue(forKey: peer.host))
+                let link = PeerLink(to: peer.host, at: addresses, loop: self.loop)
                 self.peers[peer.host] = Peer(link: link, listed: peer)
                 if self.listener != nil { link.start(reportingTo: self) }
             }
         }
     }
 
-    /// Takes a hint where a peer listens now, for the next tries to reach it.
+    /// Takes an address at which a peer has shown its key, for the next tries to reach it.
     package func suppose(_ host: HostName, at address: PeerAddress) {
         self.loop.preconditionInEventLoop()
-        self.peers[host]?.link.redirect(to: address)
+        guard let link = self.peers[host]?.link, link.addresses.verified != address else { return }
+        link.found(at: address)
+        self.reportRoute(of: host)
+    }
+
+    private func reportRoute(of host: HostName) {
+        guard !self.isStopped else { return }
+        let route = self.peers[host].map { peer in
+            PeerRoute(
+                advertised: peer.link.addresses.advertised, verified: peer.link.addresses.verified,
+                isConnected: peer.link.isUp, inbound: peer.arrival, isOneWay: peer.isOneWay)
+        }
+        self.onRoute?(host, route)
     }
 
     private func drop(_ host: HostName) {
@@ -128,6 +155,7 @@ package final class PeerNetwork {
         _ = peer.link.stop()
         peer.inbound?.close(promise: nil)
         if wasUp { self.delegate?.peerDown(host) }
+        self.reportRoute(of: host)
     }
 
     /// Listens, then dials all peers that there are.
@@ -208,7 +236,16 @@ package final class PeerNetwork {
         self.peers[host]?.link.droppedFrameCount ?? 0
     }
 
+    /// Binds the listener; a wildcard covers IPv4 and, if the kernel has it, IPv6.
     private func bind(_ bootstrap: ServerBootstrap) -> EventLoopFuture<any Channel> {
+        let port = Int(self.listen.port)
+        if ["0.0.0.0", "::"].contains(self.listen.host),
+            let both = try? SocketAddress(ipAddress: "::", port: port),
+            let version4 = try? SocketAddress(ipAddress: "0.0.0.0", port: port)
+        {
+            return bootstrap.bind(to: both).assumeIsolated()
+                .flatMapError { _ in bootstrap.bind(to: version4) }.nonisolated()
+        }
         if let address = try? SocketAddress(
             ipAddress: self.listen.host, port: Int(self.listen.port))
         {
@@ -288,11 +325,17 @@ extension PeerNetwork {
         peer.inbound = channel
         peer.origin = channel.origin
         peer.heard = .now()
+        peer.arrival = PeerRoute.Inbound(
+            local: channel.localAddress.flatMap(PeerAddress.init(socket:)),
+            fallback: greeting.fallback)
+        peer.isOneWay = !peer.link.isUp
         self.peers[greeting.sender] = peer
         self.letGo(channel)
         earlier?.close(promise: nil)
+        peer.link.guess(try? PeerAddress(host: channel.origin, port: greeting.address.port))
         peer.link.redirect(to: greeting.address)
         peer.link.hurry()
+        self.reportRoute(of: greeting.sender)
         return .welcome
     }
 
@@ -327,7 +370,11 @@ extension PeerNetwork {
     func ended(_ channel: any Channel, of host: HostName?) {
         self.letGo(channel)
         self.inquiries[ObjectIdentifier(channel)] = nil
-        if let host, self.peers[host]?.inbound === channel { self.peers[host]?.inbound = nil }
+        guard let host, var peer = self.peers[host], peer.inbound === channel else { return }
+        (peer.inbound, peer.arrival, peer.isOneWay) = (nil, nil, false)
+        peer.link.guess(nil)
+        self.peers[host] = peer
+        self.reportRoute(of: host)
     }
 
     func reject(_ reason: Rejection, from address: PeerAddress?) {
@@ -349,8 +396,35 @@ extension PeerNetwork {
     /// The key that a peer must show.
     func key(of host: HostName) -> Identifier128? { self.peers[host]?.listed.key }
 
-    func linkIsUp(to host: HostName) { self.delegate?.peerUp(host) }
-    func linkIsDown(to host: HostName) { self.delegate?.peerDown(host) }
+    func linkIsUp(to host: HostName) {
+        let isOneWay = self.peers[host]?.inbound == nil
+        self.peers[host]?.isOneWay = isOneWay
+        self.delegate?.peerUp(host)
+        self.reportRoute(of: host)
+    }
+
+    func linkIsDown(to host: HostName) {
+        self.peers[host]?.isOneWay = false
+        self.delegate?.peerDown(host)
+        self.reportRoute(of: host)
+    }
+
+    /// Handles a connection on which the other end has shown a key that is not the peer's.
+    ///
+    /// Hosts may have exchanged their addresses. If the key is another peer's, that peer is dialled
+    /// at this address. If it is this host's, the peer may have this host's previous address.
+    func link(_ link: PeerLink, metOtherKey key: Identifier128?, at address: PeerAddress) {
+        var verdict = Verdict.impostor
+        if key == self.security.identity {
+            verdict = .ownAddress
+            if link.addresses.guess == nil { link.guess(self.listedAddress) }
+        } else if let other = self.peers.first(where: { $1.listed.key == key })?.key {
+            verdict = .wrongReceiver
+            self.suppose(other, at: address)
+        }
+        if address == link.addresses.advertised { self.linkRefused(verdict, by: link.host) }
+    }
+
     func linkRefused(
         _ verdict: Verdict, by host: HostName, knowing key: Identifier128? = nil
     ) {

@@ -17,9 +17,19 @@ extension NIOBSDSocket.Option {
     static var userTimeout: Self { Self(rawValue: 18) }
 }
 
+extension SocketAddress {
+    /// The IP address as text; an IPv4 peer of a dual-stack socket is written as IPv4.
+    var host: String? {
+        guard let text = self.ipAddress else { return nil }
+        let mapped = "::ffff:"
+        return text.hasPrefix(mapped) && text.contains(".")
+            ? String(text.dropFirst(mapped.count)) : text
+    }
+}
+
 extension PeerAddress {
     init?(socket: SocketAddress) {
-        guard let host = socket.ipAddress, let port = socket.port.flatMap(UInt16.init(exactly:)),
+        guard let host = socket.host, let port = socket.port.flatMap(UInt16.init(exactly:)),
             let address = try? PeerAddress(host: host, port: port)
         else { return nil }
         self = address

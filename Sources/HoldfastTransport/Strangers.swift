@@ -26,5 +26,5 @@ struct Strangers {
 
 extension Channel {
     /// The address of the other end, without its port.
-    var origin: String { self.remoteAddress?.ipAddress ?? "" }
+    var origin: String { self.remoteAddress?.host ?? "" }
 }

@@ -14,6 +14,8 @@ package enum Verdict: UInt8, Hashable, Sendable, CaseIterable, CustomStringConve
     case wrongKey = 6
     /// Whoever took the connection has shown another key than the host that was dialled; never sent.
     case impostor = 7
+    /// The address of the host that was dialled leads to the dialling host; never sent.
+    case ownAddress = 8
 
     package var description: String {
         switch self {
@@ -24,6 +26,7 @@ package enum Verdict: UInt8, Hashable, Sendable, CaseIterable, CustomStringConve
         case .nameTaken: "another process speaks for that host: two hosts have one name"
         case .wrongKey: "it knows this host by another key"
         case .impostor: "whoever is at its address has another key than that host"
+        case .ownAddress: "its address leads to this host itself"
         case .removed: "its data directory was removed from the cluster"
         }
     }

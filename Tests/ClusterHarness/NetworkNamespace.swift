@@ -53,7 +53,10 @@ final class NetworkNamespace: Sendable {
     }
 
     /// What stands before a command to run it inside.
-    var prefix: [String] { [Self.enter, "--net=/proc/\(getpid())/fd/\(self.place)", "--"] }
+    var prefix: [String] { [Self.enter, "--net=\(self.path)", "--"] }
+
+    /// The file by which other processes refer to this namespace.
+    var path: String { "/proc/\(getpid())/fd/\(self.place)" }
 
     /// Whether this user can make one here.
     static let isPossible: Bool = {

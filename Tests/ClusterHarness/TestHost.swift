@@ -26,6 +26,8 @@ final class TestHost {
     var containment: String?
     /// What the agent finds in its environment.
     var agentEnvironment: [String] = []
+    /// A script that root runs in new mount and UTS namespaces, in which the agent then starts.
+    var machineSetup: String?
     var programs = (agent: Programs.agent, guardProgram: Programs.guardProgram)
 
     init(
@@ -78,8 +80,12 @@ final class TestHost {
     func startAgent() throws {
         guard self.agent?.isAlive != true else { return }
         let command = [self.programs.agent, "--config", self.file]
+        let machine = self.machineSetup.map {
+            ["/usr/bin/unshare", "--mount", "--uts", "sh", "-ec", $0 + "\nexec \"$@\"", "sh"]
+        }
         self.agent = try ChildProcess(
-            self.prefix(for: self.users.agentAccount) + command, output: self.agentLog,
+            (machine ?? []) + self.prefix(for: self.users.agentAccount) + command,
+            output: self.agentLog,
             environment: self.agentEnvironment)
     }
 
@@ -123,6 +129,20 @@ final class TestHost {
     /// The words that run a command in this host's network as `account`.
     func prefix(for account: Account?) -> [String] {
         (self.namespace?.prefix ?? []) + (account?.prefix ?? [])
+    }
+
+    /// Sets a top-level field of the host's file, or removes it if `value` is `nil`.
+    func configure(_ field: String, _ value: String?) throws {
+        let lines = TestFile.read(self.file).split(separator: "\n").map(String.init)
+        let kept = lines.filter { !$0.hasPrefix(field + ":") }
+        let added = value.map { ["\(field): \($0)"] } ?? []
+        try TestFile.write((kept + added).joined(separator: "\n") + "\n", to: self.file)
+    }
+
+    func restartAgent() throws {
+        self.killAgent()
+        try self.startAgent()
+        try self.waitUntilAnswering()
     }
 
     func killAgent() { self.agent?.kill() }

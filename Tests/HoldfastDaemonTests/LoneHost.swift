@@ -132,7 +132,7 @@ final class LoneHost: Sendable {
 
     static let facts = HostFacts(
         host: LoneHost.host, acceptor: Identifier128(high: 1, low: 1), version: "0", users: "",
-        warnings: [], lease: .defaults(), listen: nil)
+        warnings: [], lease: .defaults())
 
     /// There is no other host that it could ask.
     static func relay(of port: HostPort) -> LogRelay {

@@ -232,6 +232,27 @@ struct HostConfigurationTests {
         #expect(Self.mistakes(text) == expected)
     }
 
+    @Test("the name in the data directory wins over the machine's, and the file's over both")
+    func storedName() throws {
+        func name(_ text: String) throws -> String {
+            try HostConfiguration.read(bytes: Array(text.utf8), file: "f", machine: "new") {
+                $0 == "/data" ? try? HostName("old") : nil
+            }.name.text
+        }
+        #expect(try name("data: /data") == "old")
+        #expect(try name("data: /empty") == "new")
+        #expect(try name("data: /data\nname: set") == "set")
+    }
+
+    @Test("'advertise' is one address, and needs 'listen'")
+    func advertise() throws {
+        let start = "name: h1\nlisten: 0.0.0.0:7411\n"
+        let file = try HostConfiguration.read(text: start + "advertise: a.example:17411", file: "f")
+        #expect(try file.advertise == PeerAddress("a.example:17411"))
+        #expect(Self.mistakes(start + "advertise: 0.0.0.0:7411").joined().contains("no host can"))
+        #expect(Self.mistakes("name: h1\nadvertise: a:1").joined().contains("needs 'listen'"))
+    }
+
     @Test("a host whose file gives no name has that of its machine, if it can be one")
     func machine() throws {
         func name(_ machine: String?) throws -> String {

@@ -24,7 +24,7 @@ extension TransportTests {
                 rejection: .noGreeting),
             Row(
                 testDescription: "a greeting longer than any",
-                bytes: Bytes.opening(Array("HOLDFAST".utf8) + Array(repeating: 1, count: 430)),
+                bytes: Bytes.opening(Array("HOLDFAST".utf8) + Array(repeating: 1, count: 1000)),
                 rejection: .noGreeting),
             Row(
                 testDescription: "wrong magic",

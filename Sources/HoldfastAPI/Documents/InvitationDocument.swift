@@ -8,11 +8,14 @@ package struct InvitationDocument: Codable, Hashable, Sendable {
     package var uses: Int
     /// When it ends, by the cluster's time (RFC 3339).
     package var until: String
+    /// Why other hosts may be unable to use this host's address; absent if no problem is known.
+    package var warnings: [String]?
 
-    package init(invitation: String, uses: Int, until: String) {
+    package init(invitation: String, uses: Int, until: String, warnings: [String]? = nil) {
         self.invitation = invitation
         self.uses = uses
         self.until = until
+        self.warnings = warnings
     }
 }
 

@@ -137,6 +137,8 @@ package struct StatusDocument: Codable, Hashable, Sendable {
     package var containment: String
     /// Whom the guard runs as, and what it may do, in words; absent without a guard.
     package var guardPower: String?
+    /// The address that this host advertises to other hosts; absent if it does not listen.
+    package var address: String?
     /// The users that jobs may run as here, in words.
     package var users: String
     /// Conditions that need an operator, most urgent first.
@@ -173,7 +175,7 @@ package struct StatusDocument: Codable, Hashable, Sendable {
         case cluster
         case clusterID = "cluster_id"
         case host, version, quorum, missing, vote, session, containment, users, warnings, jobs
-        case loop, summary, problems
+        case loop, summary, problems, address
         case guardPower = "guard"
     }
 }

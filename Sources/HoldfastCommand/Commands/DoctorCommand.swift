@@ -46,6 +46,7 @@ struct DoctorCommand: ParsableCommand {
         if let status = try? self.connection.client().status() {
             probe.containment = status.containment
             probe.problems = status.problems
+            probe.address = status.address
             probe.warnings = status.warnings.filter { !$0.hasPrefix("containment is") }
         }
         let findings = probe.findings

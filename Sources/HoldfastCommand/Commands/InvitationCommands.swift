@@ -63,6 +63,9 @@ struct InviteCommand: ParsableCommand {
             uses: self.uses, for: self.span, host: self.host, replacing: self.replace)
         guard !self.json else { return try Output.json(document) }
         Output.line(document.invitation)
+        for warning in document.warnings ?? [] {
+            Output.error("holdfast: warning: " + Printable.text(warning))
+        }
         if Output.isTerminal {
             let hosts = Words.count(document.uses, "host")
             Output.error(
@@ -156,8 +159,8 @@ struct ReachCommand: ParsableCommand {
         commandName: "reach",
         abstract: "Tell this host where another one of its cluster is now.",
         discussion: """
-            Needed only if the addresses of all hosts have changed at once: one host alone tells the \
-            others by itself. They know each other by their keys, wherever they are.
+            Needed only if all hosts have moved to new addresses at once. A host that moves alone \
+            tells the others, and hosts that exchange addresses find each other. They know each other by their keys, wherever they are.
 
             Exit status: 0 found; 69 nobody answers there, or there is no quorum yet; 77 who answers is \
             no host of this cluster.

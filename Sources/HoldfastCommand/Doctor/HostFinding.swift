@@ -40,6 +40,7 @@ extension HostProbe {
         [
             self.processTrees, self.processDescriptors, self.clock, self.synchronisation,
             self.machineClock, self.watchdog, self.journal, self.files, self.diskFinding,
+            self.addressFinding,
         ].compactMap(\.self)
     }
 
@@ -162,6 +163,19 @@ extension HostProbe {
             : HostFinding(
                 "open files", .weaker, "only \(self.openFiles), and each running job takes some",
                 next: "raise LimitNOFILE=, or the hard limit of nofile")
+    }
+
+    private var addressFinding: HostFinding? {
+        guard let address = self.address.flatMap({ try? PeerAddress($0) }) else { return nil }
+        guard !address.isLoopback else {
+            return HostFinding(
+                "address", .weaker,
+                "advertises the loopback address \(address), which other machines cannot use",
+                next: "to add hosts on other machines, set 'listen: 0.0.0.0:\(address.port)'")
+        }
+        // The agent's warning is listed as a finding of its own.
+        guard !self.warnings.contains(where: { $0.contains("\(address)") }) else { return nil }
+        return HostFinding("address", .good, "advertises \(address)")
     }
 
     private var diskFinding: HostFinding? {

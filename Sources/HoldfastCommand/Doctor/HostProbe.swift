@@ -61,6 +61,8 @@ package struct HostProbe: Equatable, Sendable {
     package var warnings: [String] = []
     /// The problems that the agent reports.
     package var problems: [ProblemDocument] = []
+    /// The address that the agent advertises; `nil` if no agent answers or it does not listen.
+    package var address: String?
 
     package init() {}
 }
