@@ -17,6 +17,8 @@ package protocol MembershipBackend: AnyObject {
     func remove(_ host: HostName, _ answer: @escaping Answer<MembershipDocument>)
     /// Has so many hosts vote; without a number it only looks.
     func vote(_ seats: Int?, _ answer: @escaping Answer<MembershipDocument>)
+    /// Sets how long a voter may be down before a spare host takes its vote; `nil`: indefinitely.
+    func replaceVoters(after delay: Duration?, _ answer: @escaping Answer<MembershipDocument>)
     /// Has a host take no jobs for a while, or without a span until `undrain`.
     func drain(
         _ host: HostName, for span: Duration?, _ answer: @escaping Answer<MembershipDocument>)

@@ -151,7 +151,9 @@ package final class MembershipService: MembershipBackend {
                 guard self.view.configuration != nil else {
                     return answer(.failure(self.failure(.inNoCluster, "cannot tell who votes")))
                 }
-                answer(.success(self.document("", counts: true)))
+                let voters = self.view.configuration?.voters.count ?? 0
+                let hasSpare = voters > 1 && self.view.hosts.count > voters
+                answer(.success(self.votersDocument(namesDelay: hasSpare)))
             }
         }
         guard let seats else { return done() }
@@ -159,6 +161,25 @@ package final class MembershipService: MembershipBackend {
             if case .failure(let failure) = result { return answer(.failure(failure)) }
             done()
         }
+    }
+
+    package func replaceVoters(
+        after delay: Duration?, _ answer: @escaping Answer<MembershipDocument>
+    ) {
+        self.ask(.replacementDelay(delay), "cannot change the replacement delay") { result in
+            if case .failure(let failure) = result { return answer(.failure(failure)) }
+            self.port.look { answer(.success(self.votersDocument(namesDelay: true))) }
+        }
+    }
+
+    private func votersDocument(namesDelay: Bool) -> MembershipDocument {
+        var document = self.document("", counts: true)
+        guard namesDelay else { return document }
+        document.summary +=
+            self.view.configuration?.replacementDelay.map {
+                ". A spare host replaces a voter that is down for \(DurationText.format($0))"
+            } ?? ". Voters are not replaced automatically"
+        return document
     }
 
     package func drain(
@@ -399,6 +420,7 @@ package final class MembershipService: MembershipBackend {
             cluster: self.clusterName, hosts: hosts.map(\.text), voters: voters.map(\.text),
             seats: self.view.configuration?.seats ?? 0, summary: summary)
         if counts { document.warning = self.port.faultToleranceWarning() }
+        document.replaceAfter = self.view.configuration?.replacementDelay?.inSeconds
         return document
     }
 

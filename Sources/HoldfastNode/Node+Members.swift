@@ -82,6 +82,7 @@ extension Node {
             host: self.settings.host, acceptor: self.membership.acceptor)
         var configuration = ClusterConfiguration.first(
             name: name, founder: voter, term: self.settings.lease.term)
+        configuration.replacementDelay = self.settings.initialReplacementDelay
         if let longest = self.entrance.restoredLongest {
             // R4: as after a loss, with the backup as all that is left.
             configuration.longest = max(longest, configuration.longest)
@@ -264,7 +265,7 @@ extension Node {
         }
         let voters =
             hosts.isEmpty
-            ? Electorate.plan(configuration.voters, candidates, seats: seats)
+            ? Electorate.plan(configuration.voters, candidates, seats: seats, isRequested: true)
             : candidates.map(\.voter).filter { hosts.contains($0.host) }
         guard voters.count == seats else {
             return self.refuse(

@@ -47,6 +47,7 @@ extension Node {
         case .drain(let host, let drain): self.drain(host, drain, id)
         case .rekey(let key): self.rekey(key, id)
         case .seats(let seats, let hosts): self.setSeats(seats, hosts, id)
+        case .replacementDelay(let delay): self.setReplacementDelay(delay, id)
         case .balance(let isTrial): self.balance(id, isTrial: isTrial)
         case .changeEntry(let entry, let change, let limit):
             let nonce = self.outbox.randomness.nextIdentifier()

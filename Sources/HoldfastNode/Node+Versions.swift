@@ -90,9 +90,7 @@ extension Node {
     mutating func didSeal() {
         guard let configuration = self.configuration else { return }
         self.outbox.observe(
-            .votersChanged, host: self.settings.host,
-            "version \(configuration.version): "
-                + configuration.voters.map(\.host.text).joined(separator: ", "))
+            .votersChanged, host: self.settings.host, self.describeVoters(of: configuration))
         // mutant m8CountsFromGoingOn: do { self.rescue.beginWait(at: self.now.moment) }
         self.handover.didSeal()
         self.closingPolls = Polls()
@@ -176,7 +174,21 @@ extension Node {
         let isAhead =
             configuration.voters.count == 1 && self.isServing
             || self.handover.succession?.isAhead(of: configuration.voters) == true && isWritten
-        self.outbox.send(.isAhead(attempt: attempt, isAhead), to: host)
+        let test = self.testDisk(for: attempt, of: host)
+        // mutant m14DiskIsTested: test > 0
+        let isDiskWorking = test <= self.acceptor.durableWrite
+        self.outbox.send(.isAhead(attempt: attempt, isAhead && isDiskWorking), to: host)
+    }
+
+    /// Writes to the disk once for each change that is prepared (M14).
+    ///
+    /// - Returns: The number of the write.
+    private mutating func testDisk(for attempt: UInt64, of host: HostName) -> UInt64 {
+        if let number = self.votes.testWrite(for: attempt, of: host) { return number }
+        let number = self.acceptor.nextWrite()
+        self.votes.noteTestWrite(number, for: attempt, of: host)
+        self.write([.members(Member.bytes(of: self.membership.members))], number: number)
+        return number
     }
 
     mutating func askSources() {

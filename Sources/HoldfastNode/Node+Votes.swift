@@ -16,6 +16,7 @@ extension Node {
     /// Looks whether other hosts should vote.
     mutating func considerVotes() {
         self.outbox.setTimer(.votes, after: Self.interval)
+        self.observeDownVoters()
         if let next = self.votes.next, self.hasSuccessors,
             next.version <= self.configuration?.version ?? 0
         {
@@ -32,6 +33,52 @@ extension Node {
             : configuration.next(voters: voters, seats: configuration.seats)
         guard let next, self.isOurTurn(among: self.stewards) else { return }
         self.beginVoteChange(to: next)
+    }
+
+    /// Measures how long each voter has been down (M13).
+    ///
+    /// Only a majority can close a session, so a host that merely cannot reach a voter does not count
+    /// it as down. Time without a quorum does not count, because no host can open a session then.
+    private mutating func observeDownVoters() {
+        let down = (self.configuration?.voters ?? []).filter { self.hasNoSession($0.host) }
+        self.votes.observe(
+            down: down, at: self.now.moment,
+            limit: self.quorumHistory.isThere ? Self.interval * 2 : .zero)
+    }
+
+    private func hasNoSession(_ host: HostName) -> Bool {
+        self.learner.sessions[host]?.record.isOpen != true
+    }
+
+    /// The text of the event for a new configuration.
+    func describeVoters(of configuration: ClusterConfiguration) -> String {
+        func list(_ voters: [ClusterConfiguration.Voter]) -> String {
+            voters.map(\.host.text).joined(separator: ", ")
+        }
+        let text = "version \(configuration.version): \(list(configuration.voters))"
+        let added = configuration.voters.filter { !configuration.before.contains($0) }
+        let down = configuration.before.filter {
+            !configuration.voters.contains($0) && self.belongs($0)
+                && self.learner.sessions[$0.host]?.record.isOpen == false
+        }
+        guard !added.isEmpty, !down.isEmpty else { return text }
+        return text + "; \(list(added)) replaced \(list(down)), which "
+            + (down.count == 1 ? "is down" : "are down")
+    }
+
+    /// Changes the replacement delay of the whole cluster (M13); `nil` turns replacement off.
+    mutating func setReplacementDelay(_ delay: Duration?, _ id: RequestID) {
+        guard let configuration = self.configuration else { return }
+        guard self.votes.next == nil else { return self.refuse(id, .busy) }
+        guard self.quorum.isThere else {
+            return self.outbox.add(.respond(id, .membership(.noQuorum)))
+        }
+        guard delay != configuration.replacementDelay else {
+            return self.outbox.add(.respond(id, .membership(.done(configuration))))
+        }
+        var next = configuration.next(voters: configuration.voters, seats: configuration.seats)
+        next.replacementDelay = delay
+        self.beginVoteChange(to: next, for: id)
     }
 
     /// Whether a seat belongs to a host that was not removed, and not replaced either.
@@ -93,6 +140,9 @@ extension Node {
                 isComing: age < Self.comingSpan.wholeNanoseconds / 1_000_000,
                 zone: labels.first { $0.name == "zone" }?.value)
             candidate.hasForgotten = self.votes.hasForgotten(voter)
+            candidate.isOverdue = self.votes.isOverdue(
+                voter, after: self.configuration?.replacementDelay)
+            candidate.isDrained = record?.isDrained(at: self.wall) ?? false
             return candidate
         }
     }

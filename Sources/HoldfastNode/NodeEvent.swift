@@ -79,6 +79,8 @@ package enum NodeRequest: Equatable, Sendable {
     case backup(UInt64, after: RegisterID?)
     /// How many hosts are to vote, and, unless empty, which.
     case seats(Int, [HostName])
+    /// Sets how long a voter may be down before a spare host takes its vote; `nil`: indefinitely.
+    case replacementDelay(Duration?)
     /// Spreads the services over the hosts, a few at a time; the answer comes before the first moves.
     ///
     /// A trial only tells what would move.
@@ -93,6 +95,7 @@ extension NodeRequest {
         switch self {
         case .found, .enter, .admit, .remove, .drain, .rekey, .seats, .recover, .restore, .balance:
             true
+        case .replacementDelay: true
         case .backup, .time: false
         case .read, .change, .readEntry, .changeEntry, .listKeys, .learnAll: false
         }

@@ -25,6 +25,8 @@ package struct NodeSettings: Sendable {
     /// So many deleted records are kept before they are forgotten (X1), and no more often than this.
     package var sweepCount = 1000
     package var sweepInterval = Duration.seconds(3600)
+    /// The replacement delay of a cluster that this host creates (M13).
+    package var initialReplacementDelay = ClusterConfiguration.defaultReplacementDelay
     /// The machine that this host runs in; `nil` where a copy of it could not be recognised.
     package var machine: MachineImage?
 

@@ -27,6 +27,44 @@ struct Votes: Sendable {
     /// Data directories that have forgotten something, by their hosts.
     private(set) var forgetful: [HostName: AcceptorID] = [:]
 
+    /// For each voter without an open session: how long this host has observed that with a quorum.
+    private var downtimes: [ClusterConfiguration.Voter: Duration] = [:]
+    private var lastObservation: Moment?
+    /// The write that tests this host's disk, for each host that prepares a change (M14).
+    private var testWrites: [HostName: (attempt: UInt64, number: UInt64)] = [:]
+
+    // MARK: Voters that are down (M13)
+
+    /// Adds the time since the last call, at most `limit`, to the downtime of `voters`.
+    ///
+    /// The downtime of every other voter is reset. A limit of zero adds nothing.
+    mutating func observe(
+        down voters: [ClusterConfiguration.Voter], at now: Moment, limit: Duration
+    ) {
+        let elapsed = min(limit, self.lastObservation.map(now.voterElapsed(since:)) ?? .zero)
+        self.lastObservation = now
+        self.downtimes = Dictionary(
+            uniqueKeysWithValues: voters.map { voter in
+                (voter, self.downtimes[voter].map { $0 + elapsed } ?? .zero)
+            })
+    }
+
+    func isOverdue(_ voter: ClusterConfiguration.Voter, after delay: Duration?) -> Bool {
+        guard let delay, let downtime = self.downtimes[voter] else { return false }
+        return downtime >= delay
+    }
+
+    // MARK: This host as a next voter (M14)
+
+    /// The number of the test write for a change that `host` prepares; `nil`: none was issued yet.
+    func testWrite(for attempt: UInt64, of host: HostName) -> UInt64? {
+        self.testWrites[host].flatMap { $0.attempt == attempt ? $0.number : nil }
+    }
+
+    mutating func noteTestWrite(_ number: UInt64, for attempt: UInt64, of host: HostName) {
+        self.testWrites[host] = (attempt, number)
+    }
+
     // MARK: Who may have a seat
 
     func isFit(_ host: HostName, _ outbox: Outbox) -> Bool {

@@ -27,6 +27,7 @@ extension ByteWriter {
         self.write(UInt8(clamping: configuration.seats))
         self.write(configuration.longest)
         self.write(configuration.before)
+        self.write(configuration.replacementDelay) { $0.write($1) }
         self.write(configuration.origin) {
             $0.write($1.cluster)
             $0.write($1.lost)
@@ -68,6 +69,9 @@ extension ByteReader {
         configuration.seats = Int(try self.integer(in: 1...UInt8(Limits.voterCount)))
         configuration.longest = try self.term()
         configuration.before = try self.voters()
+        configuration.replacementDelay = try self.optional { (r) throws(MalformedBytes) in
+            try r.configured()
+        }
         configuration.origin = try self.optional { (r) throws(MalformedBytes) in
             ClusterConfiguration.Origin(
                 cluster: try r.identifier(), lost: try r.voters(limit: Limits.hostCount))

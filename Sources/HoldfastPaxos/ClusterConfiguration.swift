@@ -42,6 +42,10 @@ package struct ClusterConfiguration: Hashable, Sendable {
     package var before: [Voter]
     /// `nil`: the cluster was never recovered.
     package var origin: Origin?
+    /// How long a voter may be down before a spare host takes its vote (M13); `nil`: indefinitely.
+    package var replacementDelay: Duration? = Self.defaultReplacementDelay
+
+    package static let defaultReplacementDelay = Duration.seconds(300)
 
     /// The first configuration of a cluster, by default with the seats that it fills.
     package init(

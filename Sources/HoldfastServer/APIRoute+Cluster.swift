@@ -155,6 +155,13 @@ extension APIRoute {
             [.init(name: "count", kind: .number(1...7), summary: "1, 3, 5 or 7.", isRequired: true)]
         ),
         Self.membership(
+            "POST", "/v1/cluster/voter-replacement",
+            "Set when a spare host takes the vote of a voter that is down.",
+            [
+                .init(name: "after", kind: .seconds, summary: "How long the voter may be down."),
+                .init(name: "off", kind: .flag, summary: "Never replace a voter automatically."),
+            ]),
+        Self.membership(
             "GET", "/v1/cluster/balance", "Which services would move.", [], BalanceDocument.self),
         Self.membership(
             "POST", "/v1/cluster/balance", "Move services until every host has its share.", [],

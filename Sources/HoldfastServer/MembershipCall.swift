@@ -9,6 +9,8 @@ enum MembershipCall: Equatable, Sendable {
     case rekey
     case leave(destroying: String?)
     case vote(Int?)
+    /// `nil` turns the automatic replacement of voters off.
+    case replaceVoters(after: Duration?)
     case remove(HostName)
     case drain(HostName, for: Duration?)
     case undrain(HostName)
@@ -22,6 +24,7 @@ enum MembershipCall: Equatable, Sendable {
     var changesThings: Bool {
         switch self {
         case .vote(nil), .balance(isTrial: true): false
+        case .replaceVoters: true
         case .found, .invite, .join, .rekey, .leave, .vote, .remove, .drain, .undrain, .balance:
             true
         }
@@ -31,7 +34,8 @@ enum MembershipCall: Equatable, Sendable {
     var makesCluster: Bool {
         switch self {
         case .drain, .undrain, .balance: false
-        case .found, .invite, .join, .rekey, .leave, .vote, .remove: self.changesThings
+        case .found, .invite, .join, .rekey, .leave, .vote, .replaceVoters, .remove:
+            self.changesThings
         }
     }
 
@@ -39,7 +43,7 @@ enum MembershipCall: Equatable, Sendable {
     var timeout: Duration {
         switch self {
         // The next voters copy everything first.
-        case .vote: .seconds(90)
+        case .vote, .replaceVoters: .seconds(90)
         case .found, .invite, .join, .rekey, .leave, .remove, .drain, .undrain, .balance:
             .seconds(30)
         }
@@ -86,6 +90,15 @@ enum MembershipCall: Equatable, Sendable {
                     replaces: try query.text("replace").map(Self.anyHost),
                     accepted: try query.text("accept").map(Self.invitation)))
         case "rekey": return .rekey
+        case "voter-replacement":
+            let isOff = try query.flag("off")
+            let delay = try query.span("after", upTo: Self.drainLimit)
+            guard isOff == (delay == nil) else {
+                throw .badRequest(
+                    "cannot read the parameters", why: "exactly one of 'after' and 'off' is needed",
+                    next: "for example, after=300")
+            }
+            return .replaceVoters(after: delay)
         case "leave": return .leave(destroying: query.text("destroy"))
         case "balance": return .balance(isTrial: !isChange)
         default:
@@ -153,6 +166,7 @@ extension APIDispatch {
         case .rekey: backend.rekey(self.reply())
         case .leave(let cluster): backend.leave(destroying: cluster, self.reply())
         case .vote(let seats): backend.vote(seats, self.reply())
+        case .replaceVoters(let delay): backend.replaceVoters(after: delay, self.reply())
         case .remove(let host): backend.remove(host, self.reply())
         case .drain(let host, let span): backend.drain(host, for: span, self.reply())
         case .undrain(let host): backend.undrain(host, self.reply())

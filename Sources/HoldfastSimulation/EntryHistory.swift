@@ -22,7 +22,7 @@ package struct EntryHistory: Sendable {
         let (entry, operation): (EntryID, Model.Operation)
         switch request {
         case .read, .change, .listKeys, .learnAll, .found, .enter, .admit, .remove, .drain, .rekey,
-            .seats,
+            .seats, .replacementDelay,
             .balance, .recover, .restore, .backup, .time:
             return
         case .readEntry(let asked, _): (entry, operation) = (asked, .get)

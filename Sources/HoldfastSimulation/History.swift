@@ -37,7 +37,7 @@ struct History: Sendable {
         var waitsForCopies = false
         switch request {
         case .read(let asked): register = .key(asked)
-        case .seats: waitsForCopies = true
+        case .seats, .replacementDelay: waitsForCopies = true
         case .found, .enter, .admit, .remove, .drain, .rekey, .balance, .recover, .restore, .backup,
             .time:
             break

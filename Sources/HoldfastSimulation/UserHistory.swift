@@ -36,7 +36,7 @@ package struct UserHistory: Sendable {
             let ticket = self.recorder.invoke(.change(change), on: key, by: client, at: time)
             self.open[id] = Question(key: key, client: client, asked: time, change: ticket)
         case .readEntry, .changeEntry, .listKeys, .learnAll, .found, .enter, .admit, .remove,
-            .drain, .rekey, .seats,
+            .drain, .rekey, .seats, .replacementDelay,
             .balance, .recover, .restore, .backup, .time:
             break
         }

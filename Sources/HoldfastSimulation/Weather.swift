@@ -87,6 +87,7 @@ package enum Weather: String, CaseIterable, Sendable {
         settings.hostCount = 3 + Int(seed % 5)
         settings.founderCount = seed % 4 == 0 ? 3 : 1
         settings.entryCount = seed % 5 == 0 ? 8 : 3
+        settings.replacementDelay = .seconds(1 + seed % 7)
         settings.sweepCount = 3
         settings.sweepInterval = .seconds(4)
         return settings

@@ -15,6 +15,7 @@ extension World {
         self.hosts[host].agentGeneration = self.hosts[host].generation
         settings.stepLimit = self.settings.stepLimit
         settings.idleLimit = self.settings.idleLimit
+        settings.initialReplacementDelay = self.settings.replacementDelay
         settings.sweepCount = self.settings.sweepCount
         settings.sweepInterval = self.settings.sweepInterval
         let randomness = Randomness(

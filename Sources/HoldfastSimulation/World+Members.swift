@@ -179,6 +179,9 @@ extension World {
         case 5..<7:
             self.figures.removals += 1
             self.request(.remove(self.names[host]), on: self.random.below(self.hosts.count))
+        case 7 where self.random.chance(0.3):
+            let delay = self.random.pick([nil, Duration.seconds(1), .seconds(3)])
+            self.request(.replacementDelay(delay), on: host)
         case 7..<12: self.changeVotes(on: host)
         case 12 where self.random.chance(0.3):
             self.request(.balance(isTrial: false), on: self.random.below(self.hosts.count))

@@ -97,6 +97,7 @@ extension World {
         case .remove(let host): "remove \(host)"
         case .rekey: "take another key"
         case .drain(let host, let drain): "\(drain == nil ? "undrain" : "drain") \(host)"
+        case .replacementDelay(let delay): "replace voters after \(delay?.description ?? "never")"
         case .seats(let seats, let hosts):
             "have \(seats) voters \(hosts.map(\.text).joined(separator: ", "))"
         case .balance: "balance the services"

@@ -44,6 +44,8 @@ package struct WorldSettings: Sendable {
     /// The `sweepCount` and `sweepInterval` of nodes: by default no world is so large or so long.
     package var sweepCount = 1000
     package var sweepInterval = Duration.seconds(3600)
+    /// How long a voter may be down before a spare host takes its vote (M13).
+    package var replacementDelay = Duration.seconds(300)
     /// Whether every event is kept as a line.
     package var keepsTranscript = false
 

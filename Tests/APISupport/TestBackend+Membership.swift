@@ -60,6 +60,12 @@ extension TestBackend {
         self.take("vote \(seats ?? 0)", answer)
     }
 
+    package func replaceVoters(
+        after delay: Duration?, _ answer: @escaping Answer<MembershipDocument>
+    ) {
+        self.take("replace voters after \(delay?.inSeconds ?? 0)", answer)
+    }
+
     package func drain(
         _ host: HostName, for span: Duration?, _ answer: @escaping Answer<MembershipDocument>
     ) {

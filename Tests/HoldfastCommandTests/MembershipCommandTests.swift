@@ -15,6 +15,8 @@ struct MembershipCommandTests {
                 (["reach", "127.0.0.1:7411"], "join 127.0.0.1:7411 for nobody by 0"),
                 (["rekey"], "rekey"),
                 (["voters"], "vote 0"), (["voters", "5"], "vote 5"),
+                (["voters", "--replace-after", "10m"], "replace voters after 600.0"),
+                (["voters", "--replace-after", "off"], "replace voters after 0.0"),
                 (["drain", "h2", "--for", "30m"], "drain h2 for 1800.0"),
                 (["drain", "h2"], "drain h2 for 0.0"), (["undrain", "h2"], "undrain h2"),
                 (["remove", "h3"], "remove h3"),
@@ -66,6 +68,7 @@ struct MembershipCommandTests {
     @Test(
         "what can't be meant is refused before anybody is asked",
         arguments: [
+            ["voters", "--replace-after", "0s"], ["voters", "--replace-after", "soon"],
             ["voters", "2"], ["voters", "9"], ["drain", "h2", "--for", "0s"], ["init"],
             ["join", "127.0.0.1:1"], ["invite", "--uses", "0"],
             ["invite", "--new", "--uses", "2"], ["init", "prod", "--uses", "2"], ["reach"],

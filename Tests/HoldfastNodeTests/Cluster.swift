@@ -64,6 +64,8 @@ struct Cluster {
     // What a test may turn.
     var latency: (HostName, HostName) -> Duration = { _, _ in .milliseconds(1) }
     var diskDelay = Duration.milliseconds(1)
+    /// Hosts whose writes never complete.
+    var hangingDisks: Set<HostName> = []
     /// By how many milliseconds the wall clock of a host is wrong.
     var wallShift: [HostName: Int64] = [:]
     /// Between the order to launch and the guard's hearing of it: the agent looks up users.
@@ -403,6 +405,7 @@ struct Cluster {
         let life = self.hosts[host]?.life ?? 0
         switch effect {
         case .write(let writes, let number):
+            guard !self.hangingDisks.contains(host) else { return }
             self.put(.written(writes, number: number, life: life), host, after: self.diskDelay)
         case .send(let envelope, let other), .sendSoon(let envelope, let other):
             guard self.passes(envelope, host, other) else { return }

@@ -8,6 +8,8 @@ package struct MembershipDocument: Codable, Hashable, Sendable {
     package var voters: [String]
     /// How many are to vote, as soon as there are as many hosts.
     package var seats: Int
+    /// Seconds that a voter may be down before a spare host takes its vote; absent if turned off.
+    package var replaceAfter: Double?
     /// What was done, in a sentence or two.
     package var summary: String
     /// Present if one more host failure would stop the cluster.
@@ -21,6 +23,11 @@ package struct MembershipDocument: Codable, Hashable, Sendable {
         self.voters = voters
         self.seats = seats
         self.summary = summary
+    }
+
+    enum CodingKeys: String, CodingKey {
+        case cluster, hosts, voters, seats, summary, warning
+        case replaceAfter = "replace_after"
     }
 }
 

@@ -51,6 +51,13 @@ extension APIClient {
         try self.ask(Request("GET", "cluster", "voters"))
     }
 
+    /// Sets how long a voter may be down before a spare host takes its vote; `nil`: indefinitely.
+    package func replaceVoters(after delay: Duration?) throws(APIFailure) -> MembershipDocument {
+        try self.change(
+            Request("POST", "cluster", "voter-replacement", limit: .seconds(120))
+                .with("after", delay?.inSeconds).with("off", delay == nil ? "true" : nil))
+    }
+
     /// Has so many hosts vote.
     package func vote(_ seats: Int) throws(APIFailure) -> MembershipDocument {
         // The next voters copy everything first.

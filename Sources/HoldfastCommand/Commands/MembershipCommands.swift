@@ -141,11 +141,20 @@ struct VotersCommand: ParsableCommand {
             Which ones is chosen so that few of them have the same label 'zone'. 3 votes outlive \
             the loss of one, 5 of two, 7 of three.
 
+            If a voter is down for 5 minutes, a spare host (one without a vote) takes its vote. \
+            --replace-after changes this delay for the whole cluster. Giving a count chooses the \
+            voters again at once: spare hosts replace voters that are down or share a zone.
+
             Exit status: 0 it is so; 69 there is no quorum; 75 too few hosts are up, or try again.
             """)
 
     @Argument(help: "How many; without it nothing is changed.")
     var count: Int?
+
+    @Option(
+        help: .init(
+            "How long a voter may be down before it is replaced, or 'off'.", valueName: "duration"))
+    var replaceAfter: String?
 
     @OptionGroup var options: MembershipOptions
 
@@ -153,12 +162,25 @@ struct VotersCommand: ParsableCommand {
         if let count, ![1, 3, 5, 7].contains(count) {
             throw ValidationError("there are 1, 3, 5 or 7 votes, not \(count)")
         }
+        _ = try self.replacementDelay()
+    }
+
+    /// - Returns: `nil` if the option is absent or 'off'.
+    private func replacementDelay() throws -> Duration? {
+        guard let text = self.replaceAfter, text != "off" else { return nil }
+        guard let delay = try? DurationText.parse(text), delay >= .seconds(1) else {
+            throw ValidationError("--replace-after takes 'off' or at least 1s, such as 10m")
+        }
+        return delay
     }
 
     func run() throws {
         let client = try self.options.connection.client()
-        try self.options.show(
-            try self.count.map { count in try client.vote(count) } ?? client.voters())
+        var document = try self.count.map { count in try client.vote(count) }
+        if self.replaceAfter != nil {
+            document = try client.replaceVoters(after: self.replacementDelay())
+        }
+        try self.options.show(document ?? client.voters())
     }
 }
 
