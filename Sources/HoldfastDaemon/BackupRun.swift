@@ -62,7 +62,8 @@ final class BackupRun {
                 guard self.isOpen, response != .unknown,
                     NIODeadline.now() - self.lastPage < Self.timeout
                 else {
-                    return self.end(self.answers.failure(Self.what, response))
+                    let hint = RecoveryAdvice.hint(self.port.view.vitals.status)
+                    return self.end(self.answers.failure(Self.what, response, next: hint))
                 }
                 self.port.loop.assumeIsolated().scheduleTask(in: Self.retryDelay) { self.fetch() }
             }

@@ -63,6 +63,7 @@ package final class ClusterService: ClusterBackend {
             isSelf: host == self.facts.host, lastHeardIn: peer?.heard?.inSeconds, running: running)
         document.key = view.members.first { $0.host == host }.map { "\($0.key ?? $0.acceptor)" }
         document.votes = view.configuration?.voter(host) != nil
+        if view.vitals.status.replica == host { document.isReplica = true }
         document.version =
             host == self.facts.host ? self.facts.version : record?.details?.release
         if let drain = view.hostRecords[host]?.drain,
@@ -131,6 +132,7 @@ package final class ClusterService: ClusterBackend {
             loop: StatusDocument.Loop(longestWait: self.port.loopFigures.longest.inSeconds),
             summary: StatusText.summary(status, jobs, problems: problems, isHere: isHere))
         document.problems = problems
+        document.replica = status.replica?.text
         document.guardPower = self.port.guardPower
         document.address = self.port.addresses.map { "\($0.advertised)" }
         return document

@@ -168,7 +168,9 @@ package struct HostDiagnosis {
         let recover =
             "'holdfast recover --lost \(unavailable.map(\.text).joined(separator: ","))'"
         guard self.voters.count - rolledBack.count >= configuration.majority else {
-            let survivor = self.voters.first { !unavailable.contains($0) }
+            let survivor =
+                self.voters.first { !unavailable.contains($0) }
+                ?? self.status.dataHolders.first(where: \.canRecover)?.host
             return (
                 "the quorum cannot return: the data on \(Self.list(rolledBack)) was rolled back",
                 survivor.map {
@@ -180,17 +182,25 @@ package struct HostDiagnosis {
         }
         let unreachable = unavailable.filter { !rolledBack.contains($0) }
         guard !unreachable.isEmpty else {
+            if let hint = RecoveryAdvice.hint(self.status) {
+                return ("no quorum: the new voters cannot copy the data", hint + ".")
+            }
             return (
                 "no quorum: the voters are reachable, but too few of them answer",
                 "run 'holdfast status' on \(Self.list(self.voters)) to see why."
             )
         }
         let stop = rolledBack.isEmpty ? "" : "stop holdfastd on \(Self.list(rolledBack)) and "
-        let canRecover = self.voters.count - unavailable.count < configuration.majority
+        let holders = self.status.dataHolders
+        // New voters cannot start if the hosts that they copy from were lost during the change.
+        let isChangeStuck = !holders.isEmpty && !holders.contains(where: \.isVoter)
+        let canRecover =
+            self.voters.count - unavailable.count < configuration.majority || isChangeStuck
+        let steps = RecoveryAdvice.steps(without: unavailable, self.status)
         return (
             "no quorum: this host cannot reach \(Self.list(unreachable))",
             "start or reconnect \(Self.list(unreachable)). Jobs then resume automatically."
-                + (canRecover ? " Only if the loss is permanent, \(stop)run \(recover)." : "")
+                + (canRecover ? " Only if the loss is permanent, \(stop)\(steps)." : "")
         )
     }
 

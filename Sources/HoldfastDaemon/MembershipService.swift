@@ -287,14 +287,21 @@ package final class MembershipService: MembershipBackend {
         toDestroying cluster: String, _ configuration: ClusterConfiguration
     ) -> APIFailure? {
         let others = self.view.hosts.filter { $0 != self.facts.host }.map(\.text)
-        guard cluster != configuration.name || !others.isEmpty else { return nil }
+        let status = self.view.vitals.status
+        // Without a quorum, this is the only way out for a host that has nothing to recover from.
+        let isStranded =
+            !status.quorum.isThere && self.view.vitals.hasListened
+            && !status.dataHolders.contains(where: \.canRecover)
+            && RecoveryAdvice.hint(status) != nil
+        guard cluster != configuration.name || !others.isEmpty && !isStranded else { return nil }
         return APIFailure(
             status: 409, what: "nothing is destroyed",
             why: cluster != configuration.name
                 ? "the cluster of this host is \(configuration.name)"
                 : "\(others.joined(separator: ", ")) \(others.count == 1 ? "belongs" : "belong") "
                     + "to it, too",
-            next: "'holdfast leave' takes out this host alone", exit: .configuration)
+            next: RecoveryAdvice.hint(status) ?? "'holdfast leave' takes out this host alone",
+            exit: .configuration)
     }
 
     /// Why the node would refuse, told before anything is stopped.
@@ -425,7 +432,12 @@ package final class MembershipService: MembershipBackend {
     }
 
     func failure(_ refusal: MembershipRefusal, _ what: String) -> APIFailure {
-        MembershipText.failure(refusal, what, in: self.clusterName, self.view.hosts)
+        var failure = MembershipText.failure(refusal, what, in: self.clusterName, self.view.hosts)
+        // Without a quorum, no host can join or be replaced.
+        if case .losesMajority = refusal, let hint = RecoveryAdvice.hint(self.view.vitals.status) {
+            failure.document.next = hint
+        }
+        return failure
     }
 
     /// Asks the node, and translates its refusals.
@@ -439,7 +451,8 @@ package final class MembershipService: MembershipBackend {
                 answer(.failure(self.failure(refusal, what)))
             case .membership(.noQuorum):
                 let quorum = self.view.vitals.status.quorum
-                answer(.failure(.noQuorum(what, have: quorum.have, of: quorum.of)))
+                let hint = RecoveryAdvice.hint(self.view.vitals.status)
+                answer(.failure(.noQuorum(what, have: quorum.have, of: quorum.of, next: hint)))
             case .membership(.unknown):
                 answer(
                     .failure(

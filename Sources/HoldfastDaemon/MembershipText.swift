@@ -107,22 +107,30 @@ enum MembershipText {
             return refused(
                 "the host that was asked has just started, and doesn't know yet who is up",
                 next: "try again in some seconds", .temporary)
-        case .isNotFirst(let host):
+        case .recoverOn(let host):
             return refused(
-                "of the hosts that are left \(host) does it, so that no two do",
-                next: "type it there", .temporary)
+                "only one host may recover the cluster, and \(host) comes first",
+                next: "run the same command on \(host)", .temporary)
+        case .reachesQuorum(let host):
+            return refused(
+                "\(host) still reaches a majority of the voters, so they are not lost",
+                next: "repair the network between this host and the voters", .temporary)
         case .balancing(let left):
             return refused(
                 "\(Self.count(left, "job")) of an earlier one are still to move",
                 next: "wait for that", .temporary)
-        case .hasNoVote(let host):
+        case .hasNoData(let others):
             return refused(
-                "\(host) has no vote, or has forgotten something", next: "ask a host that votes",
+                "this host has no copy of the data", next: Self.recover(on: others, cluster),
                 .temporary)
+        case .hasForgotten(let others):
+            return refused(
+                "the data directory of this host was rolled back",
+                next: Self.recover(on: others, cluster), .temporary)
         case .isSilent(let host):
             return refused(
-                "\(host) doesn't answer either", next: "name it as well, or bring it back",
-                .temporary)
+                "\(host) doesn't answer either, and it may have newer data",
+                next: "start or reconnect \(host), or add it to --lost", .temporary)
         case .hasMajority(let have, let total):
             return refused(
                 "\(have) of \(total) votes answer, which is a majority",
@@ -136,6 +144,12 @@ enum MembershipText {
             return refused(
                 "a change of the votes is under way", next: "try again in some seconds", .temporary)
         }
+    }
+
+    private static func recover(on hosts: [HostName], _ cluster: String) -> String {
+        guard !hosts.isEmpty else { return RecoveryAdvice.restoreSteps(for: cluster) }
+        return "run the same command on a host that has the data: "
+            + hosts.map(\.text).joined(separator: ", ")
     }
 
     static func count(_ number: Int, _ noun: String) -> String {

@@ -42,13 +42,25 @@ package final class RecoveryService: RecoveryBackend {
                     lastHeardAt: heard.map { Timestamp.text(time.before($0)) },
                     votes: self.view.configuration?.voter(host) != nil)
             }
-            answer(
-                .success(
-                    LossDocument(
-                        cluster: self.view.configuration?.name ?? "", lost: lost,
-                        left: self.view.hosts.filter { !hosts.contains($0) }.map(\.text),
-                        wait: self.wait.inSeconds)))
+            var document = LossDocument(
+                cluster: self.view.configuration?.name ?? "", lost: lost,
+                left: self.view.hosts.filter { !hosts.contains($0) }.map(\.text),
+                wait: self.wait.inSeconds)
+            document.source = self.source
+            answer(.success(document))
         }
+    }
+
+    /// The newest surviving data, unless a voter has it.
+    private var source: LossDocument.Source? {
+        guard let holder = self.view.vitals.status.dataHolders.first, !holder.isVoter else {
+            return nil
+        }
+        let mark = holder.mark
+        return LossDocument.Source(
+            host: holder.host.text,
+            kind: mark.isComplete ? .replica : mark.version > 0 ? .snapshot : .partial,
+            time: Timestamp.text(mark.time))
     }
 
     /// How long no job starts after a recovery.

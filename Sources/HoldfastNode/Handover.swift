@@ -47,6 +47,10 @@ struct Handover: Sendable {
         self.copyingEnds = outbox.deadline(after: span)
     }
 
+    func isCopyingAhead(_ outbox: Outbox) -> Bool {
+        self.succession != nil && !outbox.hasExpired(self.copyingEnds)
+    }
+
     /// Begins the last pass over the voters before, because the next version is known.
     mutating func finishCopying(for next: ClusterConfiguration) {
         self.succession?.finish(voterCount: next.before.count)
@@ -56,9 +60,7 @@ struct Handover: Sendable {
     mutating func endCopying() { self.succession = nil }
 
     /// Asks each voter that is not about to answer, and does so again after a while.
-    mutating func askSources(
-        _ configuration: ClusterConfiguration?, isRecovery: Bool, _ outbox: inout Outbox
-    ) {
+    mutating func askSources(_ configuration: ClusterConfiguration?, _ outbox: inout Outbox) {
         guard let configuration, let succession = self.succession else { return }
         if !succession.isFinal, outbox.hasExpired(self.copyingEnds) { return }
         outbox.setTimer(.succession, after: Self.questionInterval)
@@ -66,18 +68,14 @@ struct Handover: Sendable {
         let voters = configuration.voters + (succession.isFinal ? configuration.before : [])
         for host in Set(voters.map(\.host)).sorted()
         where host != self.host && !succession.isWaiting(for: host) {
-            self.ask(host, isRecovery: isRecovery, &outbox)
+            self.ask(host, &outbox)
         }
     }
 
-    mutating func ask(_ source: HostName, isRecovery: Bool, _ outbox: inout Outbox) {
+    mutating func ask(_ source: HostName, _ outbox: inout Outbox) {
         let number = outbox.nextNumber()
         guard let question = self.succession?.question(to: source, number: number) else { return }
-        guard isRecovery, case .fetch(let attempt, let life, let since, let last, _) = question
-        else { return outbox.send(question, to: source) }
-        outbox.send(
-            .fetch(attempt: attempt, life: life, since: since, after: last, isRecovery: true),
-            to: source)
+        outbox.send(question, to: source)
     }
 
     /// Takes a page that was asked for.
@@ -102,9 +100,9 @@ struct Handover: Sendable {
     }
 
     /// Asks a source for its next page: after a pause, as long as nothing waits for it.
-    mutating func askForMore(_ source: HostName, isRecovery: Bool, _ outbox: inout Outbox) {
+    mutating func askForMore(_ source: HostName, _ outbox: inout Outbox) {
         guard self.succession?.isFinal == false else {
-            return self.ask(source, isRecovery: isRecovery, &outbox)
+            return self.ask(source, &outbox)
         }
         outbox.setTimer(.copying(source), after: Self.copyingPause)
     }

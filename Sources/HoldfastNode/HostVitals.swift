@@ -16,6 +16,8 @@ package struct HostVitals: Sendable {
     package var hasSuccessors = false
     /// Hosts whose disk has forgotten something: their votes count no more (D4).
     package var forgetful: Set<HostName> = []
+    /// Whether this agent has run for long enough to know which hosts are reachable.
+    package var hasListened = false
     /// Whether this host has learned what is chosen since it started, or came to vote.
     package var knowsMost = true
     /// Why the cluster is not to go on without certain hosts, or to let one in; only where it was asked for.
@@ -49,6 +51,7 @@ extension Node {
             openSession: self.ownSession)
         vitals.hasSuccessors = self.hasSuccessors
         vitals.knowsMost = self.knowsMost
+        vitals.hasListened = self.hasListened
         vitals.forgetful = Set(
             self.votes.forgetful.filter { self.directory(of: $0.key) == $0.value }.keys)
         switch detail {

@@ -102,7 +102,8 @@ struct Membership: Sendable {
         for voter in leaving where members[voter.host] == nil {
             members[voter.host] = Member(
                 host: voter.host, acceptor: voter.acceptor, key: key(of: voter), address: "",
-                isLeaving: self.records[voter.host] != nil)
+                // After a restart no record is known, but the stored list has every member.
+                isLeaving: self.records[voter.host] != nil || !before.isEmpty)
         }
         for (host, member) in members {
             let known = before[host].flatMap { $0.acceptor == member.acceptor ? $0.address : nil }

@@ -69,11 +69,15 @@ package enum MembershipRefusal: Hashable, Sendable {
     case overtaken(ClusterConfiguration)
     /// This host doesn't know yet who is up; it does in some seconds.
     case hasJustStarted
-    /// Of the voters that are left, this one recovers the cluster, so that no two do.
-    case isNotFirst(HostName)
-    /// Only a voter with a complete memory can recover a cluster.
-    case hasNoVote(HostName)
-    /// A voter that wasn't named lost doesn't answer.
+    /// The recovery must run on this other host, so that no two hosts recover (R12).
+    case recoverOn(HostName)
+    /// This host has no rows to recover from; `others` have some, the newest first.
+    case hasNoData(others: [HostName])
+    /// This host's disk has lost writes (D4), so it cannot recover; `others` can.
+    case hasForgotten(others: [HostName])
+    /// This other host still reaches a majority of the voters.
+    case reachesQuorum(HostName)
+    /// A host that must take part in a recovery was not named as lost, and does not answer.
     case isSilent(HostName)
     /// A majority answers without the lost ones: nothing needs to be given up.
     case hasMajority(have: Int, of: Int)

@@ -208,6 +208,7 @@ extension Node {
         self.outbox.setTimer(.suspicion, after: interval)
         // Without a session there are no heartbeats of its own that would show it.
         if self.ownSession == nil { self.noteQuorum() }
+        self.surveyData()
         for host in self.hosts where host != self.settings.host {
             guard self.learner.sessions[host]?.record.isOpen == true,
                 let heard = self.voter.lastHeard(host)

@@ -250,11 +250,11 @@ extension Node {
     /// Has this many hosts vote, or exactly these.
     mutating func setSeats(_ seats: Int, _ hosts: [HostName], _ id: RequestID) {
         guard let configuration = self.configuration else { return }
-        guard self.votes.next == nil else { return self.refuse(id, .busy) }
         guard self.hasListened else { return self.refuse(id, .hasJustStarted) }
         guard self.quorum.isThere else {
             return self.outbox.add(.respond(id, .membership(.noQuorum)))
         }
+        guard self.votes.next == nil else { return self.refuse(id, .busy) }
         // Whoever could not take a seat some time ago may be well again.
         self.votes.forgive()
         let candidates = self.electoralCandidates

@@ -80,6 +80,12 @@ extension Node {
             switch envelope.message {
             case .rows where self.handover.succession != nil: return true
             case .recall where self.handover.succession != nil: return true
+            // R11: its rows may be the only ones left if the next voters are lost.
+            case .replica(.survey), .replica(.collected):
+                let seat = ClusterConfiguration.Voter(host: host, acceptor: envelope.acceptor)
+                if self.configuration?.before.contains(seat) == true, !self.quorum.isThere {
+                    return true
+                }
             default: break
             }
             self.outbox.send(.removed(since: since), to: host)
@@ -130,7 +136,8 @@ extension Node {
         case .inventory(let buckets, let known, let isAnswer):
             self.exchange(buckets, known, isAnswer: isAnswer, with: host)
         case .heartbeat(let heartbeat): self.receive(heartbeat, of: host)
-        case .heartbeatAcknowledged(let agentNumber, let sequence):
+        case .heartbeatAcknowledged(let agentNumber, let sequence, let replica):
+            self.announcedReplica = replica
             self.acknowledged(agentNumber, sequence, by: host)
         case .heartbeatRefused(let epoch): self.heartbeatRefused(epoch)
         case .probe(let sequence): self.outbox.send(.probeAnswered(sequence: sequence), to: host)
@@ -184,12 +191,12 @@ extension Node {
         case .breakLock(let key, let token): self.locks.end(key, &self.outbox) { $0 == token }
         case .copyAhead(let attempt): self.copyAhead(attempt, for: host)
         case .isAhead(let attempt, let isAhead): self.isAhead(attempt, isAhead, host)
-        case .fetch(let attempt, let life, let write, let last, let isRecovery):
-            self.answer(
-                attempt, life: life, since: write, after: last, isRecovery: isRecovery, to: host)
+        case .fetch(let attempt, let life, let write, let last):
+            self.answer(attempt, life: life, since: write, after: last, to: host)
         case .rows(let attempt, let life, let serving, let page):
             self.take(page, for: attempt, of: host, life: life, serving: serving)
         case .snapshot(let message): self.receive(message, from: host)
+        case .replica(let message): self.receive(message, from: host)
         case .wentOn(let version, let base): self.wentOn(to: version, base, host)
         case .removed(let since): self.wasRemoved(since)
         case .forget(let registers):

@@ -5,7 +5,7 @@ import HoldfastSessions
 
 /// The way on after a majority was lost for good (R1 to R3).
 ///
-/// One voter goes on alone with what is left, as a new cluster that names the old one. It waits until
+/// One host goes on alone with what is left, as a new cluster that names the old one. It waits until
 /// every lease has ended that the lost voters may have given; then it grows as any cluster does.
 extension Node {
     /// Ballots, and so tokens, go on by so much higher: the lost voters may have counted on.
@@ -17,56 +17,27 @@ extension Node {
         if let refusal = self.objection(toRecoveryWithout: lost, configuration) {
             return self.refuse(id, refusal)
         }
-        let survivors = configuration.voters.map(\.host).filter {
-            $0 != self.settings.host && !lost.contains($0)
-        }
+        guard !self.rescue.isCollecting else { return self.refuse(id, .busy) }
         let seats = self.membership.members.filter { lost.contains($0.host) }.map {
             ClusterConfiguration.Voter(host: $0.host, acceptor: $0.acceptor)
         }
-        let timeout = self.settings.requestTimeout
-        self.rescue.begin(without: seats, beside: survivors, id, within: timeout, &self.outbox)
-        self.handover.beginCopying(of: configuration.version, isSource: true)
-        self.handover.copyAhead(for: timeout, self.outbox)
-        self.askSources()
-        self.considerRecovery()
-    }
-
-    /// Why the cluster is not to go on without these hosts (R1).
-    func objection(
-        toRecoveryWithout lost: [HostName], _ configuration: ClusterConfiguration
-    ) -> MembershipRefusal? {
-        if let unknown = lost.first(where: { !self.hosts.contains($0) }) {
-            return .unknownHost(unknown)
-        }
-        if case .amnesic = self.diskMemory.readiness { return .hasNoVote(self.settings.host) }
-        guard self.hasVote, self.acceptor.serving.version == configuration.version,
-            !lost.contains(self.settings.host)
-        else { return .hasNoVote(self.settings.host) }
-        guard self.hasListened else { return .hasJustStarted }
-        // mutant r1LostAreSilent: false
-        if let alive = lost.first(where: self.isHeard) { return .isAlive(alive) }
-        let others = configuration.voters.map(\.host).filter {
-            $0 != self.settings.host && !lost.contains($0)
-        }
-        if let silent = others.first(where: { !self.isHeard($0) }) { return .isSilent(silent) }
-        // Two that go on alone would be two clusters.
-        if let first = others.min(), first < self.settings.host { return .isNotFirst(first) }
-        guard others.count + 1 < configuration.majority else {
-            return .hasMajority(have: others.count + 1, of: configuration.voters.count)
-        }
-        return nil
+        self.rescue.begin(
+            without: seats, beside: self.survivors(without: lost, configuration), id,
+            within: self.settings.requestTimeout, &self.outbox)
+        self.goOnRecovering()
     }
 
     /// Goes on alone once the rows of all that are left are here.
     mutating func considerRecovery() {
-        guard let recovery = self.rescue.recovery, let configuration = self.configuration,
-            let voter = configuration.voter(self.settings.host)
-        else { return }
-        guard !self.outbox.hasExpired(recovery.expires) else {
-            let missing = recovery.survivors.first ?? self.settings.host
+        guard let recovery = self.rescue.recovery, let configuration = self.configuration else {
+            return
+        }
+        // mutant r1RowsOfAll: HostName?.none
+        let missing = recovery.requests.keys.min()
+        if let missing {
+            guard self.outbox.hasExpired(recovery.expires) else { return }
             return self.rescue.giveUp(.isSilent(missing), &self.outbox)
         }
-        guard let rows = self.handover.succession?.rows(ofAll: recovery.survivors) else { return }
         // One of the lost may have come back meanwhile.
         let lost = recovery.lost.map(\.host)
         if let refusal = self.objection(toRecoveryWithout: lost, configuration) {
@@ -75,9 +46,10 @@ extension Node {
         self.rescue.didCollect(&self.outbox)
         self.handover.endCopying()
         let next = configuration.recovered(
-            by: voter, without: recovery.lost, nonce: self.outbox.randomness.nextIdentifier())
+            by: self.ownSeat, without: recovery.lost, nonce: self.outbox.randomness.nextIdentifier()
+        )
         // One transaction: what was copied is no vote of the old cluster.
-        let copied = self.acceptor.copy(rows)?.writes ?? []
+        let copied = self.adopt(recovery.rows)
         let number = self.acceptor.nextWrite()
         self.outbox.forgetReplies()
         self.membership.adopt(next, onceWritten: number)
@@ -86,7 +58,9 @@ extension Node {
     }
 
     mutating func goOnRecovering() {
-        if self.rescue.isCollecting { self.considerRecovery() } else { self.endWait() }
+        guard self.rescue.isCollecting else { return self.endWait() }
+        self.rescue.requestRows(&self.outbox)
+        self.considerRecovery()
     }
 
     // MARK: Waiting (R2)

@@ -140,7 +140,8 @@ extension Node {
         case .acknowledged:
             self.outbox.send(
                 .heartbeatAcknowledged(
-                    agentNumber: heartbeat.agentNumber, sequence: heartbeat.sequence), to: host)
+                    agentNumber: heartbeat.agentNumber, sequence: heartbeat.sequence,
+                    replica: self.replicaHost), to: host)
             self.scheduleVoterCheck()
         case .stale: break
         case .refused: self.outbox.send(.heartbeatRefused(epoch: heartbeat.epoch), to: host)

@@ -88,6 +88,10 @@ package struct NodeStatus: Hashable, Sendable {
     package var configuration: ClusterConfiguration?
     /// When this host was removed, by the cluster's time, as far as it was told.
     package var removed: WallTime?
+    /// The host with an up-to-date replica while only one host votes (R10).
+    package var replica: HostName?
+    /// The reachable hosts that have rows, the newest data first; empty while there is a quorum.
+    package var dataHolders: [DataHolder] = []
 
     package init(
         session: Session, vote: Vote = .voting, quorum: Quorum, lostFor: Duration? = nil,
@@ -152,6 +156,8 @@ extension Node {
             runCount: self.runs.liveCount, endedCount: self.runs.ended.count,
             configuration: self.configuration)
         status.removed = self.entrance.removed
+        status.replica = self.replicaHost
+        if !quorum.isThere { status.dataHolders = self.dataHolders }
         return status
     }
 

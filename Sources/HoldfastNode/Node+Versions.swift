@@ -80,8 +80,9 @@ extension Node {
         // R5: their readers may speak under the next version already, and would not be heard.
         self.snapshots.endAll(onlyFresh: true, &self.outbox)
         self.membership.adopt(next, onceWritten: number)
-        // mutant m4SealIsKept: self.write([], number: number)
-        self.write([.configuration(next.bytes)], number: number)
+        let mark = self.isVoter(of: next.voters) ? [] : self.markFormerVotes()
+        // mutant m4SealIsKept: self.write(mark, number: number)
+        self.write(mark + [.configuration(next.bytes)], number: number)
     }
 
     /// The next configuration is on disk.
@@ -97,6 +98,8 @@ extension Node {
         self.expiryPolls = Polls()
         self.stock.abandon()
         self.rescue.giveUp(.overtaken(configuration), &self.outbox)
+        self.rescue.forgetReports()
+        self.reconfigureReplica()
         self.session.goOn(with: configuration)
         self.diskMemory.beginAnew(&self.outbox)
         self.listMembers()
@@ -155,6 +158,8 @@ extension Node {
             && configuration.isSource(self.ownSeat, serving: version)
         self.handover.beginCopying(of: version, isSource: isSource)
         guard !isSource else { return }
+        // R10: updates of a replica could overwrite newer rows of this copy.
+        self.replica = nil
         // mutant m5OldRowsGo: ()
         self.copy(.beginsAnew([]))
     }
@@ -192,22 +197,20 @@ extension Node {
     }
 
     mutating func askSources() {
-        self.handover.askSources(
-            self.configuration, isRecovery: self.rescue.isCollecting, &self.outbox)
+        self.handover.askSources(self.configuration, &self.outbox)
     }
 
     /// Hands out what this acceptor holds.
     mutating func answer(
         _ attempt: UInt64, life: UInt64, since write: UInt64, after last: RegisterID?,
-        isRecovery: Bool, to host: HostName
+        to host: HostName
     ) {
         guard let configuration = self.configuration else { return }
         let serving = self.acceptor.serving.version
         // M10: who may have forgotten something hands out nothing; nor does who never voted under
         // the version before.
-        // R1: without a majority nobody can ask what the others have seen.
         // mutant m10ForgetfulIsNoSource: true
-        guard self.diskMemory.mayVote || isRecovery && !self.diskMemory.hasForgotten,
+        guard self.diskMemory.mayVote,
             !self.handover.isGoingOn, !self.membership.isSealing,
             configuration.isSource(self.ownSeat, serving: serving)
         else { return }
@@ -246,10 +249,14 @@ extension Node {
                 beside: self.acceptor)
         else { return }
         if self.handover.succession?.isSource == false { self.copy(copying) }
+        if self.acceptor.hasStaleRows, self.handover.succession?.isSource == false,
+            self.handover.succession?.hasFullCopy == true
+        {
+            self.dropStaleRows(DataMark(version: serving, floor: page.ceiling, time: self.wall))
+        }
         self.considerGoingOn()
-        self.considerRecovery()
         guard page.last != nil || copying == .beginsAnew([]) else { return }
-        self.handover.askForMore(host, isRecovery: self.rescue.isCollecting, &self.outbox)
+        self.handover.askForMore(host, &self.outbox)
     }
 
     private mutating func copy(_ copying: Succession.Copying) {
@@ -258,9 +265,20 @@ extension Node {
             guard let (writes, number) = self.acceptor.copy(rows) else { return }
             self.write(writes, number: number)
         case .beginsAnew(let rows):
-            if let (writes, number) = self.acceptor.clear() { self.write(writes, number: number) }
+            // mutant r10OldRowsStay: self.acceptor.clear()?.writes ?? self.acceptor.markRowsStale()
+            let writes = self.markFormerVotes() + self.acceptor.markRowsStale()
+            self.write(writes, number: self.acceptor.newestWrite)
             self.copy(.takes(rows))
         }
+    }
+
+    /// Drops the rows that this host had before the copy, now that the copy replaces them (R10).
+    private mutating func dropStaleRows(_ mark: DataMark) {
+        // A replica's mark of the same version says more, and is still true.
+        let kept = self.dataMark.flatMap { $0.version == mark.version && $0.isComplete ? $0 : nil }
+        self.dataMark = kept ?? mark
+        let writes = self.acceptor.dropStaleRows() + [.dataMark(kept ?? mark)]
+        self.write(writes, number: self.acceptor.newestWrite)
     }
 
     // MARK: Going on
@@ -344,6 +362,7 @@ extension Node {
         self.takeStock(pause: Self.stockPause * (self.sweeping.isUnfinished ? 25 : 1))
         self.checkVoters()
         self.removeLostHosts()
+        self.considerReplica()
     }
 
     private var goneOn: PeerMessage {

@@ -17,6 +17,7 @@ extension Node {
     mutating func considerVotes() {
         self.outbox.setTimer(.votes, after: Self.interval)
         self.observeDownVoters()
+        self.considerReplica()
         if let next = self.votes.next, self.hasSuccessors,
             next.version <= self.configuration?.version ?? 0
         {
@@ -69,10 +70,10 @@ extension Node {
     /// Changes the replacement delay of the whole cluster (M13); `nil` turns replacement off.
     mutating func setReplacementDelay(_ delay: Duration?, _ id: RequestID) {
         guard let configuration = self.configuration else { return }
-        guard self.votes.next == nil else { return self.refuse(id, .busy) }
         guard self.quorum.isThere else {
             return self.outbox.add(.respond(id, .membership(.noQuorum)))
         }
+        guard self.votes.next == nil else { return self.refuse(id, .busy) }
         guard delay != configuration.replacementDelay else {
             return self.outbox.add(.respond(id, .membership(.done(configuration))))
         }

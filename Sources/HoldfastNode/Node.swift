@@ -58,6 +58,10 @@ package struct Node: Sendable {
         case voteChange
         case sweep
         case recovery
+        /// The replica repeats its poll.
+        case replicaPoll
+        /// The only voter answers the poll of its replica.
+        case replicaUpdate
         case backup(UInt64)
         case snapshot(UInt64)
         /// The next end of a drain.
@@ -118,6 +122,13 @@ package struct Node: Sendable {
     var sweeping = Sweeping()
     /// The way on after too many hosts were lost.
     var rescue = Rescue()
+    /// Set while this host keeps the replica of the only voter.
+    var replica: Replica?
+    var replicaFeed = ReplicaFeed()
+    /// The replica that the only voter named in its last heartbeat acknowledgement.
+    var announcedReplica: HostName?
+    /// How recent the rows are, unless this host votes with them.
+    var dataMark: DataMark?
     var drains: Drains
     /// Services that go to other hosts.
     var balancing: Balancing?
@@ -149,6 +160,7 @@ package struct Node: Sendable {
             self.copy = .known
         }
         self.acceptor = Acceptor(restoring: durable)
+        self.dataMark = durable.dataMark
         self.learner = Learner()
         self.proposals = Proposals(settings: settings)
         self.reads = QuorumReads()
@@ -291,12 +303,13 @@ package struct Node: Sendable {
         case .subscription: self.subscribeAgain()
         case .repair: self.repair()
         case .succession: self.askSources()
-        case .copying(let host):
-            self.handover.ask(host, isRecovery: self.rescue.isCollecting, &self.outbox)
+        case .copying(let host): self.handover.ask(host, &self.outbox)
         case .votes: self.considerVotes()
         case .voteChange: self.pushVoteChange()
         case .sweep: self.dropSwept()
         case .recovery: self.goOnRecovering()
+        case .replicaPoll: self.pollVoter()
+        case .replicaUpdate: self.updateReplica()
         case .backup(let id): self.backups.goOn(id, self.configuration, &self.outbox)
         case .snapshot(let number): self.snapshots.end(number, &self.outbox)
         case .drain: self.noteDrains()
@@ -326,6 +339,7 @@ package struct Node: Sendable {
     /// Asks for a batch to be written; `number` is the operation that the disk then holds.
     mutating func write(_ writes: [DurableWrite], number: UInt64) {
         self.journal.note(writes, number: number)
+        self.wakeReplica()
         let notes = self.diskMemory.notes(
             beside: number, of: self.configuration?.voters ?? [], at: self.now.moment)
         self.outbox.add(.write(writes + notes, number: number))
@@ -349,6 +363,7 @@ package struct Node: Sendable {
             if wasFormed { self.didSeal() } else { self.didForm() }
         }
         self.outbox.releaseReplies(through: number)
+        self.replicaDidWrite(through: number)
     }
 
     /// Stops this host: of two values at one ballot, one was never allowed to be proposed (P13).

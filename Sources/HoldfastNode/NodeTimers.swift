@@ -46,7 +46,7 @@ extension Node.TimerName {
             .tick,
             .tickTimeout, .clock, .clockAnswers, .zones, .digest, .rescan, .reconcileAll, .entry,
             .votes, .voteChange, .copying, .drain, .balance, .sweep, .recovery, .backup,
-            .listing,
+            .listing, .replicaPoll, .replicaUpdate,
             .ownListing, .tour, .repair, .subscription,
             .stocktaking:
             false

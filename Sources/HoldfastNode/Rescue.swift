@@ -4,27 +4,79 @@ import HoldfastPaxos
 /// The way on after a majority was lost: first the rows of those that are left (R1), then the wait
 /// for every lease that the lost ones may have given (R2).
 struct Rescue: Sendable {
-    /// A recovery that waits for the rows of the other voters that are left.
+    /// A recovery that waits for the rows of the other surviving hosts.
     struct Recovery: Sendable {
         let lost: [ClusterConfiguration.Voter]
-        let survivors: [HostName]
         let request: RequestID
-        let expires: Int64
+        /// The open request to each host whose last page has not arrived.
+        var requests: [HostName: (attempt: UInt64, after: RegisterID?)] = [:]
+        /// The mark that came with each host's first page.
+        var marks: [HostName: DataMark] = [:]
+        var rows = SurvivingRows()
+        /// The recovery fails if no page arrives until then, on the monotonic clock.
+        var expires: Int64
     }
 
+    /// How often a request for a page is repeated.
+    private static let retryInterval = Duration.milliseconds(250)
+
     private(set) var recovery: Recovery?
+    private var reports: [HostName: (report: DataReport, received: Moment)] = [:]
     /// Since when this voter waits for the leases of lost ones to end.
     private(set) var began: Moment?
 
     var isCollecting: Bool { self.recovery != nil }
 
+    mutating func note(_ report: DataReport, of host: HostName, at now: Moment) {
+        self.reports[host] = (report, now)
+    }
+
+    /// The report of a host, unless it is older than `limit`.
+    func report(of host: HostName, within limit: Duration, at now: Moment) -> DataReport? {
+        self.reports[host].flatMap {
+            now.voterElapsed(since: $0.received) < limit ? $0.report : nil
+        }
+    }
+
+    /// Discards all reports, because they refer to the previous configuration.
+    mutating func forgetReports() { self.reports = [:] }
+
     mutating func begin(
         without lost: [ClusterConfiguration.Voter], beside survivors: [HostName], _ id: RequestID,
         within timeout: Duration, _ outbox: inout Outbox
     ) {
-        self.recovery = Recovery(
-            lost: lost, survivors: survivors, request: id, expires: outbox.deadline(after: timeout))
-        outbox.setTimer(.recovery, after: timeout)
+        var recovery = Recovery(lost: lost, request: id, expires: outbox.deadline(after: timeout))
+        for host in survivors { recovery.requests[host] = (outbox.nextNumber(), nil) }
+        self.recovery = recovery
+    }
+
+    /// Sends all open requests, and schedules their repetition.
+    func requestRows(_ outbox: inout Outbox) {
+        guard let requests = self.recovery?.requests else { return }
+        for (host, request) in requests.sorted(by: { $0.key < $1.key }) {
+            outbox.send(
+                .replica(.collect(attempt: request.attempt, after: request.after)), to: host)
+        }
+        outbox.setTimer(.recovery, after: Self.retryInterval)
+    }
+
+    /// Adds a page of a surviving host, and requests its next one.
+    mutating func add(
+        _ page: RowsPage, mark: DataMark?, for attempt: UInt64, of host: HostName,
+        timeout: Duration, _ outbox: inout Outbox
+    ) {
+        guard let request = self.recovery?.requests[host], request.attempt == attempt else {
+            return
+        }
+        if request.after == nil { self.recovery?.marks[host] = mark }
+        let first = self.recovery?.marks[host]
+        self.recovery?.rows.add(page.rows, mark: first, ceiling: page.ceiling)
+        self.recovery?.expires = outbox.deadline(after: timeout)
+        self.recovery?.requests[host] = nil
+        guard let last = page.last else { return }
+        let next = outbox.nextNumber()
+        self.recovery?.requests[host] = (next, last)
+        outbox.send(.replica(.collect(attempt: next, after: last)), to: host)
     }
 
     /// All rows are here.

@@ -247,12 +247,8 @@ package struct Succession: Hashable, Sendable {
         }
     }
 
-    /// What all of these hold beside this host, once each has sent everything (R1).
-    func rows(ofAll hosts: [HostName]) -> [Row]? {
-        // mutant r1RowsOfAll: true
-        guard hosts.allSatisfy({ self.sources[$0]?.lastCount != nil }) else { return nil }
-        return self.rows.map { Row(register: $0.key, accepted: $0.value) }
-    }
+    /// Whether a source has sent all its rows at least once.
+    var hasFullCopy: Bool { self.sources.values.contains { $0.lastCount != nil } }
 
     /// Whether little is missing of what a majority holds (M11).
     package func isAhead(of voters: [ClusterConfiguration.Voter]) -> Bool {

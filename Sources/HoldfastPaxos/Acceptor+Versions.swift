@@ -89,12 +89,81 @@ extension Acceptor {
     ///
     /// - Returns: What to write, and its number; `nil` if nothing is new.
     package mutating func copy(_ rows: [Row]) -> (writes: [DurableWrite], number: UInt64)? {
-        let newer = rows.filter { row in
-            self.acceptedBallot(of: row.register).map { $0 < row.accepted.ballot } ?? true
+        var newer: [Row] = []
+        for row in rows {
+            let slot = self.slots[row.register] ?? Slot()
+            let isStale = self.staleThrough.map { slot.write <= $0 } ?? false
+            if isStale, slot.accepted?.ballot == row.accepted.ballot {
+                // The row is current after all, and it is on disk already.
+                self.slots[row.register]?.write = self.newestWrite
+            } else if isStale || slot.accepted.map({ $0.ballot < row.accepted.ballot }) ?? true {
+                newer.append(row)
+            }
         }
         guard !newer.isEmpty else { return nil }
         self.newestWrite += 1
         return (self.take(newer), self.newestWrite)
+    }
+
+    /// Marks all rows as stale, before this host copies the rows of the voters (M5, R10).
+    ///
+    /// `copy` treats a stale row as absent. The rows stay on disk until `dropStaleRows`, so that a
+    /// recovery can use them if the voters are lost during the copy.
+    ///
+    /// - Returns: The writes for the batch with the number `newestWrite`.
+    package mutating func markRowsStale() -> [DurableWrite] {
+        self.staleThrough = self.newestWrite
+        self.newestWrite += 1
+        self.serving = Serving(version: 0, base: 0)
+        return [.serving(self.serving)]
+    }
+
+    /// Whether `markRowsStale` was called, and `dropStaleRows` has not followed yet.
+    package var hasStaleRows: Bool { self.staleThrough != nil }
+
+    /// Drops the rows that `copy` has neither confirmed nor replaced.
+    ///
+    /// - Returns: The writes for the batch with the number `newestWrite`.
+    package mutating func dropStaleRows() -> [DurableWrite] {
+        let limit = self.staleThrough
+        let stale = self.slots.filter { slot in limit.map { slot.value.write <= $0 } ?? false }
+        return self.mirror([], dropping: stale.map(\.key), ceiling: 0)
+    }
+
+    /// Overwrites and drops rows regardless of their ballots, for a replica or a recovery (R10, R11).
+    ///
+    /// The rows no longer count as this acceptor's votes. The ceiling is raised to `ceiling`.
+    ///
+    /// - Returns: The writes for the batch with the number `newestWrite`.
+    package mutating func mirror(
+        _ rows: [Row], dropping dropped: [RegisterID], ceiling: UInt64
+    ) -> [DurableWrite] {
+        self.staleThrough = nil
+        self.newestWrite += 1
+        var writes: [DurableWrite] = []
+        if self.serving.version > 0 {
+            self.serving = Serving(version: 0, base: 0)
+            writes.append(.serving(self.serving))
+        }
+        for register in dropped where self.slots[register] != nil {
+            self.slots[register] = nil
+            writes.append(.dropped(register))
+        }
+        writes += self.take(rows)
+        guard ceiling > self.ceiling else { return writes }
+        self.raise(to: ceiling)
+        return writes + [.ceiling(ceiling)]
+    }
+
+    /// The registers that have a row, after `first` and up to `last`; `nil` leaves that end open.
+    package func registers(after first: RegisterID?, through last: RegisterID?) -> [RegisterID] {
+        var found: [RegisterID] = []
+        self.slots.walk(after: first) { register, slot in
+            if let last, register > last { return false }
+            if slot.accepted != nil { found.append(register) }
+            return true
+        }
+        return found
     }
 
     /// Forgets all rows; only an acceptor that doesn't vote may.

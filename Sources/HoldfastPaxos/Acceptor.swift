@@ -51,6 +51,8 @@ package struct Acceptor: Hashable, Sendable {
     var greatestAccepted: UInt64
     /// The configuration under which this acceptor votes.
     package internal(set) var serving: Serving
+    /// Rows whose last write is not above this number are stale; `nil`: no row is (R10).
+    var staleThrough: UInt64?
     private var durableCeiling: UInt64
     private var ceilingWrite: UInt64 = 0
     /// The number of the newest write asked for: numbers go on where the disk's left off (D4).

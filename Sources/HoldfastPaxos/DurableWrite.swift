@@ -12,6 +12,8 @@ package enum DurableWrite: Hashable, Sendable {
     case members([UInt8])
     /// Under which version this acceptor votes (M5); replaces what was there.
     case serving(Serving)
+    /// How recent the rows of a host without a vote are (R11); replaces the previous mark.
+    case dataMark(DataMark)
     /// A register is forgotten, as if it had never been written.
     case dropped(RegisterID)
     /// All registers are forgotten.
@@ -49,6 +51,7 @@ package struct DurableState: Hashable, Sendable {
     package var members: [UInt8]?
     /// `nil`: it never voted; or it votes under the first configuration, whose voters need no rows.
     package var serving: Serving?
+    package var dataMark: DataMark?
     package var ceiling: UInt64
     package var registers: [RegisterID: Accepted]
     /// Rises with every batch of writes, and stands in the same transaction: a disk that holds a
@@ -95,6 +98,7 @@ package struct DurableState: Hashable, Sendable {
         case .configuration(let bytes): self.configuration = bytes
         case .members(let bytes): self.members = bytes
         case .serving(let serving): self.serving = serving
+        case .dataMark(let mark): self.dataMark = mark
         case .dropped(let register): self.registers[register] = nil
         case .cleared: self.registers = [:]
         case .heard(let acceptor, let operation):

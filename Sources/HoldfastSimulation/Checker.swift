@@ -318,6 +318,10 @@ struct Checker: Sendable {
             self.checkReply(other, attempt, accepted, speaker, isPromise: false)
         case .ballots(_, let ballots, _):
             for known in ballots { self.checkShown(known.register, known.ballot, speaker) }
+        case .replica(.update(let update)):
+            for row in update.rows + (update.scan?.rows ?? []) {
+                self.checkShown(row.register, row.accepted.ballot, speaker)
+            }
         case .accepted(let attempt): self.checkAcceptance(other, attempt, speaker)
         case .chosen(let register, let accepted):
             self.checkCalledChosen(register, accepted.ballot, speaker)
@@ -333,7 +337,7 @@ struct Checker: Sendable {
             // A new guard begins its numbers again, so two epochs may have this one: the higher one
             // is safe.
             self.beats[name] = max(self.beats[name] ?? 0, beat.epoch)
-        case .heartbeatAcknowledged(let agentNumber, let sequence):
+        case .heartbeatAcknowledged(let agentNumber, let sequence, _):
             self.checkAcknowledgement(
                 Beat(host: self.names[other], agentNumber: agentNumber, sequence: sequence), speaker
             )
@@ -344,7 +348,7 @@ struct Checker: Sendable {
             .relay,
             .recall, .recalled, .clock, .configuration, .copyAhead, .isAhead, .fetch, .rows,
             .wentOn,
-            .removed, .forget, .snapshot:
+            .removed, .forget, .snapshot, .replica:
             break
         }
     }

@@ -142,7 +142,7 @@ extension PeerMessage {
             "inventory of \(known.count)\(isAnswer ? ", an answer" : "")"
         case .heartbeat(let beat):
             "heartbeat \(beat.epoch) \(beat.agentNumber).\(beat.sequence)"
-        case .heartbeatAcknowledged(let agent, let sequence): "heard \(agent).\(sequence)"
+        case .heartbeatAcknowledged(let agent, let sequence, _): "heard \(agent).\(sequence)"
         case .heartbeatRefused(let epoch): "refused heartbeat \(epoch)"
         case .probe(let sequence): "probe \(sequence)"
         case .probeAnswered(let sequence): "probe answered \(sequence)"
@@ -176,7 +176,7 @@ extension PeerMessage {
         case .configuration(let configuration): "configuration \(configuration.version)"
         case .copyAhead(let attempt): "copy ahead \(attempt)"
         case .isAhead(let attempt, let isAhead): "\(isAhead ? "" : "not ")ahead \(attempt)"
-        case .fetch(let attempt, _, let since, let last, _):
+        case .fetch(let attempt, _, let since, let last):
             "fetch \(attempt) since \(since) after \(last?.description ?? "none")"
         case .rows(let attempt, _, let serving, let page):
             "\(page.rows.count) rows \(attempt) of version \(serving)"
@@ -184,6 +184,12 @@ extension PeerMessage {
         case .wentOn(let version, let base): "went on to \(version) above \(base)"
         case .removed: "removed"
         case .forget(let registers): "forget \(registers.count) registers"
+        case .replica(.update(let update)):
+            "replica update \(update.attempt): \(update.rows.count) rows"
+                + (update.scan.map { ", \($0.rows.count) scanned" } ?? "")
+        case .replica(.collected(let attempt, _, let page)):
+            "\(page.rows.count) rows collected \(attempt)"
+        case .replica(let message): "replica: \(message)"
         case .relay: "relay"
         case .snapshot(let message): "snapshot: \(message)"
         case .recall(let attempt): "recall \(attempt)"

@@ -124,6 +124,7 @@ package final class AcceptorStore {
                 operation: facts.operation)
             state.members = facts.members
             state.serving = facts.serving
+            state.dataMark = facts.dataMark
             state.heard = try Peers.load(from: self.database)
             state.amnesia = facts.amnesia
             state.unvoted = facts.unvoted
@@ -166,6 +167,8 @@ package final class AcceptorStore {
                     try Facts.save(.members, bytes, with: self.saveFact)
                 case .serving(let serving):
                     try Facts.save(.serving, serving.bytes, with: self.saveFact)
+                case .dataMark(let mark):
+                    try Facts.save(.dataMark, mark.bytes, with: self.saveFact)
                 case .dropped(let register):
                     try self.dropRegister.bind(1, register.bucket)
                     try self.dropRegister.bind(2, register.key)

@@ -7,6 +7,7 @@ struct Facts {
     enum Name: String {
         case acceptor, host, file, ceiling, configuration, operation, amnesia, unvoted, machine
         case copy, serving, members
+        case dataMark = "data_mark"
     }
 
     var acceptor: AcceptorID
@@ -16,6 +17,7 @@ struct Facts {
     var configuration: [UInt8]?
     var members: [UInt8]?
     var serving: Serving?
+    var dataMark: DataMark?
     var operation: UInt64
     var amnesia: Amnesia?
     var unvoted: Unvoted?
@@ -69,6 +71,12 @@ struct Facts {
                 throw .damaged(path: database.path, detail: "its vote cannot be read")
             }
             self.serving = serving
+        }
+        if let bytes = values[Name.dataMark.rawValue] {
+            guard let mark = try? DataMark(bytes: bytes) else {
+                throw .damaged(path: database.path, detail: "its data mark cannot be read")
+            }
+            self.dataMark = mark
         }
         if let bytes = values[Name.amnesia.rawValue] {
             guard let amnesia = Amnesia(bytes: bytes) else {

@@ -16,22 +16,11 @@ extension Cluster {
         cluster.start()
         try cluster.change(.found(name: "prod"), at: names[0])
         for host in names.dropFirst() {
-            try cluster.admit(host, at: names[0])
+            cluster.join(host, through: names[0])
             cluster.run(for: .milliseconds(500))
         }
         cluster.run(for: .seconds(7))
         return cluster
-    }
-
-    mutating func admit(_ host: HostName, at member: HostName) throws {
-        let acceptor = try #require(self.hosts[host]?.disk.acceptor)
-        let admission = Admission(host: host, acceptor: acceptor, address: "\(host):1")
-        let answer = self.answer(.admit(admission), at: member)
-        guard case .membership(.welcome(let welcome)) = answer else {
-            Issue.record("\(host) was not admitted: \(String(describing: answer))")
-            return
-        }
-        try self.change(.enter(welcome), at: host)
     }
 
     /// Requests a membership change and requires that it succeeds.
@@ -51,7 +40,9 @@ extension Cluster {
     /// Stores `value` under `name`, or deletes the entry if `value` is `nil`.
     mutating func set(_ name: String, to value: String?, at host: HostName) {
         let change: RequestedEntryChange =
-            value.map { .put(EntryPut(value: Array($0.utf8), condition: .any, at: self.moment.wall)) }
+            value.map {
+                .put(EntryPut(value: Array($0.utf8), condition: .any, at: self.moment.wall))
+            }
             ?? .delete(EntryDeletion(at: self.moment.wall))
         let answer = self.answer(
             .changeEntry(EntryID(key: key(name)), change, within: nil), at: host)

@@ -28,7 +28,7 @@ struct SuccessionTests {
         mutating func ask(_ host: HostName) -> (attempt: UInt64, since: UInt64)? {
             self.number += 1
             let question = self.succession.question(to: host, number: self.number)
-            guard case .fetch(let attempt, _, let since, _, _) = question else { return nil }
+            guard case .fetch(let attempt, _, let since, _) = question else { return nil }
             return (attempt, since)
         }
 

@@ -7,7 +7,11 @@ import Testing
 
 @Suite("Automatic replacement of voters (M13, M14)")
 struct VoterReplacementTests {
-    private let (a, b, c, d, e) = (name("a"), name("b"), name("c"), name("d"), name("e"))
+    private let a = name("a")
+    private let b = name("b")
+    private let c = name("c")
+    private let d = name("d")
+    private let e = name("e")
 
     /// Hosts with one-letter names and a replacement delay of 10 s.
     private func cluster(_ names: String) throws -> Cluster {

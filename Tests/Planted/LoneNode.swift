@@ -120,7 +120,7 @@ struct LoneNode {
         _ rows: [Row] = [], from host: Int, serving: UInt64? = nil, seen: UInt64 = 0
     ) {
         let attempt = self.last(to: host) {
-            if case .fetch(let attempt, _, _, _, _) = $0 { attempt } else { nil }
+            if case .fetch(let attempt, _, _, _) = $0 { attempt } else { nil }
         }
         self.hear(
             .rows(

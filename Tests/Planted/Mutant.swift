@@ -187,6 +187,8 @@ package enum Mutant: UInt8, Hashable, Sendable, CaseIterable {
     case m11CopiedAhead
     /// The rows of the version before may be forgotten as soon as one voter has gone on.
     case m11KeptForMajority
+    /// A next voter reports that it is ready although its disk does not write.
+    case m14DiskIsTested
 
     /// An empty record is swept at a ballot at which it is not known to be chosen.
     case x1ChosenAtThatBallot
@@ -219,6 +221,16 @@ package enum Mutant: UInt8, Hashable, Sendable, CaseIterable {
     case r5NoLateSource
     /// A voter that has not taken over the rows of those before gives a snapshot.
     case r5OnlyWhoVotes
+    /// A replica keeps rows that the voter no longer has.
+    case r10ScanDropsRows
+    /// A host clears its rows before it has copied those of the voters.
+    case r10OldRowsStay
+    /// A recovery takes old rows of registers that were deleted and collected since.
+    case r11OldRowsStayOut
+    /// A host without a vote recovers without an answer from the other members.
+    case r12AllMembersAnswer
+    /// A host that is recovering sends its rows to another one that is recovering.
+    case r12OneAtATime
 
     /// Messages name the operation that was asked for last, durable or not.
     case d4DurableOperation

@@ -8,7 +8,7 @@ import HoldfastSimulation
 /// Mistakes on the way on after a majority was lost (R1 to R3, R5, C11).
 extension PlantedBug {
     static var aboutRecoveries: [PlantedBug] {
-        Self.inRecovering + Self.afterRecovery + Self.inBackups
+        Self.inRecovering + Self.aboutReplicas + Self.afterRecovery + Self.inBackups
     }
 
     // MARK: The voter that is left
@@ -21,7 +21,7 @@ extension PlantedBug {
             },
             Self.core(.r1RowsOfAll, "what another survivor has is not lost", .linearizable) {
                 var host = Self.recovering(of: [0, 1, 2, 3, 4], without: [2, 3, 4], hearing: 1)
-                host.fetch([LoneNode.value], from: 1, serving: host.configuration.version)
+                host.collect([LoneNode.value], from: 1, version: host.configuration.version)
                 return host.holdsValue
             },
             Self.core(.r1Leap, "tokens go on above those of the lost voters", .tokensRise) {

@@ -60,7 +60,7 @@ extension PlantedBug {
             newest = page.rows.last { $0.register == registers[0] }?.accepted.ballot ?? newest
         }
         func answer(_ question: PeerMessage?) -> (attempt: UInt64, page: RowsPage)? {
-            guard case .fetch(let attempt, _, let since, let last, _) = question else { return nil }
+            guard case .fetch(let attempt, _, let since, let last) = question else { return nil }
             return (attempt, acceptor.rows(after: last, since: since, looks: 1, bytes: 4096))
         }
         for number in 1...4 as ClosedRange<UInt64> {

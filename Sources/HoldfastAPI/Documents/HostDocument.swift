@@ -24,6 +24,8 @@ package struct HostDocument: Codable, Hashable, Sendable {
     package var running: Int
     /// Whether the host votes.
     package var votes: Bool
+    /// Whether the host keeps an up-to-date replica of the only voter's data; absent if not.
+    package var isReplica: Bool?
     /// The release of its agent, where that is known.
     package var version: String?
     /// The fingerprint of the key by which the others know it, 32 hexadecimal digits.
@@ -61,6 +63,7 @@ package struct HostDocument: Codable, Hashable, Sendable {
         case isSelf = "is_self"
         case lastHeardIn = "last_heard_in"
         case running, votes, version, key
+        case isReplica = "is_replica"
         case isDrained = "is_drained"
         case drainedUntil = "drained_until"
         case removedAt = "removed_at"

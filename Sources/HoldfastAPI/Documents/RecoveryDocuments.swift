@@ -20,12 +20,36 @@ package struct LossDocument: Codable, Hashable, Sendable {
         }
     }
 
+    /// The newest data among the surviving hosts.
+    package struct Source: Codable, Hashable, Sendable {
+        package enum Kind: String, Codable, Hashable, Sendable, CaseIterable {
+            /// A replica, which has every change that was acknowledged before `time`.
+            case replica
+            /// The data of a former or future voter, which has no change made after `time`.
+            case snapshot
+            /// A first copy that did not finish.
+            case partial
+        }
+
+        package var host: String
+        package var kind: Kind
+        package var time: String
+
+        package init(host: String, kind: Kind, time: String) {
+            self.host = host
+            self.kind = kind
+            self.time = time
+        }
+    }
+
     package var cluster: String
     package var lost: [Host]
     /// The hosts that go on, in order.
     package var left: [String]
     /// Seconds until jobs start again: every lease of the lost hosts is over by then.
     package var wait: Double
+    /// Absent if a voter has survived.
+    package var source: Source?
 
     package init(cluster: String, lost: [Host], left: [String], wait: Double) {
         self.cluster = cluster

@@ -132,6 +132,8 @@ package struct StatusDocument: Codable, Hashable, Sendable {
     package var missing: [Missing]
     /// Whether this host votes: "voting", "asking", "amnesic", or "none" if only others do.
     package var vote: String
+    /// The host with an up-to-date replica of the data; present only while one host votes.
+    package var replica: String?
     package var session: Session
     /// The containment class of the guard, in a word.
     package var containment: String
@@ -175,7 +177,7 @@ package struct StatusDocument: Codable, Hashable, Sendable {
         case cluster
         case clusterID = "cluster_id"
         case host, version, quorum, missing, vote, session, containment, users, warnings, jobs
-        case loop, summary, problems, address
+        case loop, summary, problems, address, replica
         case guardPower = "guard"
     }
 }

@@ -54,6 +54,7 @@ struct HostsCommand: ParsableCommand {
         case .removed:
             notes.append("removed " + (host.removedAt.map(Words.spoken) ?? ""))
         }
+        if host.isReplica == true { notes.append("replica") }
         if host.isDrained == true {
             let until = host.drainedUntil.map { " until \(Words.spoken($0))" } ?? ""
             notes.append("takes no jobs\(until)")

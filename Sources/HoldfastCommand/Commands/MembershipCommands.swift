@@ -82,6 +82,9 @@ struct LeaveCommand: ParsableCommand {
             What runs here is stopped and starts on other hosts, its vote goes to another one, and \
             it forgets everything, so that it can enter another cluster.
 
+            If the quorum is lost and no reachable host can recover the cluster, --destroy \
+            empties this host without a quorum.
+
             Exit status: 0 it is in no cluster; 69 there is no quorum; 75 too few votes would be \
             left; 77 it is the last host.
             """)

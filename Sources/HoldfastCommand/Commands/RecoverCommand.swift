@@ -8,8 +8,9 @@ struct RecoverCommand: ParsableCommand {
         commandName: "recover",
         abstract: "Go on without hosts whose disks are gone, though no majority is left.",
         discussion: """
-            It says first what is lost, then asks for the name of the cluster. Ask a host that \
-            votes. Once the longest lease is over, jobs start anew, with tokens above all old ones.
+            It says first what is lost, then asks for the name of the cluster. Run it on a voter if \
+            one is left, and otherwise on any host that has data, such as the replica. It uses \
+            the newest data of all surviving hosts. Once the longest lease is over, jobs start anew, with tokens above all old ones.
 
             If hosts are only off, start them: nothing is lost then. With a majority left, type \
             'holdfast remove' instead.
@@ -54,6 +55,22 @@ struct RecoverCommand: ParsableCommand {
         return Output.askForWord("Name of the cluster, to go on") ?? ""
     }
 
+    /// Where the recovered data comes from, and which changes it may lack.
+    private static func text(_ source: LossDocument.Source) -> String {
+        let (host, time) = (source.host, Words.spoken(source.time))
+        return switch source.kind {
+        case .replica:
+            "The newest data is the replica on \(host). It is complete up to \(time). "
+                + "Later changes may be missing"
+        case .snapshot:
+            "The newest data is on \(host), which stopped receiving changes at or before "
+                + "\(time). Later changes are missing, if there were any"
+        case .partial:
+            "\(host) had not finished its first copy of the data. Any job or value may be "
+                + "missing. Restore a backup instead if you have one"
+        }
+    }
+
     /// What is lost, and what must not be done any more.
     static func text(_ loss: LossDocument) -> String {
         let heard = loss.lost.filter { $0.lastHeardAt != nil }.enumerated().map { index, host in
@@ -74,7 +91,10 @@ struct RecoverCommand: ParsableCommand {
             "What only \(isOne ? "it" : "they") knew is gone",
             "Jobs start anew in \(wait), and tokens go on 2^40 higher",
         ]
-        return [sentences, rest].map { Printable.text($0.joined(separator: ". ")) + "." }
-            .joined(separator: "\n")
+        let source = loss.source.map { [[Self.text($0)]] } ?? []
+        return ([sentences] + source + [rest]).map {
+            Printable.text($0.joined(separator: ". ")) + "."
+        }
+        .joined(separator: "\n")
     }
 }

@@ -50,6 +50,7 @@ struct StatusCommand: ParsableCommand {
             ("containment", status.containment),
         ]
         if let address = status.address { rows.append(("address", address)) }
+        if let replica = status.replica { rows.append(("replica", replica)) }
         if let power = status.guardPower { rows.append(("guard", power)) }
         rows += [("users", status.users), ("jobs", Self.jobs(status.jobs))]
         rows += status.missing.map { ("missing", $0.text) }

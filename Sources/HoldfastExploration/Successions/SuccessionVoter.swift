@@ -285,7 +285,7 @@ struct SuccessionVoter {
     /// What this host says at once if another one asks it for its rows now, and what it has said
     /// while it was sealed.
     private func pages(for question: PeerMessage, of version: UInt64) -> [Page] {
-        guard case .fetch(_, let life, let write, let last, _) = question else { return [] }
+        guard case .fetch(_, let life, let write, let last) = question else { return [] }
         let isSame = life == self.life
         let sealed = self.past.map { [$0] } ?? []
         let isSilent = self.isSealing || self.isGoingOn || self.version != version

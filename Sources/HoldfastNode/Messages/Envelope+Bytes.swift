@@ -52,6 +52,7 @@ private enum Kind: UInt8 {
     case configuration = 112
     case copyAhead, isAhead, fetch, rows, wentOn, removed, forget
     case snapshot = 128
+    case replica = 144
 }
 
 extension ByteWriter {
@@ -150,6 +151,9 @@ extension ByteWriter {
         case .snapshot(let message):
             self.write(Kind.snapshot.rawValue)
             self.write(message)
+        case .replica(let message):
+            self.write(Kind.replica.rawValue)
+            self.write(message)
         case .recall(let attempt): self.begin(.recall, attempt)
         case .recalled(let attempt): self.begin(.recalled, attempt)
         case .forgetful: self.write(Kind.forgetful.rawValue)
@@ -164,7 +168,14 @@ extension ByteWriter {
         }
     }
 
-    private mutating func write(_ rows: [Row]) {
+    mutating func write(_ page: RowsPage) {
+        self.write(page.rows)
+        self.write(page.last) { $0.write($1) }
+        self.write(page.through)
+        self.write(page.ceiling)
+    }
+
+    mutating func write(_ rows: [Row]) {
         self.write(list: rows) {
             $0.write($1.register)
             $0.write($1.accepted)
@@ -211,20 +222,16 @@ extension ByteWriter {
         case .isAhead(let attempt, let isAhead):
             self.begin(.isAhead, attempt)
             self.write(isAhead)
-        case .fetch(let attempt, let life, let since, let last, let isRecovery):
+        case .fetch(let attempt, let life, let since, let last):
             self.begin(.fetch, attempt)
             self.write(life)
             self.write(since)
             self.write(last) { $0.write($1) }
-            self.write(isRecovery)
         case .rows(let attempt, let life, let serving, let page):
             self.begin(.rows, attempt)
             self.write(life)
             self.write(serving)
-            self.write(page.rows)
-            self.write(page.last) { $0.write($1) }
-            self.write(page.through)
-            self.write(page.ceiling)
+            self.write(page)
         case .wentOn(let version, let base):
             self.begin(.wentOn, version)
             self.write(base)
@@ -246,9 +253,10 @@ extension ByteWriter {
             self.write(heartbeat.agentNumber)
             self.write(heartbeat.sequence)
             self.write(heartbeat.term)
-        case .heartbeatAcknowledged(let agentNumber, let sequence):
+        case .heartbeatAcknowledged(let agentNumber, let sequence, let replica):
             self.begin(.heartbeatAcknowledged, agentNumber)
             self.write(sequence)
+            self.write(replica) { $0.write($1.text) }
         case .heartbeatRefused(let epoch): self.begin(.heartbeatRefused, epoch)
         case .probe(let sequence): self.begin(.probe, sequence)
         case .probeAnswered(let sequence): self.begin(.probeAnswered, sequence)
@@ -358,6 +366,7 @@ extension ByteReader {
             return try self.versionMessage(kind)
         case .relay: return .relay(try self.blob(limit: Limits.peerFrameBytes))
         case .snapshot: return .snapshot(try self.snapshotMessage())
+        case .replica: return .replica(try self.replicaMessage())
         case .recall: return .recall(attempt: try self.integer())
         case .recalled: return .recalled(attempt: try self.integer())
         case .forgetful: return .forgetful
@@ -382,8 +391,7 @@ extension ByteReader {
         case .fetch:
             return .fetch(
                 attempt: try self.integer(), life: try self.integer(), since: try self.ordinal(),
-                after: try self.optional { (r) throws(MalformedBytes) in try r.register() },
-                isRecovery: try self.bool())
+                after: try self.optional { (r) throws(MalformedBytes) in try r.register() })
         case .rows:
             return .rows(
                 attempt: try self.integer(), life: try self.integer(),
@@ -407,13 +415,13 @@ extension ByteReader {
         }
     }
 
-    private mutating func rows() throws(MalformedBytes) -> [Row] {
+    mutating func rows() throws(MalformedBytes) -> [Row] {
         try self.list(limit: Limits.inventoryCount) { (r) throws(MalformedBytes) in
             Row(register: try r.register(), accepted: try r.accepted())
         }
     }
 
-    private mutating func page() throws(MalformedBytes) -> RowsPage {
+    mutating func page() throws(MalformedBytes) -> RowsPage {
         RowsPage(
             rows: try self.rows(),
             last: try self.optional { (r) throws(MalformedBytes) in try r.register() },
@@ -430,7 +438,8 @@ extension ByteReader {
                     term: try self.term()))
         case .heartbeatAcknowledged:
             return .heartbeatAcknowledged(
-                agentNumber: try self.integer(), sequence: try self.integer())
+                agentNumber: try self.integer(), sequence: try self.integer(),
+                replica: try self.optional { (r) throws(MalformedBytes) in try r.hostName() })
         case .heartbeatRefused: return .heartbeatRefused(epoch: try self.integer())
         case .probe: return .probe(sequence: try self.integer())
         case .probeAnswered: return .probeAnswered(sequence: try self.integer())

@@ -33,7 +33,8 @@ package enum PeerMessage: Hashable, Sendable {
     case known(attempt: UInt64, [Row], next: LearnerPlace?)
 
     case heartbeat(SessionVoter.Heartbeat)
-    case heartbeatAcknowledged(agentNumber: UInt64, sequence: UInt64)
+    /// `replica`: the host with an up-to-date replica, if the sender is the only voter (R10).
+    case heartbeatAcknowledged(agentNumber: UInt64, sequence: UInt64, replica: HostName? = nil)
     /// The voter has accepted a closing of this epoch, or the session of another process (S2).
     case heartbeatRefused(epoch: Epoch)
     /// Asks whether the receiver hears this host, and arms no timer (S9).
@@ -73,10 +74,7 @@ package enum PeerMessage: Hashable, Sendable {
     case isAhead(attempt: UInt64, Bool)
     /// What have you written after this write of the process `life` (M5)? After another process's
     /// write the answer is everything.
-    ///
-    /// `isRecovery`: the sender goes on alone with what is left (R1).
-    case fetch(
-        attempt: UInt64, life: UInt64, since: UInt64, after: RegisterID?, isRecovery: Bool = false)
+    case fetch(attempt: UInt64, life: UInt64, since: UInt64, after: RegisterID?)
     /// `serving`: the version under which the sender votes.
     case rows(attempt: UInt64, life: UInt64, serving: UInt64, RowsPage)
     /// The sender votes under this version, and refuses ballots up to this counter.
@@ -86,6 +84,7 @@ package enum PeerMessage: Hashable, Sendable {
     /// The receiver was removed from the cluster, by the cluster's time.
     case removed(since: WallTime)
     case snapshot(SnapshotMessage)
+    case replica(ReplicaMessage)
 
     /// What have you seen of me (D4)? The envelope of the answer says it, as every envelope does.
     case recall(attempt: UInt64)

@@ -215,7 +215,7 @@ extension EndToEndTests {
 
 extension Cluster {
     /// Waits until a host reports a problem whose hint quotes all these commands.
-    fileprivate func wait(
+    func wait(
         for kind: ProblemDocument.Kind, at host: TestHost? = nil, naming commands: String...
     ) throws {
         let host = host ?? self.hosts[0]

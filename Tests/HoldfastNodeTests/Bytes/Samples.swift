@@ -264,7 +264,25 @@ enum Samples {
             .snapshot(.read(attempt: 44, number: 43, after: nil)),
             .snapshot(.read(attempt: 44, number: 43, after: register)),
             .snapshot(.drop(number: 43)), .snapshot(.gone(number: 43)),
+            .heartbeatAcknowledged(agentNumber: 1, sequence: 2, replica: name("b")),
+        ] + replicaMessages.map(PeerMessage.replica)
+
+    private static var replicaMessages: [ReplicaMessage] {
+        let mark = DataMark(version: 2, floor: 3, time: time, isComplete: true)
+        let rows = [Row(register: register, accepted: accepted)]
+        let page = RowsPage(rows: rows, last: register, through: 39, ceiling: 40)
+        var poll = ReplicaPoll(attempt: 45)
+        (poll.life, poll.position, poll.cursor) = (46, 47, register)
+        var update = ReplicaUpdate(attempt: 45, life: 46, position: 48, mark: mark, ceiling: 49)
+        (update.rows, update.collected, update.scan) = (rows, [register], page)
+        var report = DataReport(mark: mark)
+        (report.isVoter, report.hasForgotten) = (true, true)
+        return [
+            .appoint, .dismiss, .poll(poll), .update(update),
+            .survey(DataReport(mark: nil), wantsAnswer: true),
+            .collect(attempt: 50, after: register), .collected(attempt: 50, report, page),
         ]
+    }
 
     static let envelopes: [Envelope] = messages.enumerated().map { index, message in
         Envelope(

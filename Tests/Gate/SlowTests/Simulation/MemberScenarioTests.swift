@@ -40,4 +40,23 @@ import Testing
         #expect(scenario.world.chosenConfiguration?.version == 2)
         scenario.conclude()
     }
+
+    @Test("M13: spare hosts replace two voters that are cut off one after the other")
+    func spareHosts() throws {
+        var scenario = try self.grown(hosts: 5)
+        scenario.world.run(for: .seconds(7))
+        scenario.world.request(.replacementDelay(.seconds(5)), on: 0)
+        scenario.world.run(for: .seconds(1))
+        let names = scenario.world.names
+        let voters = try #require(scenario.world.chosenConfiguration).voters.map(\.host)
+        for voter in voters.prefix(2) {
+            scenario.world.isolate(try #require(names.firstIndex(of: voter)), for: .seconds(60))
+            scenario.world.run(for: .seconds(20))
+            #expect(scenario.world.chosenConfiguration?.voter(voter) == nil)
+        }
+        let replaced = scenario.world.chosenConfiguration
+        #expect(replaced?.voters.count == 3 && scenario.world.holder(of: scenario.key) != nil)
+        scenario.conclude()
+        #expect(scenario.world.chosenConfiguration == replaced)
+    }
 }
