@@ -2,6 +2,7 @@
 ///
 /// Give it to whatever a holder writes to, and have that refuse a token below one that it has seen:
 /// then a holder that was held up for so long that another has taken its place can do no harm.
+/// Store it in 64 bits: tokens have 16 digits or more after a recovery or a restore.
 public struct FencingToken: RawRepresentable, Hashable, Comparable, Sendable {
     /// The number.
     public let rawValue: UInt64

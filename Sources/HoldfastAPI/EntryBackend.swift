@@ -45,6 +45,8 @@ package struct EntryOrder: Hashable, Sendable {
     package var value: [UInt8]?
     package var condition: EntryCondition
     package var fence: Token?
+    /// See `EntryPut.resetsFence`.
+    package var resetsFence = false
     package var processID: Int32?
     package var host: HostName?
     package var key: Key?

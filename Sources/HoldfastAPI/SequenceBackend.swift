@@ -15,6 +15,11 @@ package protocol SequenceBackend: AnyObject {
     /// The one number of this host, which is given by the first question for it.
     func mine(
         _ name: SequenceName, isAgreed: Bool, _ answer: @escaping Answer<NumberDocument>)
+    /// Continues an agreed sequence above `number`, and releases the hold of a recovery.
+    ///
+    /// The answer has the highest number that counts as given.
+    func resume(
+        _ name: SequenceName, after number: UInt64, _ answer: @escaping Answer<NumberDocument>)
     /// - Parameters:
     ///   - name: A sequence; `nil`: all there are.
     ///   - answer: Gets what this host knows of it.

@@ -2,8 +2,6 @@
 package enum Limits {
     /// Ballots, tokens and epochs count up to here (P5); each has a successor that fits.
     package static let counter: UInt64 = 1 << 62
-    /// By so much counters rise when a cluster goes on after a loss (R1).
-    package static let recoveryLeap: UInt64 = 1 << 40
     package static let keyBytes = 255
     package static let hostNameBytes = 63
     /// A name in the domain name system (RFC 1035, section 2.3.4).

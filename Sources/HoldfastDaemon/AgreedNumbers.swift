@@ -47,6 +47,9 @@ struct AgreedNumbers: Codable, Hashable {
         return first...self.last
     }
 
+    /// Treats all numbers through `number` as given.
+    mutating func skip(through number: UInt64) { self.last = max(self.last, number) }
+
     mutating func takeOwn(for host: HostName) -> UInt64 {
         if let own = self.own(of: host) { return own }
         let number = self.take(1, for: host).lowerBound

@@ -13,6 +13,8 @@ final class AgreedSequences {
     enum Wish {
         case next(count: Int, Answer<[ClosedRange<UInt64>]>)
         case own(Answer<UInt64>)
+        /// Releases the hold of a recovery (R8). The answer is the highest number that is given.
+        case resume(after: UInt64, Answer<UInt64>)
     }
 
     private let answers: HostAnswers
@@ -30,6 +32,11 @@ final class AgreedSequences {
     func known(_ name: SequenceName) -> AgreedNumbers? {
         guard let entry = Self.entry(name) else { return nil }
         return self.port.view.entries[entry].flatMap { AgreedNumbers($0.record) }
+    }
+
+    /// Whether a recovery holds the sequence, as far as this host knows (R8).
+    func isHeld(_ name: SequenceName) -> Bool {
+        Self.entry(name).flatMap { self.port.view.entries[$0]?.record.fence } ?? 0 > 0
     }
 
     /// All sequences that this host has heard of, in order.
@@ -101,8 +108,14 @@ final class AgreedSequences {
             }
             numbers = found
         }
+        var resumes = false
+        for case .resume(let after, _) in write.wishes {
+            numbers.skip(through: after)
+            resumes = true
+        }
         write.given = write.wishes.map { wish in
             switch wish {
+            case .resume: return numbers.last...numbers.last
             case .next(let count, _): return numbers.take(count, for: self.host)
             case .own:
                 let own = numbers.takeOwn(for: self.host)
@@ -113,7 +126,8 @@ final class AgreedSequences {
         numbers.sign(write.signature, by: self.host)
         write.put = EntryPut(
             value: numbers.value, condition: record.map { .token($0.token) } ?? .absent,
-            at: WallClock.read())
+            // R8: a recovery raises the fence above 0.
+            fence: 0, resetsFence: resumes, at: WallClock.read())
         self.propose(write)
     }
 
@@ -130,6 +144,8 @@ final class AgreedSequences {
             // An earlier try of the same write may have been chosen after all.
             case .entry(let found, _?) where self.isOwn(found, write):
                 self.end(write, .success(write.given))
+            case .entry(let found, .staleFence?):
+                self.end(write, .failure(Self.held(write.name, found.flatMap(AgreedNumbers.init))))
             case .entry(let found, _?): self.write(next, over: found)
             case .unknown: self.findOut(next)
             case .chosen, .refused, .keys, .known, .membership, .backup, .noQuorum:
@@ -174,13 +190,23 @@ final class AgreedSequences {
         for (index, wish) in write.wishes.enumerated() {
             switch wish {
             case .next(_, let answer): answer(result.map { [$0[index]] })
-            case .own(let answer): answer(result.map { $0[index].lowerBound })
+            case .own(let answer), .resume(_, let answer):
+                answer(result.map { $0[index].lowerBound })
             }
         }
         let next = self.wishes.removeValue(forKey: write.name) ?? []
         guard !next.isEmpty else { return }
         self.wishes[write.name] = []
         self.begin(next, of: write.name)
+    }
+
+    private static func held(_ name: SequenceName, _ numbers: AgreedNumbers?) -> APIFailure {
+        APIFailure(
+            status: 503, what: "cannot take a number of '\(name)'",
+            why: "the sequence is held since a recovery: the lost hosts may have given numbers "
+                + "above \(numbers?.last ?? 0)",
+            next: "find the highest number in use, then run "
+                + "'holdfast seq resume \(name) --after NUMBER'", exit: .temporary)
     }
 
     private static func busy(_ name: SequenceName) -> APIFailure {

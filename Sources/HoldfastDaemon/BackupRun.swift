@@ -105,17 +105,9 @@ final class BackupRun {
 extension BackupFile.Row {
     /// - Returns: `nil` for what belongs to these hosts alone: who they are, and who votes (R4).
     fileprivate init?(_ row: Row) {
-        guard Self.belongs(row.register) else { return nil }
+        guard row.register.isBackedUp else { return nil }
         self.init(
             register: row.register, counter: row.accepted.ballot.counter,
             incarnation: row.accepted.ballot.incarnation, value: row.accepted.value)
-    }
-
-    /// Whether a register belongs in a backup.
-    static func belongs(_ register: RegisterID) -> Bool {
-        register.bucket != RegisterID.hostBucket
-            && register.bucket != RegisterID.configurationBucket
-            // Who has read one can join by it.
-            && EntryID(register)?.bucket != .invitations
     }
 }

@@ -190,7 +190,7 @@ package final class EntryService: EntryBackend {
         return .put(
             EntryPut(
                 value: value, bindings: bindings, condition: order.condition, fence: order.fence,
-                at: now))
+                resetsFence: order.resetsFence, at: now))
     }
 
     private func outcome(

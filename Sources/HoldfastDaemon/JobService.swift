@@ -101,7 +101,9 @@ package final class JobService: JobBackend {
             answer(.failure(self.answers.unknownKey(key)))
             return
         }
-        let isStartable = record.job?.spec.start == .onDemand && !record.isRunWanted
+        // R8: only an explicit start releases a held job.
+        let isStartable =
+            record.job?.spec.start == .onDemand && !record.isRunWanted && record.rest != .held
         if question.start, isStartable {
             self.port.ask(.change(key, .start)) { response in
                 self.settled(

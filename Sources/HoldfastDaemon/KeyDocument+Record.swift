@@ -185,6 +185,7 @@ struct KeyDescriber {
         guard let job = record.job else { return (.unknown, nil) }
         switch record.rest {
         case .finished: return (.finished, nil)
+        case .held: return (.failed, Rest.heldText)
         case .gaveUp: return (.failed, "it ended too often; 'holdfast start' tries again")
         case .none: break
         }

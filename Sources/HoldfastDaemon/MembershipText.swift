@@ -1,6 +1,7 @@
 import HoldfastAPI
 import HoldfastCore
 import HoldfastNode
+import HoldfastRecords
 
 /// Hosts and votes in sentences.
 enum MembershipText {
@@ -27,6 +28,23 @@ enum MembershipText {
                 + (left > 0 ? "\(Self.number(left)) more may fail" : "no other may fail")
         }
         return text + "; any \(Self.number(failures)) may fail"
+    }
+
+    /// Explains why the wall clock cannot provide new fencing tokens, and what to do (R7).
+    private static func explain(_ error: RecoveryBase.ClockError) -> (why: String, next: String) {
+        func why(_ clock: WallTime, _ problem: String) -> String {
+            "new fencing tokens are derived from this host's clock, but its time, "
+                + "\(Timestamp.text(clock)), \(problem)"
+        }
+        let next =
+            "correct the clock; if it is right, add --above with the highest token ever issued"
+        return switch error {
+        case .outOfRange(let clock): (why(clock, "cannot be right"), "correct the clock")
+        case .beforeBackup(let clock, let backup):
+            (why(clock, "is before that of the backup, \(Timestamp.text(backup))"), next)
+        case .behindCounter(let clock, let stored):
+            (why(clock, "gives tokens below the stored token \(stored)"), next)
+        }
     }
 
     /// Why hosts and votes stay as they are.
@@ -135,6 +153,9 @@ enum MembershipText {
             return refused(
                 "\(have) of \(total) votes answer, which is a majority",
                 next: "see 'holdfast remove'", .temporary)
+        case .wrongClock(let error):
+            let (why, next) = Self.explain(error)
+            return refused(why, next: next, .configuration)
         case .notAhead(let hosts):
             let names = hosts.map(\.text).joined(separator: ", ")
             return refused(

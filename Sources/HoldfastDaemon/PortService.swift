@@ -111,7 +111,7 @@ final class PortService {
         func start() {
             guard isWaitedFor, let record = self.port.view.keys[key]?.record,
                 record.job?.spec.start == .onDemand,
-                !record.isRunWanted, record.rest != .gaveUp
+                !record.isRunWanted, record.rest != .gaveUp, record.rest != .held
             else { return }
             self.port.ask(.change(key, .start)) { _ in }
         }

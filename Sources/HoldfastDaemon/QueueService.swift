@@ -75,6 +75,7 @@ final class QueueService: QueueBackend {
             added: Timestamp.text(task.added))
         (document.priority, document.attempts) = (Int(task.priority), task.attemptCount)
         document.runs = task.attempts.map { KeyDescriber.describe($0.ending) }
+        if task.isHeldByRecovery { document.recovered = true }
         if task.phase == .waiting { document.due = Timestamp.text(task.due) }
         document.slot = task.attempts.last.flatMap {
             SlotTask.key(of: $0.assignment.slot, in: name.queue)?.text

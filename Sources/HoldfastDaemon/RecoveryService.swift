@@ -15,7 +15,6 @@ package final class RecoveryService: RecoveryBackend {
     private var view: HostView { self.port.view }
     /// The backup that is on its way into this host.
     private var reader: BackupReader?
-    private var hasQueues = false
 
     /// Jobs start so long after the last lease: a host has to find that it may claim them.
     private static let claiming = Duration.seconds(1)
@@ -27,11 +26,21 @@ package final class RecoveryService: RecoveryBackend {
     private static let recovering = "cannot recover"
 
     package func describeLoss(
-        of hosts: [HostName], _ answer: @escaping Answer<LossDocument>
+        of hosts: [HostName], above: Token?, _ answer: @escaping Answer<LossDocument>
     ) {
         self.port.look(.loss(hosts)) {
             if let refusal = self.view.vitals.objection {
                 return answer(.failure(self.failure(refusal, Self.recovering)))
+            }
+            let clock = self.view.vitals.at.wall
+            let holds: RecoveryHolds?
+            do throws(RecoveryBase.ClockError) {
+                let preview = self.view.vitals.recovery
+                let base = try RecoveryBase.compute(
+                    clock: clock, stored: preview?.storedCounter ?? 0, above: above)
+                holds = preview?.holds(base: base, time: clock)
+            } catch {
+                return answer(.failure(self.failure(.wrongClock(error), Self.recovering)))
             }
             let peers = self.view.vitals.status.peers
             let time = self.view.vitals.clusterTime
@@ -45,7 +54,8 @@ package final class RecoveryService: RecoveryBackend {
             var document = LossDocument(
                 cluster: self.view.configuration?.name ?? "", lost: lost,
                 left: self.view.hosts.filter { !hosts.contains($0) }.map(\.text),
-                wait: self.wait.inSeconds)
+                wait: self.wait.inSeconds, clock: Timestamp.text(clock),
+                holds: holds.map(HoldDocument.list) ?? [])
             document.source = self.source
             answer(.success(document))
         }
@@ -69,7 +79,7 @@ package final class RecoveryService: RecoveryBackend {
     }
 
     package func recover(
-        without hosts: [HostName], cluster: String,
+        without hosts: [HostName], cluster: String, above: Token?,
         _ answer: @escaping Answer<MembershipDocument>
     ) {
         self.port.look(.loss(hosts)) {
@@ -86,7 +96,7 @@ package final class RecoveryService: RecoveryBackend {
                 return answer(.failure(self.failure(refusal, Self.recovering)))
             }
             let left = self.view.hosts.filter { !hosts.contains($0) && $0 != self.port.host }
-            self.ask(.recover(lost: hosts), Self.recovering) { failure in
+            self.ask(.recover(lost: hosts, above: above), Self.recovering) { failure in
                 if let failure { return answer(.failure(failure)) }
                 self.port.look {
                     let wait = DurationText.format(.seconds(Int(self.wait.inSeconds.rounded(.up))))
@@ -130,8 +140,7 @@ package final class RecoveryService: RecoveryBackend {
             }
             guard offset == 0 else { return self.take(bytes, at: offset, answer) }
             self.reader = BackupReader()
-            self.hasQueues = false
-            self.ask(.restore([], longest: nil), Self.restoring) { failure in
+            self.ask(.restore([], nil), Self.restoring) { failure in
                 if let failure { return answer(.failure(failure)) }
                 self.take(bytes, at: 0, answer)
             }
@@ -157,7 +166,7 @@ package final class RecoveryService: RecoveryBackend {
                     RestoredDocument(taken: reader.byteCount, isComplete: reader.isComplete)))
         }
         guard !rows.isEmpty else { return done() }
-        self.ask(.restore(rows, longest: nil), Self.restoring) { failure in
+        self.ask(.restore(rows, nil), Self.restoring) { failure in
             if let failure { answer(.failure(failure)) } else { done() }
         }
     }
@@ -167,7 +176,7 @@ package final class RecoveryService: RecoveryBackend {
         var result: [Row] = []
         result.reserveCapacity(rows.count)
         for row in rows {
-            guard BackupFile.Row.belongs(row.register), Self.isReadable(row) else {
+            guard row.register.isBackedUp, Self.isReadable(row) else {
                 throw UnreadableBackup(
                     .record("\(row.register)"), at: self.reader?.byteCount ?? 0)
             }
@@ -175,19 +184,9 @@ package final class RecoveryService: RecoveryBackend {
             result.append(
                 Row(
                     register: row.register,
-                    accepted: Accepted(ballot: ballot, value: self.value(of: row))))
+                    accepted: Accepted(ballot: ballot, value: row.value)))
         }
         return result
-    }
-
-    /// A queue comes back stopped: its tasks may have run since the backup.
-    private func value(of row: BackupFile.Row) -> [UInt8] {
-        guard row.register.bucket == RegisterID.keyBucket,
-            var record = try? KeyRecord(bytes: row.value), record.job?.spec.queue != nil
-        else { return row.value }
-        record.job?.isWanted = false
-        self.hasQueues = true
-        return record.bytes
     }
 
     private static func isReadable(_ row: BackupFile.Row) -> Bool {
@@ -210,28 +209,26 @@ package final class RecoveryService: RecoveryBackend {
         exit: .temporary)
 
     package func foundRestored(
-        _ name: String, _ answer: @escaping Answer<MembershipDocument>
+        _ name: String, above: Token?, _ answer: @escaping Answer<MembershipDocument>
     ) {
         let what = "cannot make a cluster"
         guard let head = self.reader?.head, self.reader?.isComplete == true else {
             return answer(.failure(Self.notInOrder))
         }
-        self.ask(.restore([], longest: head.longest), what) { failure in
+        let options = RestoreOptions(longest: head.longest, taken: head.at, above: above)
+        self.ask(.restore([], options), what) { failure in
             if let failure { return answer(.failure(failure)) }
             self.ask(.found(name: name), what) { failure in
-                if let failure { return answer(.failure(failure)) }
+                // After a refusal the node has dropped the rows.
                 self.reader = nil
+                if let failure { return answer(.failure(failure)) }
                 self.whenVoting(within: head.longest + .seconds(10)) {
                     let date = Timestamp.text(head.at).prefix(19)
-                    let queues =
-                        self.hasQueues
-                        ? ". Its queues are stopped, as their tasks may have run since: see 'holdfast queue ls'"
-                        : ""
                     answer(
                         .success(
                             self.answers.membership(
                                 "\(name) runs with what \(head.name) had at \(date)Z: "
-                                    + "1 host, 1 vote\(queues)")))
+                                    + "1 host, 1 vote")))
                 }
             }
         }

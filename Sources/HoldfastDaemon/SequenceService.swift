@@ -69,6 +69,16 @@ package final class SequenceService: SequenceBackend {
         }
     }
 
+    package func resume(
+        _ name: SequenceName, after number: UInt64, _ answer: @escaping Answer<NumberDocument>
+    ) {
+        self.check(name, isAgreed: true) { refusal in
+            if let refusal { return answer(.failure(refusal)) }
+            self.agreed.take(
+                .resume(after: number) { answer($0.map { self.document(name, $0) }) }, of: name)
+        }
+    }
+
     /// Finds out whether a name is of the other kind only; `answer` gets why it is refused.
     private func check(
         _ name: SequenceName, isAgreed: Bool, _ answer: @escaping (APIFailure?) -> Void
@@ -113,7 +123,11 @@ package final class SequenceService: SequenceBackend {
     ) {
         let agreed = name.map { name in self.agreed.known(name).map { [(name, $0)] } ?? [] }
         self.ask(.info(name)) { result in
-            var found = (agreed ?? self.agreed.all).map(SequenceDocument.init)
+            var found = (agreed ?? self.agreed.all).map { name, numbers in
+                var document = SequenceDocument(name, numbers)
+                if self.agreed.isHeld(name) { document.held = true }
+                return document
+            }
             switch result {
             case .success(.summaries(let summaries)):
                 found += summaries.map(SequenceDocument.init)

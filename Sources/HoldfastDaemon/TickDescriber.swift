@@ -206,6 +206,9 @@ struct TickDescriber {
         case .ended(let ending): document = self.describe(ending, of: fate.first)
         case .skipped(let why):
             document = TickDocument(tick: tick, fate: .skipped, text: "skipped: \(why.text)")
+        case .missed(.unknown):
+            document = TickDocument(
+                tick: tick, fate: .unknown, text: "unknown: \(TickFate.Miss.unknown.text)")
         case .missed(let why):
             document = TickDocument(tick: tick, fate: .missed, text: "missed: \(why.text)")
         case .redeclared:

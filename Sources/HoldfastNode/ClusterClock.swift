@@ -48,6 +48,15 @@ struct ClusterClock: Sendable {
         WallTime(milliseconds: Self.uptime(now) + self.medianOffset(at: now))
     }
 
+    /// The later of this host's clock and the median of the clocks as they were last heard.
+    ///
+    /// Hosts that have since been lost took ticks by that median (R8).
+    func latestWall(among hosts: [HostName], at now: Now) -> WallTime {
+        let own = now.wall.milliseconds - Self.uptime(now)
+        let clocks = (hosts.compactMap { self.peers[$0]?.offset } + [own]).sorted()
+        return WallTime(milliseconds: Self.uptime(now) + max(own, clocks[(clocks.count - 1) / 2]))
+    }
+
     /// The cluster's time minus our monotonic clock, in milliseconds.
     private func offset(at now: Now) -> Int64 {
         self.wall(at: now).milliseconds - Self.uptime(now)

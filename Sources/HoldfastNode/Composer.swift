@@ -42,6 +42,8 @@ package struct Composer {
     private let found: Accepted?
     private let isChosen: Bool
     private let ballot: Ballot
+    /// The base of the latest recovery (R7); 0 if there was none.
+    private let recoveryBase: Token
     private var content: Content
     private var didMoveHolder = false
     /// Whether somebody is answered with the present value, which must then stay.
@@ -58,7 +60,11 @@ package struct Composer {
     /// What each change that was applied had found in the record (P9 °).
     private(set) var baselines: [UInt64: Baseline] = [:]
 
-    package init(register: RegisterID, found: Accepted?, isChosen: Bool, ballot: Ballot) {
+    package init(
+        register: RegisterID, found: Accepted?, isChosen: Bool, ballot: Ballot,
+        recoveryBase: Token = 0
+    ) {
+        self.recoveryBase = recoveryBase
         self.register = register
         self.found = found
         self.isChosen = isChosen
@@ -151,7 +157,8 @@ package struct Composer {
             return .alreadyApplied
         case (_, .notUnderstood): return .refused(.notUnderstood)
         case (.key(let change), .key(let record)):
-            return self.take(change, pending, record, isClosed)
+            return self.take(
+                change.afterRecovery(base: self.recoveryBase), pending, record, isClosed)
         case (.session(let change), .session(let record)):
             return self.take(change, record, isClosed)
         case (.entry(let change), .entry(let record)):
@@ -171,6 +178,9 @@ package struct Composer {
         guard pending.mayBeSwept, !pending.change.mayRepeat,
             let first = pending.firstProposed
         else { return false }
+        // R8: the lost voters may have chosen it, and no surviving record shows that.
+        // mutant r8OldRequestIsUnknown: false
+        if first.counter < self.recoveryBase { return true }
         guard let found = self.found else { return true }
         guard found.ballot >= first else { return false }
         switch (pending.change, self.content) {

@@ -9,14 +9,16 @@ struct Entrance: Sendable {
     private var entering: [RequestID] = []
     /// Since when this process has belonged to a cluster.
     private var listensSince: Moment?
-    /// The longest lease of the cluster whose backup this host has taken (R4); `nil`: none.
-    private(set) var restoredLongest: Duration?
+    /// Set once this host has taken all rows of a backup (R4).
+    private var restoreOptions: RestoreOptions?
     /// When this host was removed from the cluster, by the cluster's time.
     private(set) var removed: WallTime?
 
     // MARK: This host
 
-    mutating func didRestore(longest: Duration?) { self.restoredLongest = longest }
+    mutating func didRestore(_ options: RestoreOptions?) { self.restoreOptions = options }
+
+    mutating func takeRestoreOptions() -> RestoreOptions? { self.restoreOptions.take() }
 
     /// Has a user answered once this host belongs to a cluster.
     mutating func answerOnceFormed(_ id: RequestID) { self.entering.append(id) }

@@ -22,6 +22,8 @@ package struct HostVitals: Sendable {
     package var knowsMost = true
     /// Why the cluster is not to go on without certain hosts, or to let one in; only where it was asked for.
     package var objection: MembershipRefusal?
+    /// What a recovery would begin with; only where it was asked for.
+    package var recovery: RecoveryPreview?
     /// How clocks and time zones differ; only where it was asked for.
     package var warnings: [String] = []
     /// Hosts that recently sent messages of another cluster; only with `VitalsDetail.warnings`.
@@ -65,6 +67,8 @@ extension Node {
             vitals.objection =
                 self.configuration.map { self.objection(toRecoveryWithout: hosts, $0) }
                 ?? .inNoCluster
+            vitals.recovery = RecoveryPreview(
+                acceptor: self.acceptor, storedCounter: self.storedCounter)
         case .admission(let admission): vitals.objection = self.objection(to: admission)
         case .lock(let nonce): if self.holdsLock(nonce) { vitals.heldLocks = [nonce] }
         }

@@ -81,6 +81,8 @@ package enum MembershipRefusal: Hashable, Sendable {
     case isSilent(HostName)
     /// A majority answers without the lost ones: nothing needs to be given up.
     case hasMajority(have: Int, of: Int)
+    /// The wall clock of this host cannot provide tokens above all earlier ones (R7).
+    case wrongClock(RecoveryBase.ClockError)
     /// These hosts have not copied everything in time.
     case notAhead([HostName])
     /// A change of the votes is under way.

@@ -19,10 +19,12 @@ extension Node {
             guard let acceptor = self.snapshots.read(number, for: host, &self.outbox) else {
                 return
             }
+            // mutant r5AllPagesOfOneSnapshot: self.page(of: self.acceptor, after: last)
+            let page = self.page(of: acceptor, after: last)
             self.outbox.send(
                 .rows(
                     attempt: attempt, life: self.settings.incarnation,
-                    serving: acceptor.serving.version, self.page(of: acceptor, after: last)),
+                    serving: acceptor.serving.version, page),
                 to: host)
         case .drop(let number): self.snapshots.drop(number, for: host, &self.outbox)
         case .gone(let number): self.backups.gone(number, at: host)

@@ -83,11 +83,21 @@ extension Node {
         var configuration = ClusterConfiguration.first(
             name: name, founder: voter, term: self.settings.lease.term)
         configuration.replacementDelay = self.settings.initialReplacementDelay
-        if let longest = self.entrance.restoredLongest {
+        if let options = self.entrance.takeRestoreOptions() {
             // R4: as after a loss, with the backup as all that is left.
-            configuration.longest = max(longest, configuration.longest)
+            let base: Token
+            do {
+                base = try RecoveryBase.compute(
+                    clock: self.now.wall, stored: self.storedCounter, backup: options.taken,
+                    above: options.above)
+            } catch {
+                self.forgetRows()
+                return self.refuse(id, .wrongClock(error))
+            }
+            configuration.longest = max(options.longest, configuration.longest)
             configuration = configuration.recovered(
-                by: voter, without: [], nonce: self.outbox.randomness.nextIdentifier())
+                by: voter, without: [], nonce: self.outbox.randomness.nextIdentifier(), base: base,
+                time: self.now.wall)
         } else {
             self.forgetRows()
         }
@@ -99,12 +109,12 @@ extension Node {
     }
 
     /// Takes a part of a backup (R4).
-    mutating func restore(_ rows: [Row], _ longest: Duration?, _ id: RequestID) {
+    mutating func restore(_ rows: [Row], _ options: RestoreOptions?, _ id: RequestID) {
         guard self.configuration == nil, !self.membership.isEntering else {
             return self.refuse(id, .belongs(to: self.configuration?.name ?? ""))
         }
-        if rows.isEmpty, longest == nil { self.forgetRows() }
-        self.entrance.didRestore(longest: longest)
+        if rows.isEmpty, options == nil { self.forgetRows() }
+        self.entrance.didRestore(options)
         if let (writes, number) = self.acceptor.copy(rows) { self.write(writes, number: number) }
         self.outbox.add(.respond(id, .membership(.restored)))
     }

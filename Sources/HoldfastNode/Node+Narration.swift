@@ -30,6 +30,7 @@ extension Node {
         switch now.rest {
         case .none: break
         case .finished: self.outbox.observe(.finished, key: key, token: now.token, "finished")
+        case .held: self.outbox.observe(.held, key: key, token: now.token, Rest.heldText)
         case .gaveUp:
             self.outbox.observe(
                 .gaveUp, key: key, token: now.token,

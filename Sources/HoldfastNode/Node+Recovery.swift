@@ -8,11 +8,8 @@ import HoldfastSessions
 /// One host goes on alone with what is left, as a new cluster that names the old one. It waits until
 /// every lease has ended that the lost voters may have given; then it grows as any cluster does.
 extension Node {
-    /// Ballots, and so tokens, go on by so much higher: the lost voters may have counted on.
-    private static let leap = Limits.recoveryLeap
-
     /// Gives up hosts without which no majority can be had.
-    mutating func recover(without lost: [HostName], _ id: RequestID) {
+    mutating func recover(without lost: [HostName], above: Token?, _ id: RequestID) {
         guard let configuration = self.configuration else { return }
         if let refusal = self.objection(toRecoveryWithout: lost, configuration) {
             return self.refuse(id, refusal)
@@ -22,7 +19,7 @@ extension Node {
             ClusterConfiguration.Voter(host: $0.host, acceptor: $0.acceptor)
         }
         self.rescue.begin(
-            without: seats, beside: self.survivors(without: lost, configuration), id,
+            without: seats, beside: self.survivors(without: lost, configuration), above: above, id,
             within: self.settings.requestTimeout, &self.outbox)
         self.goOnRecovering()
     }
@@ -43,18 +40,38 @@ extension Node {
         if let refusal = self.objection(toRecoveryWithout: lost, configuration) {
             return self.rescue.giveUp(refusal, &self.outbox)
         }
+        let base: Token
+        do {
+            let stored = max(self.storedCounter, recovery.rows.ceiling)
+            base = try RecoveryBase.compute(
+                clock: self.now.wall, stored: stored, above: recovery.above)
+        } catch {
+            return self.rescue.giveUp(.wrongClock(error), &self.outbox)
+        }
         self.rescue.didCollect(&self.outbox)
         self.handover.endCopying()
         let next = configuration.recovered(
-            by: self.ownSeat, without: recovery.lost, nonce: self.outbox.randomness.nextIdentifier()
-        )
+            by: self.ownSeat, without: recovery.lost,
+            nonce: self.outbox.randomness.nextIdentifier(),
+            base: base, time: self.clock.latestWall(among: self.hosts, at: self.now))
+        self.beginRecovery(as: next, adopting: recovery.rows)
+    }
+
+    /// The highest counter that this host knows to have been used (R7).
+    var storedCounter: Token {
+        max(self.acceptor.highestCounter, self.configuration?.origin?.base ?? 0)
+    }
+
+    /// Writes the first configuration of the recovered cluster.
+    ///
+    /// Everything else follows from this write, also after a crash: see `endWait`.
+    mutating func beginRecovery(as next: ClusterConfiguration, adopting rows: SurvivingRows) {
         // One transaction: what was copied is no vote of the old cluster.
-        let copied = self.adopt(recovery.rows)
+        let copied = self.adopt(rows)
         let number = self.acceptor.nextWrite()
         self.outbox.forgetReplies()
         self.membership.adopt(next, onceWritten: number)
         self.write(copied + [.configuration(next.bytes)], number: number)
-        self.outbox.add(.respond(recovery.request, .membership(.done(next))))
     }
 
     mutating func goOnRecovering() {
@@ -68,23 +85,33 @@ extension Node {
     /// Whether this voter begins a recovered cluster, and answers nothing for the longest lease.
     var isRecovering: Bool {
         guard let configuration = self.configuration else { return false }
-        return configuration.origin != nil && configuration.before.isEmpty
+        return configuration.isRecovered
             && self.acceptor.serving.version < configuration.version && self.hasVote
     }
 
     /// Ends the wait once every lease is over that a lost voter may have given.
+    ///
+    /// One transaction closes all sessions (R6), raises the counters (R7), applies the holds (R8)
+    /// and lets this voter serve. Nothing can be decided before all of that is durable.
     mutating func endWait() {
-        guard let configuration = self.configuration, self.isRecovering,
-            !self.handover.isGoingOn, self.diskMemory.mayVote,
+        guard let configuration = self.configuration, let origin = configuration.origin,
+            self.isRecovering, !self.handover.isGoingOn, self.diskMemory.mayVote,
             let began = self.rescue.wait(for: configuration.longest, &self.outbox)
         else { return }
-        // mutant r1Leap: 0
-        let leap = Self.leap
+        // mutant r1Leap: self.acceptor.highestCounter + 1
+        let base = origin.base
+        // The length of the wait is also the allowance for clocks that were ahead of this one.
+        let waited = configuration.longest.wholeNanoseconds / 1_000_000
+        let time = max(self.now.wall, WallTime(milliseconds: origin.time.milliseconds + waited))
+        let changes = RecoveredRows(
+            of: self.acceptor, hosts: self.hosts,
+            ballot: Ballot(counter: base, incarnation: self.settings.incarnation), time: time)
         let (writes, number) = self.acceptor.goOn(
-            to: configuration.version, taking: [], dropping: [],
-            ceiling: self.acceptor.highestCounter + leap)
+            to: configuration.version, taking: changes.rows, dropping: changes.dropped,
+            ceiling: base)
         self.handover.goOn(
-            with: Handover.GoingOn(write: number, sessions: nil, swept: [], began: began))
+            with: Handover.GoingOn(
+                write: number, sessions: nil, swept: [], dropped: changes.dropped, began: began))
         self.write(writes, number: number)
     }
 

@@ -10,7 +10,7 @@ extension Node {
         switch request {
         case .found(let name): return self.found(name, id)
         case .enter(let welcome): return self.enter(welcome, id)
-        case .restore(let rows, let longest): return self.restore(rows, longest, id)
+        case .restore(let rows, let options): return self.restore(rows, options, id)
         default: break
         }
         guard let configuration = self.configuration else {
@@ -37,7 +37,7 @@ extension Node {
         case .listKeys:
             self.keyListings.begin(for: id, within: self.timeout, configuration, &self.outbox)
         case .found, .enter, .restore: break
-        case .recover(let lost): self.recover(without: lost, id)
+        case .recover(let lost, let above): self.recover(without: lost, above: above, id)
         case .backup(let backup, let last):
             self.backups.begin(
                 backup, for: id, after: last, within: self.timeout, configuration, &self.outbox)

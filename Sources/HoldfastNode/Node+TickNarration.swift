@@ -42,6 +42,9 @@ extension Node {
         case .ended: break
         case .skipped(let why):
             self.outbox.observe(.skipped, key: key, "\(ticks) skipped: \(why.text)")
+        case .missed(.unknown):
+            self.outbox.observe(
+                .missed, key: key, "\(ticks) not run again: \(TickFate.Miss.unknown.text)")
         case .missed(let why):
             self.outbox.observe(.missed, key: key, "\(ticks) missed: \(why.text)")
         case .redeclared:

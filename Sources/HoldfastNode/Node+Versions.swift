@@ -97,6 +97,7 @@ extension Node {
         self.closingPolls = Polls()
         self.expiryPolls = Polls()
         self.stock.abandon()
+        self.rescue.didWrite(configuration, &self.outbox)
         self.rescue.giveUp(.overtaken(configuration), &self.outbox)
         self.rescue.forgetReports()
         self.reconfigureReplica()

@@ -67,12 +67,14 @@ package enum NodeRequest: Equatable, Sendable {
     /// `nil`: it takes jobs again.
     case drain(HostName, HostRecord.Drain?)
     /// Goes on without hosts that are lost for good, though no majority is left.
-    case recover(lost: [HostName])
+    ///
+    /// `above` is the highest token that was ever issued, if the operator names one (R7).
+    case recover(lost: [HostName], above: Token? = nil)
     /// Puts a part of a backup into this host, which must be in no cluster yet.
     ///
     /// One without rows comes first, and forgets what an earlier attempt has left. The last one has
-    /// the longest lease that the old cluster gave; then `found` begins with what is there.
-    case restore([Row], longest: Duration?)
+    /// the options; then `found` begins with what is there.
+    case restore([Row], RestoreOptions?)
     /// What a majority held after this register when the backup of this number began (R5).
     ///
     /// The answer `unknown` says that too few voters have it still.

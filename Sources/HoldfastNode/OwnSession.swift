@@ -369,7 +369,10 @@ struct OwnSession: Sendable {
     /// Whether nothing of a session is left, and none is being opened.
     var isAtRest: Bool {
         switch self.phase {
-        case .idle, .examining, .ended: true
+        case .examining, .ended: true
+        // A guard that has not said hello yet may still keep the frozen runs of a session.
+        // mutant r3GuardIsHeard: true
+        case .idle: false
         case .opening, .adopting, .serving, .retiring, .releasing: false
         }
     }

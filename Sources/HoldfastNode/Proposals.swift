@@ -361,7 +361,8 @@ struct Proposals: Sendable {
         guard var work = self.work[register], var attempt = work.attempt else { return [] }
         let ballot = attempt.proposer.ballot
         var composer = Composer(
-            register: register, found: found, isChosen: isChosen, ballot: ballot)
+            register: register, found: found, isChosen: isChosen, ballot: ballot,
+            recoveryBase: view.configuration?.origin?.base ?? 0)
         let now = outbox.now.moment
         for index in work.queue.indices {
             let verdict = composer.take(

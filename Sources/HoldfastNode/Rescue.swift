@@ -7,6 +7,8 @@ struct Rescue: Sendable {
     /// A recovery that waits for the rows of the other surviving hosts.
     struct Recovery: Sendable {
         let lost: [ClusterConfiguration.Voter]
+        /// The highest token that was ever issued, if the operator names one (R7).
+        let above: Token?
         let request: RequestID
         /// The open request to each host whose last page has not arrived.
         var requests: [HostName: (attempt: UInt64, after: RegisterID?)] = [:]
@@ -22,6 +24,8 @@ struct Rescue: Sendable {
 
     private(set) var recovery: Recovery?
     private var reports: [HostName: (report: DataReport, received: Moment)] = [:]
+    /// The request that is answered once the recovered configuration is durable.
+    private var writing: RequestID?
     /// Since when this voter waits for the leases of lost ones to end.
     private(set) var began: Moment?
 
@@ -42,10 +46,11 @@ struct Rescue: Sendable {
     mutating func forgetReports() { self.reports = [:] }
 
     mutating func begin(
-        without lost: [ClusterConfiguration.Voter], beside survivors: [HostName], _ id: RequestID,
-        within timeout: Duration, _ outbox: inout Outbox
+        without lost: [ClusterConfiguration.Voter], beside survivors: [HostName], above: Token?,
+        _ id: RequestID, within timeout: Duration, _ outbox: inout Outbox
     ) {
-        var recovery = Recovery(lost: lost, request: id, expires: outbox.deadline(after: timeout))
+        var recovery = Recovery(
+            lost: lost, above: above, request: id, expires: outbox.deadline(after: timeout))
         for host in survivors { recovery.requests[host] = (outbox.nextNumber(), nil) }
         self.recovery = recovery
     }
@@ -81,8 +86,14 @@ struct Rescue: Sendable {
 
     /// All rows are here.
     mutating func didCollect(_ outbox: inout Outbox) {
-        self.recovery = nil
+        self.writing = self.recovery.take()?.request
         outbox.timers.cancel(.recovery)
+    }
+
+    /// Reports success: from now on the recovery survives a crash.
+    mutating func didWrite(_ configuration: ClusterConfiguration, _ outbox: inout Outbox) {
+        guard let request = self.writing.take() else { return }
+        outbox.add(.respond(request, .membership(.done(configuration))))
     }
 
     /// Gives a recovery up, and says why.

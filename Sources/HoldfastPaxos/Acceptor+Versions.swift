@@ -39,6 +39,13 @@ extension Acceptor {
         return page
     }
 
+    /// Calls `body` with every accepted row, in order.
+    package func forEachRow(_ body: (Row) -> Void) {
+        for (register, slot) in self.slots {
+            if let accepted = slot.accepted { body(Row(register: register, accepted: accepted)) }
+        }
+    }
+
     /// These rows, where they fit into one page; `nil` where they don't.
     package func rows(of registers: [RegisterID], bytes: Int) -> RowsPage? {
         var page = RowsPage(through: self.newestWrite, ceiling: self.highestCounter)

@@ -31,6 +31,8 @@ extension ByteWriter {
         self.write(configuration.origin) {
             $0.write($1.cluster)
             $0.write($1.lost)
+            $0.write($1.base)
+            $0.write($1.time)
         }
     }
 
@@ -74,7 +76,8 @@ extension ByteReader {
         }
         configuration.origin = try self.optional { (r) throws(MalformedBytes) in
             ClusterConfiguration.Origin(
-                cluster: try r.identifier(), lost: try r.voters(limit: Limits.hostCount))
+                cluster: try r.identifier(), lost: try r.voters(limit: Limits.hostCount),
+                base: try r.ordinal(), time: try r.wallTime())
         }
         return configuration
     }

@@ -18,8 +18,14 @@ package struct ClusterConfiguration: Hashable, Sendable {
         package var cluster: ClusterID
         /// Hosts that were given up: none of them may come back with this data directory.
         package var lost: [Voter]
+        /// Every ballot counter, token and session epoch of earlier clusters is below this (R7).
+        package var base: UInt64
+        /// When the recovery began, by the latest clock that the recovering host knew.
+        package var time: WallTime
 
-        package init(cluster: ClusterID, lost: [Voter]) {
+        package init(cluster: ClusterID, lost: [Voter], base: UInt64, time: WallTime) {
+            self.base = base
+            self.time = time
             self.cluster = cluster
             self.lost = lost
         }
@@ -92,9 +98,11 @@ package struct ClusterConfiguration: Hashable, Sendable {
     ///   - voter: Who has what is left.
     ///   - lost: The hosts that were given up.
     ///   - nonce: Fresh random bits: two recoveries of one cluster are two clusters.
+    ///   - base: See `Origin.base`.
+    ///   - time: See `Origin.time`.
     /// - Returns: The first configuration of the new cluster.
     package func recovered(
-        by voter: Voter, without lost: [Voter], nonce: Nonce
+        by voter: Voter, without lost: [Voter], nonce: Nonce, base: UInt64, time: WallTime
     ) -> ClusterConfiguration {
         var next = self
         let text = "\(self.cluster) \(voter.acceptor) \(nonce)"
@@ -104,9 +112,13 @@ package struct ClusterConfiguration: Hashable, Sendable {
         next.version += 1000
         next.voters = [voter]
         next.before = []
-        next.origin = Origin(cluster: self.cluster, lost: lost.sorted { $0.host < $1.host })
+        next.origin = Origin(
+            cluster: self.cluster, lost: lost.sorted { $0.host < $1.host }, base: base, time: time)
         return next
     }
+
+    /// Whether this is the first configuration of a recovered or restored cluster.
+    package var isRecovered: Bool { self.origin != nil && self.before.isEmpty }
 
     package var majority: Int { self.voters.count / 2 + 1 }
 

@@ -54,6 +54,7 @@ extension APIDispatch {
             throw Self.mistake("if_token", "it says more than 'replace': give one of them")
         }
         var order = EntryOrder(value: value, condition: .absent, fence: request.fence)
+        order.resetsFence = request.resetFence == true
         if request.replace == true { order.condition = .any }
         if let token = request.ifToken { order.condition = .token(token) }
         if let processID = request.lasting?.pid {

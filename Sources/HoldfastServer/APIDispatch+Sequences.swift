@@ -12,6 +12,7 @@ extension APIDispatch {
             backend.next(name, count: count, isAgreed: isAgreed, self.reply())
         case .mine(let name, let isAgreed):
             backend.mine(name, isAgreed: isAgreed, self.reply())
+        case .resume(let name, let number): backend.resume(name, after: number, self.reply())
         case .map(let name, let number): backend.map(name, number, self.reply())
         case .changes(let name, let reader): self.changes(name, reader)
         case .acknowledge(let name, let reader, let index):

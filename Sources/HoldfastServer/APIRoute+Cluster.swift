@@ -73,6 +73,13 @@ extension APIRoute {
             "POST", "mine", "This host's own number, always the same.", [Self.agreed],
             NumberDocument.self),
         Self.sequence(
+            "POST", "resume", "Continue an agreed sequence after a recovery.",
+            [
+                .init(
+                    name: "after", kind: .number(SequenceCall.resumeRange),
+                    summary: "The highest number in use.", isRequired: true)
+            ], NumberDocument.self),
+        Self.sequence(
             "GET", "map", "What has become of a number.",
             [
                 .init(
@@ -168,11 +175,11 @@ extension APIRoute {
             BalanceDocument.self),
         Self.recovery(
             "GET", "recover", "What is lost if the cluster goes on without these hosts.",
-            [Self.lost], .json(LossDocument.self)),
+            [Self.lost, Self.above], .json(LossDocument.self)),
         Self.recovery(
             "POST", "recover", "Go on without them.",
             [
-                Self.lost,
+                Self.lost, Self.above,
                 .init(
                     name: "name", kind: .text, summary: "Of the cluster, to be sure.",
                     isRequired: true),
@@ -186,6 +193,7 @@ extension APIRoute {
                     name: "offset", kind: .number(nil),
                     summary: "Where in the file the piece begins."),
                 .init(name: "name", kind: .text, summary: "Of the new cluster, at the end."),
+                Self.above,
             ], .json(RestoredDocument.self), body: .bytes),
     ]
 
@@ -203,6 +211,10 @@ extension APIRoute {
                         verb, host: values.first, isChange: method == "POST", &query))
             })
     }
+
+    private static let above = Parameter(
+        name: "above", kind: .number(RecoveryCall.aboveRange),
+        summary: "The highest fencing token ever issued, if the host's clock may be behind it.")
 
     private static func recovery(
         _ method: String, _ verb: Substring, _ summary: String, _ parameters: [Parameter],

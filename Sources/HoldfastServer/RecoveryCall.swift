@@ -1,5 +1,6 @@
 internal import HoldfastAPI
 internal import HoldfastCore
+internal import HoldfastRecords
 internal import NIOCore
 
 /// What a request asks about a cluster that has lost too many hosts, or is kept in a file.
@@ -7,14 +8,16 @@ internal import NIOCore
 /// A backup is sent to a host in pieces, whose offsets say where in the file each begins; at last `name`
 /// makes a cluster of it.
 enum RecoveryCall: Equatable, Sendable {
-    case describeLoss([HostName])
-    case recover(lost: [HostName], cluster: String)
+    case describeLoss([HostName], above: Token? = nil)
+    case recover(lost: [HostName], cluster: String, above: Token? = nil)
     case backup
     case restore(offset: Int)
-    case found(String)
+    case found(String, above: Token? = nil)
 
     /// The most of a backup that one request brings.
     static let pieceBytes = 1024 * 1024
+
+    static let aboveRange = 0...Int(RecoveryBase.highestOverride)
 
     var changesThings: Bool {
         switch self {
@@ -39,15 +42,21 @@ enum RecoveryCall: Equatable, Sendable {
         case "backup": return .backup
         case "recover":
             let lost = try Self.hosts(try query.required("lost"))
-            guard isChange else { return .describeLoss(lost) }
-            return .recover(lost: lost, cluster: try query.required("name"))
+            let above = try Self.above(&query)
+            guard isChange else { return .describeLoss(lost, above: above) }
+            return .recover(lost: lost, cluster: try query.required("name"), above: above)
         default:
             if let offset = try query.number("offset", in: 0...(1 << 50)) {
                 return .restore(offset: offset)
             }
             let name = try query.required("name")
-            return .found(try MembershipCall.host(name, "cluster").text)
+            return .found(
+                try MembershipCall.host(name, "cluster").text, above: try Self.above(&query))
         }
+    }
+
+    private static func above(_ query: inout Query) throws(APIFailure) -> Token? {
+        try query.number("above", in: Self.aboveRange).map { Token($0) }
     }
 
     private static func hosts(_ text: String) throws(APIFailure) -> [HostName] {
@@ -65,9 +74,10 @@ extension APIDispatch {
     func perform(_ call: RecoveryCall, _ body: ByteBuffer) {
         let backend = self.backend.recovery
         switch call {
-        case .describeLoss(let hosts): backend.describeLoss(of: hosts, self.reply())
-        case .recover(let hosts, let name):
-            backend.recover(without: hosts, cluster: name, self.reply())
+        case .describeLoss(let hosts, let above):
+            backend.describeLoss(of: hosts, above: above, self.reply())
+        case .recover(let hosts, let name, let above):
+            backend.recover(without: hosts, cluster: name, above: above, self.reply())
         case .backup:
             self.stream(type: "application/octet-stream") {
                 backend.backup($0)
@@ -76,7 +86,7 @@ extension APIDispatch {
             }
         case .restore(let offset):
             backend.restore(Array(body.readableBytesView), at: offset, self.reply())
-        case .found(let name): backend.foundRestored(name, self.reply())
+        case .found(let name, let above): backend.foundRestored(name, above: above, self.reply())
         }
     }
 }

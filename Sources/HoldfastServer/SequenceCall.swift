@@ -6,15 +6,19 @@ enum SequenceCall: Equatable, Sendable {
     case list(SequenceName?)
     case next(SequenceName, count: Int, isAgreed: Bool)
     case mine(SequenceName, isAgreed: Bool)
+    case resume(SequenceName, after: UInt64)
     case map(SequenceName, UInt64)
     /// A stream of what is renumbered.
     case changes(SequenceName, reader: String)
     case acknowledge(SequenceName, reader: String, through: UInt64)
 
+    /// The numbers that a sequence can be resumed after; later ones stay exact in JavaScript.
+    static let resumeRange = 0...1_000_000_000_000_000
+
     var changesThings: Bool {
         switch self {
         // Who may not acknowledge would be told of the same for ever.
-        case .next, .mine, .acknowledge, .changes: true
+        case .next, .mine, .resume, .acknowledge, .changes: true
         case .list, .map: false
         }
     }
@@ -35,6 +39,13 @@ enum SequenceCall: Equatable, Sendable {
             let count = try query.number("count", in: 1...Limits.numbersPerCall)
             return .next(name, count: count ?? 1, isAgreed: try query.flag("agreed"))
         case "mine": return .mine(name, isAgreed: try query.flag("agreed"))
+        case "resume":
+            guard let after = try query.number("after", in: Self.resumeRange) else {
+                throw .badRequest(
+                    "cannot read the parameters", why: "'after' is missing",
+                    next: "give the highest number in use")
+            }
+            return .resume(name, after: UInt64(after))
         case "map":
             return .map(name, try Self.index("number", &query, next: "give one of this host's"))
         case "changes": return .changes(name, reader: try Self.reader(&query))

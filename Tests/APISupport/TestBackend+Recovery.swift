@@ -4,7 +4,7 @@ package import HoldfastCore
 /// Losses and backups: `h1` goes on, `h2` answers still, and a backup is what the test has set.
 extension TestBackend {
     package func describeLoss(
-        of hosts: [HostName], _ answer: @escaping Answer<LossDocument>
+        of hosts: [HostName], above: Token?, _ answer: @escaping Answer<LossDocument>
     ) {
         guard !hosts.contains(where: { $0.text == "h2" }) else {
             return answer(
@@ -18,14 +18,20 @@ extension TestBackend {
             LossDocument.Host(
                 host: $0.text, lastHeardAt: $0.text == "h9" ? nil : Self.at, votes: true)
         }
-        answer(.success(LossDocument(cluster: "dev", lost: lost, left: ["h1"], wait: 6.5)))
+        let holds = [HoldDocument(kind: .tasks, count: 3, names: ["pay", "mail"])]
+        answer(
+            .success(
+                LossDocument(
+                    cluster: "dev", lost: lost, left: ["h1"], wait: 6.5, clock: Self.at,
+                    holds: holds)))
     }
 
     package func recover(
-        without hosts: [HostName], cluster: String,
+        without hosts: [HostName], cluster: String, above: Token?,
         _ answer: @escaping Answer<MembershipDocument>
     ) {
-        self.take("recover \(cluster) without \(hosts.map(\.text))", answer)
+        let floor = above.map { " above \($0)" } ?? ""
+        self.take("recover \(cluster) without \(hosts.map(\.text))\(floor)", answer)
     }
 
     package func backup(_ subscriber: @escaping Subscriber<[UInt8]>) -> Cancellation {
@@ -65,8 +71,9 @@ extension TestBackend {
     }
 
     package func foundRestored(
-        _ name: String, _ answer: @escaping Answer<MembershipDocument>
+        _ name: String, above: Token?, _ answer: @escaping Answer<MembershipDocument>
     ) {
-        self.take("found \(name) from \(self.restored.count) records", answer)
+        let floor = above.map { " above \($0)" } ?? ""
+        self.take("found \(name) from \(self.restored.count) records\(floor)", answer)
     }
 }

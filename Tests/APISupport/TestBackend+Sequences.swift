@@ -24,6 +24,14 @@ extension TestBackend {
         answer(.success(NumberDocument(sequence: name.text, host: "h1", number: number)))
     }
 
+    package func resume(
+        _ name: SequenceName, after number: UInt64, _ answer: @escaping Answer<NumberDocument>
+    ) {
+        let last = max(self.numbers[name]?.last ?? 0, number)
+        self.numbers[name, default: []].append(last)
+        answer(.success(NumberDocument(sequence: name.text, host: "h1", number: last)))
+    }
+
     package func sequences(
         _ name: SequenceName?, _ answer: @escaping Answer<SequenceList>
     ) {

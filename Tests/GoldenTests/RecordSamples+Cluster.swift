@@ -48,7 +48,9 @@ extension RecordSamples {
         (changed.version, changed.voters, changed.before) = (2, voters, first.voters)
         (changed.seats, changed.longest) = (3, .seconds(9))
         var recovered = first
-        recovered.origin = .init(cluster: Identifier128(high: 3, low: 4), lost: [voters[1]])
+        recovered.origin = .init(
+            cluster: Identifier128(high: 3, low: 4), lost: [voters[1]], base: 1 << 50,
+            time: WallTime(milliseconds: 1_700_000_000_000))
         return [("first", first), ("changed", changed), ("recovered", recovered)].map {
             Sample($0, $1, $1.bytes, ClusterConfiguration.init(bytes:))
         }

@@ -50,7 +50,11 @@ struct RecoveryCommandTests {
 
             let made = try Command.holdfast(
                 ["init", "again", "--from", file], socket: server.socket)
-            #expect(made.output == "found again from 3000 records\n", "\(made.errors)")
+            #expect(made.output.hasSuffix("\nfound again from 3000 records\n"), "\(made.errors)")
+            let above = try Command.holdfast(
+                ["init", "again", "--from", file, "--above", "1152921504606846977"],
+                socket: server.socket)
+            #expect(above.output.hasSuffix(" above 1152921504606846977\n"), "\(above.errors)")
             let restored = try server.with { $0.backend.restored }
             #expect(restored == sample.rows)
         }
@@ -131,7 +135,9 @@ struct RecoveryCommandTests {
             let done = try Command.holdfast(
                 ["recover", "--lost", "h3,h4,h9", "--name", "dev"], socket: server.socket)
             let lines = done.output.split(separator: "\n")
-            #expect(done.status == 0 && lines.count == 3, "\(done.output)")
+            #expect(done.status == 0, "\(done.output)")
+            #expect(lines.contains("- 3 unfinished tasks will be held, in: pay, mail"))
+            #expect(unnamed.output.contains("holdfast queue retry QUEUE TASK"))
             #expect(lines.first?.contains(/^h3 last answered \d\d:\d\d/) == true)
             #expect(lines.first?.contains("h9 never answered since this agent began") == true)
             #expect(lines.first?.contains("Never connect their disks again") == true)
@@ -148,7 +154,11 @@ struct RecoveryCommandTests {
 
     @Test(
         "what can't be meant is refused before anybody is asked",
-        arguments: [["backup"], ["recover"], ["recover", "--lost", "h2,,h3"], ["init", "--from"]])
+        arguments: [
+            ["backup"], ["recover"], ["recover", "--lost", "h2,,h3"], ["init", "--from"],
+            ["init", "prod", "--above", "7"], ["init", "prod", "--dry-run"],
+            ["kv", "put", "key", "value", "--reset-fence"], ["seq", "resume", "orders"],
+        ])
     func wrong(words: [String]) throws {
         #expect(try Command.holdfast(words, socket: "/tmp/no-such.sock").status == 64)
     }

@@ -103,10 +103,13 @@ struct Cluster {
 
     private var all: [HostName] { self.hosts.keys.sorted() }
 
+    /// The wall clocks start at 2023-11-15 00:00 UTC, because a recovery refuses the year 1970.
+    private static let midnight: Int64 = 1_700_006_400_000
+
     var moment: Now {
         Now(
             moment: Moment(boot: self.now, monotonic: self.now, raw: self.now),
-            wall: WallTime(milliseconds: self.now / 1_000_000))
+            wall: WallTime(milliseconds: Self.midnight + self.now / 1_000_000))
     }
 
     /// What the clocks of one host show.

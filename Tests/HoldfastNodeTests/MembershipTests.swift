@@ -455,7 +455,7 @@ struct MembershipTests {
         let own = try #require(cluster.hosts[self.a]?.node?.configuration)
         let forged = own.recovered(
             by: try #require(own.origin?.lost.first), without: own.voters,
-            nonce: Nonce(high: 1, low: 1))
+            nonce: Nonce(high: 1, low: 1), base: 1, time: cluster.moment.wall)
         cluster.say(.configuration(forged), from: self.b, to: self.a, cluster: forged.cluster)
         cluster.run(for: .seconds(1))
         #expect(cluster.hosts[self.a]?.node?.configuration?.cluster == own.cluster)
@@ -484,11 +484,12 @@ struct MembershipTests {
         // What an earlier attempt has left is not in the new cluster.
         var stray = rows[0]
         stray.register.key = "stray"
-        let parts: [([Row], Duration?)] = [
-            ([], nil), ([stray], nil), ([], nil), (rows, nil), ([], longest),
+        let options = RestoreOptions(longest: longest, taken: cluster.moment.wall)
+        let parts: [([Row], RestoreOptions?)] = [
+            ([], nil), ([stray], nil), ([], nil), (rows, nil), ([], options),
         ]
-        for (part, longest) in parts {
-            let restored = cluster.answer(.restore(part, longest: longest), at: self.d)
+        for (part, options) in parts {
+            let restored = cluster.answer(.restore(part, options), at: self.d)
             #expect(restored == .membership(.restored))
         }
         #expect(cluster.hosts[self.d]?.disk.registers[stray.register] == nil)

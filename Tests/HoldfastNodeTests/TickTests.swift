@@ -88,7 +88,7 @@ struct TickTests {
         cluster.run(for: .milliseconds(200))
         let environments = cluster.launches.compactMap { cluster.environments[$0.name] }
         let tick = try #require(environments.first?.first)
-        #expect(tick.wholeMatch(of: /HOLDFAST_TICK=1970-01-01T00:1\d:\d0Z/) != nil)
+        #expect(tick.wholeMatch(of: /HOLDFAST_TICK=2023-11-15T00:1\d:\d0Z/) != nil)
         #expect(environments.map(\.last) == ["HOLDFAST_ATTEMPT=1", "HOLDFAST_ATTEMPT=2"])
         #expect(environments.map(\.first) == [tick, tick])
     }

@@ -173,6 +173,8 @@ package struct EntryPutRequest: Codable, Hashable, Sendable {
     /// The change is made only over the value with this token.
     package var ifToken: UInt64?
     package var fence: UInt64?
+    /// Whether `fence` replaces the entry's fence even if that is higher, as after a recovery.
+    package var resetFence: Bool?
     package var lasting: Binding?
     /// Seconds for which the value lasts.
     package var until: Double?
@@ -194,6 +196,7 @@ package struct EntryPutRequest: Codable, Hashable, Sendable {
         case text, base64, replace
         case ifToken = "if_token"
         case fence
+        case resetFence = "reset_fence"
         case lasting = "while"
         case until
 

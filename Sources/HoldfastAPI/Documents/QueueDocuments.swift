@@ -31,12 +31,15 @@ package struct TaskDocument: Codable, Sendable {
         case done
         /// Its last retry has failed.
         case failed
-        /// It was interrupted and may run at most once, or it was lost more often than `lost_retries`.
+        /// It was interrupted and may run at most once, it was lost more often than `lost_retries`, or
+        /// it may have run before a recovery.
         case held
         /// It is forgotten, or will be once it has stopped.
         case dropped
     }
 
+    /// `true` if the task is held because it may have run before a recovery; otherwise absent.
+    package var recovered: Bool?
     package var id: String
     package var state: State
     package var command: [String]

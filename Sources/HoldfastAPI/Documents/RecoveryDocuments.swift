@@ -1,3 +1,38 @@
+package import HoldfastRecords
+
+/// The records of one kind that a recovery holds, so that nothing is repeated.
+package struct HoldDocument: Codable, Hashable, Sendable {
+    package enum Kind: String, Codable, Hashable, Sendable, CaseIterable {
+        case tasks, jobs, schedules, sequences, fences, invitations
+    }
+
+    package var kind: Kind
+    package var count: Int
+    /// The first few names; tasks are named by their queue, and invitations have no names.
+    package var names: [String]
+    /// Whether there are more names.
+    package var more: Bool
+
+    package init(kind: Kind, count: Int, names: [String], more: Bool = false) {
+        self.kind = kind
+        self.count = count
+        self.names = names
+        self.more = more
+    }
+
+    /// One document for each kind that has held records.
+    package static func list(_ holds: RecoveryHolds) -> [HoldDocument] {
+        Kind.allCases.compactMap { kind in
+            guard
+                let group = RecoveryHolds.Kind(rawValue: kind.rawValue).flatMap({ holds.groups[$0] }
+                )
+            else { return nil }
+            return HoldDocument(
+                kind: kind, count: group.count, names: group.names, more: group.hasMoreNames)
+        }
+    }
+}
+
 /// What a cluster loses that goes on without certain hosts; the answer to
 /// `GET /v1/cluster/recover`.
 package struct LossDocument: Codable, Hashable, Sendable {
@@ -50,8 +85,17 @@ package struct LossDocument: Codable, Hashable, Sendable {
     package var wait: Double
     /// Absent if a voter has survived.
     package var source: Source?
+    /// The time by the clock of the recovering host, from which the new tokens are derived.
+    package var clock: String
+    /// What the recovery would hold, judging by the data of this host.
+    package var holds: [HoldDocument]
 
-    package init(cluster: String, lost: [Host], left: [String], wait: Double) {
+    package init(
+        cluster: String, lost: [Host], left: [String], wait: Double, clock: String,
+        holds: [HoldDocument]
+    ) {
+        self.clock = clock
+        self.holds = holds
         self.cluster = cluster
         self.lost = lost
         self.left = left

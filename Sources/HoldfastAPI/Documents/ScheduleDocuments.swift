@@ -97,6 +97,8 @@ package struct TickDocument: Codable, Hashable, Sendable {
         /// A step of the last launch failed; `result` says which.
         case failedToStart = "failed-to-start"
         case skipped, missed
+        /// The tick may have run on hosts that were lost before a recovery. It does not run again.
+        case unknown
         /// The host vanished, lost the quorum or was stopped during the run.
         case lost
         /// The tick was lost, and somebody has to say what is to become of it.

@@ -93,6 +93,8 @@ package struct SequenceDocument: Codable, Hashable, Sendable {
     /// The hosts that see each other now, and agree on what comes next; absent where that is a
     /// majority, whichever it is.
     package var hosts: [String]?
+    /// `true` if a recovery holds the sequence until it is resumed; otherwise absent.
+    package var held: Bool?
     /// The newest ones of each owner, in order of time.
     package var latest: [RenumberingDocument]
 

@@ -1,6 +1,6 @@
 internal import Holdfast
 package import HoldfastAPI
-internal import HoldfastCore
+package import HoldfastCore
 internal import Synchronization
 
 /// Backups and losses from a command's side.
@@ -10,17 +10,19 @@ extension APIClient {
     private static let timeout = Duration.seconds(120)
 
     /// What is lost without these hosts.
-    package func loss(of hosts: [String]) throws(APIFailure) -> LossDocument {
+    package func loss(of hosts: [String], above: Token? = nil) throws(APIFailure) -> LossDocument {
         try self.ask(
-            Request("GET", "cluster", "recover").with("lost", hosts.joined(separator: ",")))
+            Request("GET", "cluster", "recover").with("lost", hosts.joined(separator: ","))
+                .with("above", above))
     }
 
     package func recover(
-        without hosts: [String], cluster: String
+        without hosts: [String], cluster: String, above: Token? = nil
     ) throws(APIFailure) -> MembershipDocument {
         try self.ask(
             Request("POST", "cluster", "recover", limit: Self.timeout)
-                .with("lost", hosts.joined(separator: ",")).with("name", cluster),
+                .with("lost", hosts.joined(separator: ",")).with("name", cluster)
+                .with("above", above),
             lookWith: Self.lookingCommand)
     }
 
@@ -90,9 +92,12 @@ extension APIClient {
     }
 
     /// Makes a cluster of the backup that was sent.
-    package func foundRestored(_ name: String) throws(APIFailure) -> MembershipDocument {
+    package func foundRestored(_ name: String, above: Token? = nil) throws(APIFailure)
+        -> MembershipDocument
+    {
         try self.ask(
-            Request("POST", "cluster", "restore", limit: Self.timeout).with("name", name),
+            Request("POST", "cluster", "restore", limit: Self.timeout).with("name", name)
+                .with("above", above),
             lookWith: Self.lookingCommand)
     }
 }

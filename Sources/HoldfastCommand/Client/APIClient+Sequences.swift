@@ -22,6 +22,14 @@ extension APIClient {
             lookWith: Self.lookingCommand)
     }
 
+    package func resume(
+        _ name: SequenceName, after number: UInt64
+    ) throws(APIFailure) -> NumberDocument {
+        try self.ask(
+            Request("POST", "sequences", name.text, "resume").with("after", number),
+            lookWith: Self.lookingCommand)
+    }
+
     package func sequences(_ name: SequenceName? = nil) throws(APIFailure) -> SequenceList {
         guard let name else { return try self.ask(Request("GET", "sequences")) }
         return try self.ask(Request("GET", "sequences", name.text))

@@ -1,11 +1,14 @@
 internal import Glibc
 internal import HoldfastAPI
 internal import HoldfastCore
+internal import HoldfastRecords
 
 /// A backup in a file, which is read to its end before anything of it is sent.
 final class BackupInput {
     private let path: String
     private let descriptor: CInt
+    /// What a restore of this backup holds.
+    private(set) var holds: [HoldDocument] = []
 
     /// What is read and sent at once.
     private static let pieceBytes = 512 * 1024
@@ -21,8 +24,15 @@ final class BackupInput {
                 next: "write it into a file, then name that")
         }
         var reader = BackupReader()
+        // Which records are held depends on neither the base nor the time.
+        var holds = RecoveryHolds(base: Limits.counter, time: Words.now)
         do {
-            try self.forEachPiece { bytes, _ in _ = try reader.take(bytes) }
+            try self.forEachPiece { bytes, _ in
+                for row in try reader.take(bytes) {
+                    _ = holds.apply(to: row.register, value: row.value)
+                }
+            }
+            self.holds = HoldDocument.list(holds)
             try reader.finish()
         } catch let failure as UnreadableBackup {
             throw self.failure(failure.why, next: failure.next)
@@ -32,9 +42,9 @@ final class BackupInput {
     deinit { if self.descriptor >= 0 { close(self.descriptor) } }
 
     /// Sends it to a host that is in no cluster, and makes one there.
-    func found(_ name: String, _ client: APIClient) throws -> MembershipDocument {
+    func found(_ name: String, above: Token?, _ client: APIClient) throws -> MembershipDocument {
         try self.forEachPiece { bytes, offset in _ = try client.restore(bytes, at: offset) }
-        return try client.foundRestored(name)
+        return try client.foundRestored(name, above: above)
     }
 
     private func forEachPiece(_ body: ([UInt8], _ offset: Int) throws -> Void) throws {

@@ -60,7 +60,7 @@ extension TickDocument.Fate {
         switch self {
         case .ran, .running: .good
         case .failed, .failedToStart, .lost, .held: .bad
-        case .missed, .skipped: .doubtful
+        case .missed, .skipped, .unknown: .doubtful
         case .pending, .queued, .redeclared, .undecided, .forgotten, .none: nil
         }
     }
@@ -117,7 +117,7 @@ struct WhyCommand: ParsableCommand {
         case .ran, .running, .pending, .queued, .undecided: return
         case .failed, .failedToStart, .skipped, .missed, .lost, .held, .redeclared:
             throw ExitCode(ExitStatusCode.negative.rawValue)
-        case .forgotten, .none: throw ExitCode(ExitStatusCode.notRunning.rawValue)
+        case .forgotten, .unknown, .none: throw ExitCode(ExitStatusCode.notRunning.rawValue)
         }
     }
 }

@@ -110,7 +110,8 @@ extension KeyPast.Row {
             case .lost: result == "lost" ? "lost with its host" : "lost: \(result)"
             case .held: "lost with its host, and held"
             case .running: "running"
-            case .skipped, .missed, .pending, .queued, .redeclared, .undecided, .forgotten, .none:
+            case .skipped, .missed, .pending, .queued, .redeclared, .undecided, .forgotten,
+                .unknown, .none:
                 clock.rewrite(tick.text)
             }
         let hasRun = tick.started != nil

@@ -29,13 +29,15 @@ struct InitCommand: ParsableCommand {
             'holdfast invite' lets others in. With three hosts it outlives any one of them.
 
             With --from it begins with all that a backup has: values, locks and jobs. Make only one \
-            cluster of a backup, and only when nothing of the old one runs any more.
+            cluster of a backup, and only when nothing of the old one runs any more. Work that may have \
+            been done since the backup is held, and the command first lists it with the way to release \
+            it. New fencing tokens are derived from this host's clock, so check the clock first.
 
             With --accept the others may come by an invitation that was made before: 'holdfast invite \
             --new'.
 
             Exit status: 0 it runs; 65 the backup is damaged, or no backup; 77 the invitation is none; \
-            78 this host belongs to a cluster already.
+            78 this host belongs to a cluster already, or its clock is wrong.
             """)
 
     @Argument(help: "The name of the cluster.")
@@ -45,6 +47,12 @@ struct InitCommand: ParsableCommand {
         help: .init("A file that 'holdfast backup' has written.", valueName: "file"),
         completion: .file())
     var from: String?
+
+    @Option(help: RecoveryNotice.aboveHelp)
+    var above: UInt64?
+
+    @Flag(help: "With --from: only check the backup and list what would be held.")
+    var dryRun = false
 
     @Option(
         help: .init("A file with an invitation that was made before.", valueName: "file"),
@@ -58,13 +66,24 @@ struct InitCommand: ParsableCommand {
 
     func validate() throws {
         if self.uses != nil, self.accept == nil { throw ValidationError("--uses needs --accept") }
+        if self.from == nil, self.above != nil || self.dryRun {
+            throw ValidationError("--above and --dry-run need --from")
+        }
     }
 
     func run() throws {
-        let client = try self.options.connection.clientAtBeginning()
         let backup = try self.from.map(BackupInput.init)
+        if let backup {
+            let notice = RecoveryNotice.lines(backup.holds).joined(separator: "\n")
+            guard !self.dryRun else {
+                return self.options.json ? try Output.json(backup.holds) : Output.line(notice)
+            }
+            if self.options.json { Output.error(notice) } else { Output.line(notice) }
+        }
+        let client = try self.options.connection.clientAtBeginning()
         let invitation = try self.accept.map(InvitationInput.read)
-        let document = try backup?.found(self.name, client) ?? client.found(self.name)
+        let document =
+            try backup?.found(self.name, above: self.above, client) ?? client.found(self.name)
         if let invitation {
             _ = try client.invite(
                 uses: self.uses, for: .seconds(86_400), accepting: invitation.text)

@@ -12,11 +12,16 @@ struct RecoverCommand: ParsableCommand {
             one is left, and otherwise on any host that has data, such as the replica. It uses \
             the newest data of all surviving hosts. Once the longest lease is over, jobs start anew, with tokens above all old ones.
 
+            Every run and lock from before ends. Work that the lost hosts may have done is held, and \
+            the command lists it with the way to release it. New tokens are derived from this host's \
+            clock, so check the clock first.
+
             If hosts are only off, start them: nothing is lost then. With a majority left, type \
             'holdfast remove' instead.
 
             Exit status: 0 it goes on; 65 no such host; 75 one of them answers, or another one \
-            doesn't, or a majority is left; 78 that is not the name of the cluster.
+            doesn't, or a majority is left; 78 that is not the name of the cluster, or the clock \
+            is wrong.
             """)
 
     @Option(help: .init("The hosts that never come back.", valueName: "host,host"))
@@ -25,6 +30,9 @@ struct RecoverCommand: ParsableCommand {
     @Option(
         help: .init("The name of the cluster, which is asked for without it.", valueName: "name"))
     var name: String?
+
+    @Option(help: RecoveryNotice.aboveHelp)
+    var above: UInt64?
 
     @OptionGroup var options: MembershipOptions
 
@@ -40,10 +48,10 @@ struct RecoverCommand: ParsableCommand {
 
     func run() throws {
         let client = try self.options.connection.client()
-        let text = Self.text(try client.loss(of: self.hosts))
+        let text = Self.text(try client.loss(of: self.hosts, above: self.above))
         if self.options.json { Output.error(text) } else { Output.line(text) }
         let name = try self.name ?? self.askForName()
-        try self.options.show(client.recover(without: self.hosts, cluster: name))
+        try self.options.show(client.recover(without: self.hosts, cluster: name, above: self.above))
     }
 
     private func askForName() throws(CommandFailure) -> String {
@@ -89,12 +97,13 @@ struct RecoverCommand: ParsableCommand {
         let wait = DurationText.format(.seconds(Int(loss.wait.rounded(.up))))
         let rest = [
             "What only \(isOne ? "it" : "they") knew is gone",
-            "Jobs start anew in \(wait), and tokens go on 2^40 higher",
+            "Every run and lock ends", "Jobs start anew in \(wait)",
+            "New fencing tokens are derived from this host's clock, which shows \(loss.clock)",
         ]
         let source = loss.source.map { [[Self.text($0)]] } ?? []
-        return ([sentences] + source + [rest]).map {
+        let lines = ([sentences] + source + [rest]).map {
             Printable.text($0.joined(separator: ". ")) + "."
         }
-        .joined(separator: "\n")
+        return (lines + RecoveryNotice.lines(loss.holds)).joined(separator: "\n")
     }
 }

@@ -320,6 +320,7 @@ extension TaskDocument {
     fileprivate var note: String? {
         if let host { return "on \(Printable.text(host))" }
         var notes = self.runs.suffix(1).map(Words.ending)
+        if self.recovered == true { notes.append("may have run before the recovery") }
         if let due, let time = Timestamp.time(due), time > Words.now {
             notes.append("due \(Words.spoken(due))")
         }

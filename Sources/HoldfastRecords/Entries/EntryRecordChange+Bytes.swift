@@ -41,6 +41,7 @@ extension ByteWriter {
             self.write(put.bindings)
             self.write(put.condition)
             self.write(put.fence) { $0.write($1) }
+            self.write(put.resetsFence)
             self.write(put.at.milliseconds)
         case .delete(let deletion, let request):
             self.write(UInt8(2))
@@ -104,7 +105,7 @@ extension ByteReader {
                 EntryPut(
                     value: try self.blob(limit: Limits.entryBytes), bindings: try self.bindings(),
                     condition: try self.condition(), fence: try self.fence(),
-                    at: try self.wallTime()), request: request)
+                    resetsFence: try self.bool(), at: try self.wallTime()), request: request)
         case 2:
             let request = try self.identifier()
             return .delete(

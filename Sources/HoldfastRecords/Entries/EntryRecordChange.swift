@@ -48,8 +48,9 @@ package enum EntryRecordChange: Hashable, Sendable {
         var next = record ?? EntryRecord()
         switch self {
         case .put(let put, let request):
-            if let refusal = put.condition.refusal(of: next, put.fence) {
-                return Self.refuse(refusal, put.fence, &next)
+            let shown = put.resetsFence ? nil : put.fence
+            if let refusal = put.condition.refusal(of: next, shown) {
+                return Self.refuse(refusal, shown, &next)
             }
             if put.bindings.sessions.contains(where: isClosed)
                 || put.bindings.key.map(isOver) ?? false
@@ -59,7 +60,7 @@ package enum EntryRecordChange: Hashable, Sendable {
             guard counter > next.token else { return .needsCounter(above: next.token) }
             next.change(
                 to: put.value, put.bindings, token: counter, by: request, at: put.at, end: nil)
-            next.fence = max(next.fence, put.fence ?? 0)
+            next.fence = max(put.resetsFence ? 0 : next.fence, put.fence ?? 0)
             return .write(next, nil)
         case .delete(let deletion, let request):
             if let refusal = deletion.condition.refusal(of: next, deletion.fence) {
@@ -139,12 +140,15 @@ package struct EntryPut: Hashable, Sendable {
     package var condition: EntryCondition
     /// The fencing token under which the writer acts; lower ones are refused from then on.
     package var fence: Token?
+    /// Whether `fence` replaces the entry's fence even if that is higher: releases a hold (R8).
+    package var resetsFence: Bool
     package var at: WallTime
 
     package init(
         value: [UInt8], bindings: Bindings = Bindings(), condition: EntryCondition = .absent,
-        fence: Token? = nil, at: WallTime
+        fence: Token? = nil, resetsFence: Bool = false, at: WallTime
     ) {
+        self.resetsFence = resetsFence
         self.value = value
         self.bindings = bindings
         self.condition = condition

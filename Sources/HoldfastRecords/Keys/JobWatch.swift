@@ -67,6 +67,9 @@ extension KeyRecord {
                 .held, token: held.ending.token, host: held.ending.host,
                 "its host vanished during the run; nothing of it runs until somebody has looked")
         }
+        if self.rest == .held {
+            return KeyTrouble(.held, token: self.token, host: nil, Rest.heldText)
+        }
         if let last, self.rest == .gaveUp { return self.trouble(.gaveUp, last) }
         if job.spec.schedule == nil, let last {
             switch last.outcome {
@@ -175,6 +178,12 @@ extension KeyRecord {
 extension QueuedTask {
     /// Why somebody should look at this task, beside so many others.
     package func trouble(_ id: Key, others: Int = 0) -> KeyTrouble? {
+        if self.phase == .held, self.isHeldByRecovery {
+            return KeyTrouble(
+                .held, token: self.attempts.last?.ending.token ?? 0, host: nil,
+                "task '\(id)' is held: it may have run before the recovery"
+                    + (others > 0 ? "; \(others) more before it" : ""))
+        }
         guard self.phase == .failed || self.phase == .held, let last = self.attempts.last?.ending
         else { return nil }
         let isHeld = self.phase == .held

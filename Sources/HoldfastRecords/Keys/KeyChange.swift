@@ -303,13 +303,6 @@ package enum KeyChange: Hashable, Sendable {
         // P12: strictly greater than every token before it.
         // mutant p12TokenRises: true
         guard counter > next.token else { return .needsCounter(above: next.token) }
-        // C11: what was handed out before a recovery may have gone on to another slot.
-        // Half the leap: a survivor may have missed the newest writes of the task's entry.
-        // mutant c11NotOverRecovery: false
-        if let task = next.task, counter >= task.assignment.ticket + Limits.recoveryLeap / 2 {
-            next.job?.isWanted = false
-            return .write(next)
-        }
         // mutant c11AboveLastRun: false
         if let floor = next.task?.floor, counter <= floor { return .needsCounter(above: floor) }
         next.token = counter

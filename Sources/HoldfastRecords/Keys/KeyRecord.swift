@@ -131,6 +131,12 @@ package enum Rest: UInt8, Hashable, Sendable, CaseIterable {
     case finished = 1
     /// Runs ended too often (`give_up`).
     case gaveUp = 2
+    /// The job runs at most once, and may have run on hosts that were lost (R8).
+    case held = 3
+
+    /// Explains `held` to an operator.
+    package static let heldText =
+        "held because it may have run before the recovery; 'holdfast start' runs it"
 }
 
 /// How a holding ended.

@@ -55,6 +55,8 @@ package struct QueuedTask: Hashable, Sendable {
     package var attemptCount: UInt64 = 0
     /// The last ones, oldest first.
     package var attempts: [Attempt] = []
+    /// Whether the task is held because it may have run on hosts that were lost (R8).
+    package var isHeldByRecovery = false
 
     package init(
         command: [String], environment: [EnvironmentVariable] = [], directory: String? = nil,
@@ -127,7 +129,9 @@ package struct QueuedTask: Hashable, Sendable {
     package func retried(at now: WallTime) -> QueuedTask? {
         guard [.waiting, .failed, .held].contains(self.phase) else { return nil }
         var next = self
-        (next.phase, next.due) = (.waiting, min(self.due, now))
+        // A task that a recovery held keeps its start time.
+        if !self.isHeldByRecovery { next.due = min(self.due, now) }
+        (next.phase, next.isHeldByRecovery) = (.waiting, false)
         (next.failureCount, next.lossCount) = (0, 0)
         return next
     }
@@ -182,7 +186,7 @@ package struct QueuedTask: Hashable, Sendable {
             out.write(isDropped)
         case .done: out.write(UInt8(3))
         case .failed: out.write(UInt8(4))
-        case .held: out.write(UInt8(5))
+        case .held: out.write(UInt8(self.isHeldByRecovery ? 16 : 5))
         }
         return out.bytes
     }
@@ -208,6 +212,7 @@ package struct QueuedTask: Hashable, Sendable {
         case 3: self.phase = .done
         case 4: self.phase = .failed
         case 5: self.phase = .held
+        case 16: (self.phase, self.isHeldByRecovery) = (.held, true)
         default: throw .unknown
         }
         try input.finish()

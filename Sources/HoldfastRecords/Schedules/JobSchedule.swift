@@ -177,7 +177,7 @@ extension Limits {
     package static let keptTickCount = 1000
     package static let retryCount = 100
     /// How many spans of missed ticks a plan may have, each with one reason.
-    package static let missedSpanCount = 4
+    package static let missedSpanCount = 5
     /// The length of the note that says why a job was paused.
     package static let noteBytes = 500
     /// The length of a schedule's rule, as text.

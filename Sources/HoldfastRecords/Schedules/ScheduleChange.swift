@@ -109,6 +109,7 @@ package enum ScheduleChange: Hashable, Sendable {
             }
             state.decided = state.undecided.isEmpty ? now : max(state.decided, now)
             state.since = state.decided
+            state.unknownThrough = nil
         } else if !isSame {
             // C7: an edit fires no tick of the past, and none twice.
             let decided = state.decided
@@ -153,6 +154,9 @@ package enum ScheduleChange: Hashable, Sendable {
         // C7: the plan must begin at the tick that was decided last.
         // mutant c7TickAfterLast: true
         guard state.decided == plan.after, plan.isSound else { return .keep(.already) }
+        // R8: the plan may have been made from the record as it was before a recovery.
+        // mutant r8OldPlanIsRefused: true
+        guard state.unknownThrough.map(plan.leavesUnknown) ?? true else { return .keep(.already) }
         // C7: a pause may have been chosen while the plan was on its way.
         // mutant c7PauseHolds: true
         guard state.pause(at: now) == nil else { return .keep(.already) }

@@ -71,6 +71,7 @@ extension ByteWriter {
         }
         self.write(packed: state.fates)
         self.write(state.forgotten) { $0.write($1) }
+        self.write(state.unknownThrough) { $0.write($1) }
     }
 
     private mutating func write(_ run: TickRun) {
@@ -212,6 +213,7 @@ extension ByteReader {
         let most = Limits.keptTickCount + 2 * Limits.queuedTickCount
         state.fates = try self.packedFates(limit: most)
         state.forgotten = try self.optional { (r) throws(MalformedBytes) in try r.wallTime() }
+        state.unknownThrough = try self.optional { (r) throws(MalformedBytes) in try r.wallTime() }
         return state
     }
 

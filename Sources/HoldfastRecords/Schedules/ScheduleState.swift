@@ -24,6 +24,8 @@ package struct ScheduleState: Hashable, Sendable {
     package var fates: [TickFate] = []
     /// The newest tick whose fate was forgotten; `nil`: all are there since `since`.
     package var forgotten: WallTime?
+    /// Undecided ticks through this time may have run on hosts that were lost, and never run (R8).
+    package var unknownThrough: WallTime?
 
     package init(since: WallTime) {
         self.since = since
@@ -122,6 +124,8 @@ package struct TickFate: Hashable, Sendable {
         case nobody = 1
         case paused = 2
         case stopped = 3
+        /// The tick may have run on hosts that were lost before a recovery (R8).
+        case unknown = 4
     }
 
     package var first: WallTime
@@ -227,6 +231,7 @@ extension TickFate.Miss {
         case .nobody: "no host that fits was up and had a quorum in time"
         case .paused: "the job was paused"
         case .stopped: "the job was stopped"
+        case .unknown: "it may have run before the recovery"
         }
     }
 }

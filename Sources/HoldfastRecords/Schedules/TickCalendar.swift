@@ -68,7 +68,7 @@ package struct TickCalendar: Hashable, Sendable {
         var cursor = WallTime(milliseconds: end.milliseconds + 1)
         while due.count < min(self.declared.missed.count, Limits.queuedTickCount),
             let tick = self.schedule.previous(before: cursor), tick > state.decided,
-            tick > stopped, tick >= oldest
+            tick > stopped, tick >= oldest, state.unknownThrough.map({ tick > $0 }) ?? true
         {
             due.append(tick)
             cursor = tick
@@ -84,8 +84,12 @@ package struct TickCalendar: Hashable, Sendable {
     private func missed(_ state: ScheduleState, before limit: WallTime) -> [TickPlan.Missed] {
         var missed: [TickPlan.Missed] = []
         var next = self.schedule.next(after: state.decided)
-        for reason in state.missReasons {
-            let end = min(limit, self.tick(dueAt: reason.end))
+        var reasons = state.missReasons.map { (end: self.tick(dueAt: $0.end), why: $0.why) }
+        if let through = state.unknownThrough {
+            reasons.insert((WallTime(milliseconds: through.milliseconds + 1), .unknown), at: 0)
+        }
+        for reason in reasons {
+            let end = min(limit, reason.end)
             guard let first = next, first < end else { continue }
             let last = max(first, self.schedule.previous(before: end) ?? first)
             let count = self.schedule.count(after: first, through: last) + 1

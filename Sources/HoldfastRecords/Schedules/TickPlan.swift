@@ -39,6 +39,12 @@ package struct TickPlan: Hashable, Sendable {
 
     package var through: WallTime { self.due.last ?? self.missed.last?.last ?? self.after }
 
+    /// Whether the plan gives all of its ticks through `time` the fate "unknown" (R8).
+    func leavesUnknown(through time: WallTime) -> Bool {
+        self.due.allSatisfy { $0 > time }
+            && self.missed.allSatisfy { $0.first > time || $0.why == .unknown }
+    }
+
     /// Whether its ticks are in their order, after `after` and without a contradiction.
     package var isSound: Bool {
         var last = self.after

@@ -149,7 +149,7 @@ extension TickDocument.Fate {
         switch self {
         case .failed, .failedToStart, .lost, .held: true
         case .ran, .running, .missed, .skipped, .pending, .queued, .redeclared, .undecided,
-            .forgotten, .none:
+            .forgotten, .unknown, .none:
             false
         }
     }

@@ -69,7 +69,7 @@ extension EndToEndTests {
 
                 let again = try self.run(["init", "again", "--from", file], at: first, cluster)
                 try #require(again.status == 0, "\(again.output)")
-                #expect(again.output.hasPrefix("again runs with what test had at "))
+                #expect(again.output.contains("\nagain runs with what test had at "))
                 try self.expectValues(100, at: first)
                 let listed = try first.api.entries(in: .usual, KeyRange(limit: 1000)).entries
                 #expect(listed.count == 100)
@@ -80,6 +80,126 @@ extension EndToEndTests {
                 let entry = EntryID(key: try Key("new"))
                 let outcome = try first.api.put(entry, EntryPutRequest(text: "x"))
                 #expect(outcome.entry?.token ?? 0 > Self.leap)
+            }
+        }
+
+        @Test(
+            "R6, R8: no old run continues, and nothing is repeated until it is released",
+            .timeLimit(.minutes(4)), arguments: [false, true])
+        func holds(restores: Bool) throws {
+            try Cluster.runFormed { cluster in
+                let (first, second, third) = (cluster.hosts[0], cluster.hosts[1], cluster.hosts[2])
+                let path = cluster.scratch.path
+                var (command, log) = cluster.witness("job")
+                try cluster.apply(
+                    """
+                      job: {command: \(command), hosts: {prefer: {host: h1}}}
+                      once:
+                        shell: echo ran >> \(path)/once
+                        restart: never
+                        hosts: {require: {gate: open}}
+                      tick:
+                        shell: echo $HOLDFAST_TICK >> \(path)/ticks
+                        schedule: {every: 1s, missed: {run: all}}
+                    """)
+                _ = try cluster.waitUntilRunning("job", preferring: "h1")
+                try cluster.type(
+                    """
+                    set -e
+                    holdfast queue add pay --key p1 --in 1h -- sh -c 'echo paid >> paid'
+                    holdfast seq next orders --agreed
+                    holdfast kv put state a --fence 5
+                    holdfast kv put bound a --while-host h1
+                    holdfast invite > /dev/null
+                    holdfast backup old
+                    """)
+
+                // The guard of h1 freezes the job, and the others continue without h1.
+                first.killAgent()
+                try cluster.until("holdfast whereis job | grep -E '^h[23]'", at: second)
+                try cluster.until("holdfast queue retry pay p1", at: second)
+                try cluster.type("holdfast seq next orders --agreed", at: second, says: "2")
+                try cluster.type("holdfast kv put state b --replace --fence 9", at: second)
+                try cluster.until("test -s paid")
+                let lost = try cluster.waitUntilRunning("job", at: second)
+                second.kill()
+                third.kill()
+
+                let notice: String
+                if restores {
+                    try first.wipe()
+                    let trial = try cluster.type("holdfast init test --from old --dry-run")
+                    notice = try cluster.type("holdfast init test --from old")
+                    #expect(notice.hasPrefix(trial))
+                } else {
+                    try first.startAgent()
+                    try cluster.until("holdfast recover --lost h2,h3 --name test > notice")
+                    // The holds do not depend on the process that was asked.
+                    first.killAgent()
+                    try first.startAgent()
+                    notice = try cluster.type("cat notice", says: "1 invitation will be revoked")
+                }
+                for held in [
+                    "in: pay", "held: once", "ticks: tick", "held: orders", "default/state",
+                ] {
+                    #expect(notice.contains(held), "\(notice)")
+                }
+
+                let run = try cluster.waitUntilRunning(
+                    "job", above: lost.token ?? 0, at: first, within: 60)
+                try log.wait(for: run.token)
+                #expect(log.violations.isEmpty, "\(log.violations)")
+                try cluster.until("holdfast kv get bound; test $? = 4")
+                try cluster.until("holdfast history tick | grep unknown")
+                try cluster.type("holdfast audit")
+                try cluster.type("holdfast ps --failed", status: 1, says: "once")
+                try cluster.type("holdfast queue ls pay", says: "may have run before the recovery")
+                try cluster.type(
+                    "holdfast seq next orders --agreed", status: 75,
+                    says: "holdfast seq resume orders --after NUMBER")
+                try cluster.type("holdfast kv put state c --replace --fence 6", status: 1)
+                #expect(try cluster.type("sort ticks | uniq -d; cat paid") == "paid\n")
+
+                // The commands that the notice names release the holds.
+                try cluster.type("holdfast seq resume orders --after 2", says: "continues with 3")
+                #expect(try cluster.type("holdfast seq next orders --agreed") == "3\n")
+                try cluster.type("holdfast kv put state c --replace --fence 10 --reset-fence")
+                try cluster.type("holdfast kv put state d --replace --fence 9", status: 1)
+                try cluster.type("holdfast kv put state d --replace --fence \(run.token ?? 0)")
+                try cluster.type(
+                    "holdfast queue retry pay p1 && holdfast queue ls pay", says: "waiting", "due")
+                try cluster.type("holdfast start once; holdfast ps once", says: "waiting")
+            }
+        }
+
+        @Test(
+            "R7: tokens rise when one backup is restored twice, and above a named token",
+            .timeLimit(.minutes(4)))
+        func tokens() throws {
+            try Cluster.run(.init(size: 2)) { cluster in
+                let host = try cluster.startApart()
+                try cluster.waitUntilServing([host])
+                let file = cluster.scratch.path + "/token"
+                try cluster.apply("  job: {shell: echo $HOLDFAST_TOKEN > \(file); sleep 1000}")
+                var last = try #require(cluster.waitUntilRunning("job", at: host).token)
+                try cluster.type("holdfast backup old")
+                // The last token is not exact in a double.
+                for above in [nil, nil, UInt64(1) << 60] {
+                    try host.wipe()
+                    let option = above.map { "--above \($0)" } ?? ""
+                    try cluster.type("holdfast init test --from old \(option)")
+                    let run = try cluster.waitUntilRunning("job", above: above ?? last, at: host)
+                    last = try #require(run.token)
+                    try cluster.until("grep -x \(last) token")
+                    try cluster.type("holdfast whereis job --json", says: "\(last)")
+                    try cluster.type("holdfast show job", says: "\(last)")
+                }
+                // The stored tokens are now ahead of the clock.
+                try cluster.type("holdfast backup new")
+                try host.wipe()
+                try cluster.type("holdfast init test --from new", status: 78, says: "add --above")
+                try cluster.type("holdfast init test --from new --above \(last)")
+                _ = try cluster.waitUntilRunning("job", above: last, at: host)
             }
         }
 

@@ -43,6 +43,13 @@ struct KVPutCommand: ParsableCommand {
             """, valueName: "token"))
     var fence: UInt64?
 
+    @Flag(
+        help: """
+            Make --fence the highest token seen, even if it is lower. Needed once after a recovery \
+            if your fencing tokens do not come from Holdfast.
+            """)
+    var resetFence = false
+
     @Option(
         help: .init(
             "As long as this process lives, on the host that is asked.", valueName: "pid"))
@@ -84,6 +91,9 @@ struct KVPutCommand: ParsableCommand {
         if self.replace, self.ifToken != nil {
             throw ValidationError("--if-token says more than --replace: give one of them")
         }
+        if self.resetFence, self.fence == nil {
+            throw ValidationError("--reset-fence needs --fence")
+        }
         if let processID = self.whilePid, processID <= 0 {
             throw ValidationError("--while-pid is the number of a process, above 0")
         }
@@ -101,9 +111,10 @@ struct KVPutCommand: ParsableCommand {
             pid: self.whilePid, host: self.whileHost?.text, key: self.whileKey?.text)
         let isLasting =
             self.whilePid != nil || self.whileHost != nil || self.whileKey != nil
-        let request = EntryPutRequest(
+        var request = EntryPutRequest(
             base64: EntryText.base64(bytes), replace: self.replace ? true : nil,
             ifToken: self.ifToken, fence: self.fence, lasting: isLasting ? lasting : nil)
+        request.resetFence = self.resetFence ? true : nil
         let outcome: EntryOutcome
         do {
             outcome = try self.quorum.attempt("put \(entry)") {

@@ -15,7 +15,7 @@ struct SeqCommand: ParsableCommand {
             """,
         subcommands: [
             SeqNextCommand.self, SeqMineCommand.self, SeqInfoCommand.self, SeqMapCommand.self,
-            SeqWatchCommand.self,
+            SeqWatchCommand.self, SeqResumeCommand.self,
         ])
 }
 

@@ -42,7 +42,8 @@ struct SeqInfoCommand: ParsableCommand {
             rightAligned: ["GIVEN", "RENUMBERED"])
         for sequence in list.sequences {
             table.add([
-                .init(sequence.sequence), .init(sequence.kind.rawValue),
+                .init(sequence.sequence),
+                .init(sequence.kind.rawValue + (sequence.held == true ? ", held" : "")),
                 .init(String(sequence.given)), .init(String(sequence.renumbered)),
                 .init(sequence.owners.map(\.host).joined(separator: " ")),
             ])
@@ -57,6 +58,11 @@ struct SeqInfoCommand: ParsableCommand {
             sequence.hosts.map { "agreed on by \($0.joined(separator: ", "))" }
                 ?? "agreed on by a majority",
         ]
+        if sequence.held == true {
+            lines.append(
+                "held since a recovery; 'holdfast seq resume \(sequence.sequence) --after NUMBER' "
+                    + "releases it")
+        }
         var table = Table(
             ["OWNER", "GIVEN", "RENUMBERED"], rightAligned: ["GIVEN", "RENUMBERED"])
         for owner in sequence.owners {

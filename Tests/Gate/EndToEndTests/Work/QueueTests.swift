@@ -197,7 +197,7 @@ extension EndToEndTests {
             }
         }
 
-        @Test("The queues of a backup come back stopped, and then go on")
+        @Test("The tasks of a backup are held until they are retried")
         func restored() throws {
             try Cluster.run(.init(size: 2)) { cluster in
                 let (old, new) = (try cluster.startApart(), cluster.hosts[1])
@@ -207,10 +207,12 @@ extension EndToEndTests {
                 )
                 try cluster.until("test -e begun && holdfast backup b")
                 old.kill()
-                try cluster.type("holdfast init new --from b", at: new, says: "queues are stopped")
-                try cluster.until("holdfast queue ls | grep 'q  *2  *0 .*stopped'", at: new)
+                try cluster.type(
+                    "holdfast init new --from b", at: new, says: "2 unfinished tasks will be held")
+                try cluster.until("holdfast queue ls | grep -E 'q( +0){4} +2'", at: new)
+                try cluster.type("holdfast queue retry q --state held", at: new, says: "2 tasks")
                 try cluster.until(
-                    "holdfast start q && holdfast queue show q a --json && holdfast queue show q b",
+                    "holdfast queue show q a --json && holdfast queue show q b",
                     at: new)
             }
         }

@@ -1,0 +1,63 @@
+internal import ArgumentParser
+internal import HoldfastAPI
+internal import HoldfastCore
+
+/// Tells the operator what `recover` or `init --from` will hold, and how to release it (R8).
+enum RecoveryNotice {
+    static let aboveHelp = ArgumentHelp(
+        """
+        The highest fencing token ever issued. New tokens are above it even if a clock is or was \
+        wrong.
+        """, valueName: "token")
+
+    static func lines(_ holds: [HoldDocument]) -> [String] {
+        let heading = "The old cluster may have done more than this data shows. To repeat nothing:"
+        let unseen =
+            "Changes that this data lacks are lost: stopped jobs may run again, and agreed "
+            + "sequences that it does not contain start at 1."
+        return (holds.isEmpty ? [] : [heading] + holds.flatMap(Self.lines)) + [unseen]
+    }
+
+    private static func lines(_ hold: HoldDocument) -> [String] {
+        let (noun, effect, release) = Self.wording(hold.kind)
+        let names = hold.names.map(Printable.shellWord) + (hold.more ? ["and more"] : [])
+        let list = names.isEmpty ? "" : ": " + names.joined(separator: ", ")
+        return ["- \(Words.count(hold.count, noun)) \(effect)\(list)"] + release.map { "    \($0)" }
+    }
+
+    private static func wording(
+        _ kind: HoldDocument.Kind
+    ) -> (noun: String, effect: String, release: [String]) {
+        switch kind {
+        case .tasks:
+            (
+                "unfinished task", "will be held, in",
+                [
+                    "list:     holdfast queue ls QUEUE --state held",
+                    "run:      holdfast queue retry QUEUE TASK (or --state held for all)",
+                    "discard:  holdfast queue drop QUEUE TASK",
+                ]
+            )
+        case .jobs: ("job", "with 'restart: never' will be held", ["run:      holdfast start JOB"])
+        case .schedules:
+            (
+                "schedule", "will continue without catching up on past ticks",
+                ["list:     holdfast history JOB", "run once: holdfast run-now JOB"]
+            )
+        case .sequences:
+            (
+                "agreed sequence", "will be held",
+                ["resume:   holdfast seq resume NAME --after HIGHEST-NUMBER-IN-USE"]
+            )
+        case .fences:
+            (
+                "fenced value", "will accept only new fencing tokens",
+                [
+                    "if the tokens are your own numbers: "
+                        + "holdfast kv put KEY VALUE --replace --fence NUMBER --reset-fence"
+                ]
+            )
+        case .invitations: ("invitation", "will be revoked", ["new one:  holdfast invite"])
+        }
+    }
+}

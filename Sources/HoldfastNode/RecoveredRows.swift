@@ -1,0 +1,75 @@
+package import HoldfastCore
+import HoldfastPaxos
+package import HoldfastRecords
+import HoldfastSessions
+
+/// The rows that a recovered or restored cluster changes before it serves anything (R6, R8).
+///
+/// The work grows with the number of rows. The node does it only while its host has no lease.
+struct RecoveredRows {
+    private(set) var rows: [Row] = []
+    private(set) var dropped: [RegisterID] = []
+
+    /// - Parameters:
+    ///   - acceptor: The surviving rows.
+    ///   - hosts: The members of the old cluster.
+    ///   - ballot: The ballot of the changed rows. Its counter is the base (R7).
+    ///   - time: The latest time at which the lost hosts can have started anything.
+    init(of acceptor: Acceptor, hosts: [HostName], ballot: Ballot, time: WallTime) {
+        var holds = RecoveryHolds(base: ballot.counter, time: time)
+        var hosts = Set(hosts)
+        acceptor.forEachRow { row in
+            if row.register.bucket == RegisterID.sessionBucket,
+                let host = try? HostName(row.register.key)
+            {
+                hosts.insert(host)
+            }
+            switch holds.apply(to: row.register, value: row.accepted.value) {
+            case .keep: break
+            case .drop: self.dropped.append(row.register)
+            case .replace(let value): self.add(row.register, ballot, value)
+            }
+        }
+        // R6: the lost voters may have opened later sessions than the surviving rows show.
+        // mutant r6SessionsAreClosed: return
+        let closed = SessionRecord(
+            epoch: ballot.counter, nonce: Nonce(high: 0, low: 0), phase: .closed(.expired))
+        for host in hosts.union(holds.sessionHosts).sorted() {
+            self.add(.session(of: host), ballot, closed.bytes)
+        }
+    }
+
+    private mutating func add(_ register: RegisterID, _ ballot: Ballot, _ value: [UInt8]) {
+        self.rows.append(Row(register: register, accepted: Accepted(ballot: ballot, value: value)))
+    }
+}
+
+/// The state from which a host would recover, for a preview outside of the node's loop.
+package struct RecoveryPreview: Sendable {
+    let acceptor: Acceptor
+    /// The highest counter in the surviving data.
+    package let storedCounter: Token
+
+    /// Computes what a recovery would hold; the work grows with the number of rows.
+    package func holds(base: Token, time: WallTime) -> RecoveryHolds {
+        var holds = RecoveryHolds(base: base, time: time)
+        self.acceptor.forEachRow { _ = holds.apply(to: $0.register, value: $0.accepted.value) }
+        return holds
+    }
+}
+
+/// What a host needs to found a cluster from the rows of a backup (R4).
+package struct RestoreOptions: Equatable, Sendable {
+    /// The longest lease that the old cluster gave.
+    package var longest: Duration
+    /// When the backup was taken.
+    package var taken: WallTime
+    /// The highest token that was ever issued, if the operator names one (R7).
+    package var above: Token?
+
+    package init(longest: Duration, taken: WallTime, above: Token? = nil) {
+        self.longest = longest
+        self.taken = taken
+        self.above = above
+    }
+}

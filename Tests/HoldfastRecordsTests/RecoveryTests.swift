@@ -1,0 +1,150 @@
+import HoldfastCalendar
+import HoldfastCore
+import HoldfastRecords
+import Testing
+
+@Suite("Tokens and holds after a recovery")
+struct RecoveryTests {
+    private static let now = WallTime(milliseconds: 1_800_000_000_000)
+    private static let base: Token = 1 << 50
+
+    private static func time(_ seconds: Int64) -> WallTime {
+        WallTime(milliseconds: Self.now.milliseconds + seconds * 1000)
+    }
+
+    // MARK: R7
+
+    @Test("bases rise over recover, recover and two restores of one old backup")
+    func basesRise() throws {
+        var (stored, highest): (Token, Token) = (2000, 5000)
+        for step in Int64(0)..<4 {
+            let base = try RecoveryBase.compute(
+                clock: Self.time(step), stored: step < 2 ? stored : 2000)
+            #expect(base > highest)
+            // A million ballots in the second until the next loss.
+            (stored, highest) = (base, base + 1_000_000)
+        }
+    }
+
+    @Test("tokens are exact in a double until 2048, and fit the counter until 2100")
+    func range() throws {
+        let (in2048, in2099): (Int64, Int64) = (2_461_449_600_000, 4_102_444_799_999)
+        #expect(
+            try RecoveryBase.compute(clock: WallTime(milliseconds: in2048), stored: 0) < 1 << 53)
+        let last = try RecoveryBase.compute(clock: WallTime(milliseconds: in2099), stored: 0)
+        #expect(last < Limits.counter / 100)
+    }
+
+    @Test(
+        "a clock that cannot be right is refused, even with a named token",
+        arguments: [
+            0, -1, 946_684_800_000, 4_102_444_800_000, Int64.max,
+        ])
+    func absurdClock(milliseconds: Int64) {
+        let clock = WallTime(milliseconds: milliseconds)
+        #expect(throws: RecoveryBase.ClockError.outOfRange(clock: clock)) {
+            try RecoveryBase.compute(clock: clock, stored: 0, above: 7)
+        }
+    }
+
+    @Test("a clock that is behind the data is refused until the operator names a token")
+    func slowClock() throws {
+        let ahead = try RecoveryBase.compute(clock: Self.time(3600), stored: 0)
+        #expect(throws: RecoveryBase.ClockError.behindCounter(clock: Self.now, stored: ahead)) {
+            try RecoveryBase.compute(clock: Self.now, stored: ahead)
+        }
+        let taken = Self.time(61)
+        #expect(throws: RecoveryBase.ClockError.beforeBackup(clock: Self.now, backup: taken)) {
+            try RecoveryBase.compute(clock: Self.now, stored: 0, backup: taken)
+        }
+        #expect(try RecoveryBase.compute(clock: Self.now, stored: ahead, above: 1) > ahead)
+        #expect(
+            try RecoveryBase.compute(clock: Self.now, stored: 0, backup: taken, above: ahead)
+                > ahead)
+        // A token that the clock exceeds does not move the base ahead of the clock.
+        #expect(
+            try RecoveryBase.compute(clock: Self.now, stored: 0, above: 9)
+                == RecoveryBase.compute(clock: Self.now, stored: 0))
+    }
+
+    // MARK: R8
+
+    private static func recovered(_ bytes: [UInt8], in register: RegisterID) -> [UInt8] {
+        var holds = RecoveryHolds(base: Self.base, time: Self.now)
+        guard case .replace(let held) = holds.apply(to: register, value: bytes) else {
+            return bytes
+        }
+        return held
+    }
+
+    @Test(
+        "past ticks get the fate 'unknown' under every policy", arguments: MissedPolicy.Run.allCases
+    )
+    func ticks(run: MissedPolicy.Run) throws {
+        let key = try Key("job")
+        var (record, spec) = (KeyRecord(), JobSpec(command: ["job"]))
+        let schedule = JobSchedule(
+            .every(.seconds(10), anchor: WallTime(milliseconds: 0)), missed: MissedPolicy(run: run))
+        spec.schedule = schedule
+        record.job = Declaration(spec: spec, generation: 1, isWanted: true, isTransient: false)
+        record.schedule = ScheduleState(since: Self.time(-125))
+        record.schedule?.decided = Self.time(-110)
+        record.schedule?.run = TickRun(tick: Self.time(-120))
+        record.schedule?.queue = [Self.time(-110)]
+        record = try KeyRecord(bytes: Self.recovered(record.bytes, in: .key(key)))
+        #expect(!record.isRunWanted)
+
+        let calendar = try TickCalendar(schedule, key: key, zone: .utc)
+        let state = try #require(record.schedule)
+        #expect(calendar.plan(for: state, generation: 1, at: Self.time(5))?.due == [])
+        let plan = try #require(calendar.plan(for: state, generation: 1, at: Self.time(10)))
+        let take = ScheduleChange.take(
+            plan, session: SessionID(host: try HostName("h1"), epoch: 1),
+            nonce: Nonce(high: 1, low: 1), at: Self.time(10))
+        let result = KeyChange.schedule(take).apply(to: record, counter: 9) { _ in false }
+        guard case .write(let next) = result else {
+            Issue.record("the plan was refused: \(result)")
+            return
+        }
+        #expect(next.schedule?.run?.tick == Self.time(10))
+        #expect(next.schedule?.fates.allSatisfy { $0.how == .missed(.unknown) } == true)
+        #expect(next.schedule?.fates.reduce(0) { $0 + $1.count } == 13)
+        var audit = TickAudit()
+        audit.look(at: key, next, calendar)
+        #expect(audit.findings.isEmpty)
+    }
+
+    @Test("a held task keeps its start time when it is released")
+    func task() throws {
+        let name = try #require(TaskName(try Key("t"), in: try Key("pay")))
+        var entry = EntryRecord()
+        entry.token = 7
+        entry.value = QueuedTask(command: ["pay"], added: Self.now, delay: .seconds(3600)).bytes
+        entry = try EntryRecord(bytes: Self.recovered(entry.bytes, in: name.entry.register))
+        let task = try #require(entry.task)
+        #expect(task.phase == .held && entry.token == Self.base)
+        #expect(task.trouble(name.id)?.kind == .held)
+        let released = try #require(task.retried(at: Self.now))
+        #expect(released.phase == .waiting && released.due == Self.time(3600))
+        #expect(released.retried(at: Self.now)?.due == Self.now)
+    }
+
+    @Test(
+        "a fenced value refuses every old token until its fence is reset", arguments: [5, 1 << 60])
+    func fence(stored: Token) throws {
+        var entry = EntryRecord()
+        (entry.value, entry.fence) = ([1], stored)
+        let register = EntryID(key: try Key("value")).register
+        entry = try EntryRecord(bytes: Self.recovered(entry.bytes, in: register))
+        func fence(after token: Token, resets: Bool = false) -> Token? {
+            let put = EntryPut(
+                value: [2], condition: .any, fence: token, resetsFence: resets, at: Self.now)
+            let result = EntryRecordChange.put(put, request: Nonce(high: 1, low: 1))
+                .apply(to: entry, counter: Self.base + 1, isClosed: { _ in false }) { _ in false }
+            return if case .write(let next, nil) = result { next.fence } else { nil }
+        }
+        #expect(fence(after: stored + 1) == nil)
+        #expect(fence(after: stored + 1, resets: true) == stored + 1)
+        #expect((fence(after: Self.base + 1) != nil) == (stored < Self.base))
+    }
+}
