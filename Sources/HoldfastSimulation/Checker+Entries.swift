@@ -49,7 +49,8 @@ extension Checker {
         if isChanged, record.token == before.token {
             self.fail(.tokensRise, "\(register) changed under token \(record.token) again")
         }
-        if record.fence < before.fence {
+        // Resuming an agreed sequence resets its fence (R8).
+        if record.fence < before.fence, EntryID(register)?.bucket != .sequences {
             self.fail(.tokensRise, "the fence of \(register) fell from \(before.fence)")
         }
         if let value = record.value, self.entries.denied.contains(value) {
@@ -91,6 +92,7 @@ extension Checker {
     }
 
     func isOver(_ bound: BoundKey) -> Bool {
+        if self.isOld(bound.token) { return true }
         // A key that was swept begins anew, without a token (X1).
         let records = (self.registers[.key(bound.key)]?.versions ?? []).reversed().lazy
             .compactMap { try? KeyRecord(bytes: $0.value) }

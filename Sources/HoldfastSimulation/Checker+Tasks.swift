@@ -50,7 +50,9 @@ struct TaskWatch: Sendable {
 
     mutating func chose(_ key: String, _ record: KeyRecord) {
         guard record.task != nil, let last = record.last else { return }
-        self.endings[RunName(key: key, token: last.token)] = last
+        // A recovered cluster may record a run as lost whose real end was chosen before.
+        let run = RunName(key: key, token: last.token)
+        self.endings[run] = self.endings[run] ?? last
     }
 }
 

@@ -78,12 +78,16 @@ extension Checker {
             case .serving(let serving):
                 seat.serving = serving.version
                 isCopying = true
+                if let first = seat.configuration, first.isRecovered, seat.isServing {
+                    self.beginRecovered(first.cluster)
+                }
             default: break
             }
         }
         self.votes.seats[host] = seat
         guard seat.isServing, let configuration = seat.configuration,
-            !isCopying || configuration.majority == 1
+            !isCopying || configuration.majority == 1,
+            self.recovery.cluster ?? configuration.cluster == configuration.cluster
         else { return nil }
         return VoteWatch.Vote(
             number: self.number(of: seat.acceptor), version: configuration.version,
@@ -99,6 +103,13 @@ extension Checker {
     /// Checks that a host takes only the one configuration that is chosen (I9).
     private mutating func takes(_ configuration: ClusterConfiguration, _ host: Int) {
         let version = configuration.version
+        if configuration.isRecovered, configuration.cluster != self.votes.newest?.cluster,
+            configuration.voters.first?.acceptor == self.votes.seats[host]?.acceptor
+        {
+            // R1: the recovering host alone decides on the first version of its cluster.
+            self.votes.successors = self.votes.successors.filter { $0.key < version }
+            self.votes.successors[version] = configuration
+        }
         let known = version == 1 ? self.votes.first : self.votes.successors[version]
         if version == 1, known == nil { self.votes.first = configuration }
         guard version > 1 || known != nil, known != configuration else { return }
@@ -112,6 +123,8 @@ extension Checker {
         guard let next = try? ClusterConfiguration(bytes: accepted.value) else {
             return self.fail(.defect, "the successor at \(accepted.ballot) cannot be read")
         }
+        // A recovered cluster inherits the last proposal of its predecessor.
+        guard self.recovery.cluster ?? next.cluster == next.cluster else { return }
         let before =
             next.version == 2 ? self.votes.first : self.votes.successors[next.version - 1]
         if let known = self.votes.successors[next.version], known != next {

@@ -73,6 +73,7 @@ struct Checker: Sendable {
     var tasks = TaskWatch()
     var entries = EntryWatch()
     var votes = VoteWatch()
+    var recovery = RecoveryWatch()
 
     init(names: [HostName]) {
         self.names = names
@@ -91,11 +92,18 @@ struct Checker: Sendable {
         self.violation = Violation(rule, at: self.now, text)
     }
 
+    /// Forgets what was chosen, because a recovered cluster starts from the rows that survived.
+    mutating func forgetRegisters() {
+        self.registers = [:]
+        self.requests = [:]
+    }
+
     // MARK: Processes
 
     /// Takes a process that begins to execute, or goes on after a thaw.
     mutating func began(_ execution: Execution, isLaunch: Bool) {
         let name = execution.name
+        self.beganAfterRecovery(name, isLaunch: isLaunch)
         let others = self.executing[name.key] ?? []
         let rivals = others.filter { $0 != execution }
         if let other = rivals.first, rivals.count >= self.permits(of: name.key) {
@@ -154,6 +162,7 @@ struct Checker: Sendable {
             }
         } else {
             self.proposed[register, default: [:]][accepted.ballot] = accepted.value
+            self.noteProposal(register, accepted.ballot)
             if register.isOfEntries { self.proposedEntry(register, accepted) }
         }
     }
@@ -171,6 +180,8 @@ struct Checker: Sendable {
             by: vote.number, accepted, under: vote.version, majority: vote.majority)
         if news != .nothing, register == .successor { self.choseSuccessor(accepted) }
         guard case .chosen(let before) = news else { return nil }
+        self.choseAfterRecovery(
+            register, accepted, after: before?.value, isInherited: vote.isInheritance)
         do {
             switch register.bucket {
             case RegisterID.keyBucket:
@@ -307,6 +318,8 @@ struct Checker: Sendable {
             self.ask(host, attempt, Asked(register: register, ballot: ballot))
         case .accept(let attempt, let register, let proposal, let promiseNext):
             self.proposedValue(register, proposal)
+            self.recovery.highestCounter = max(
+                self.recovery.highestCounter, proposal.ballot.counter)
             let next = promiseNext ? proposal.ballot.next : nil
             self.ask(
                 host, attempt, Asked(register: register, ballot: proposal.ballot, next: next))
@@ -356,6 +369,9 @@ struct Checker: Sendable {
     private mutating func checkCalledChosen(
         _ register: RegisterID, _ ballot: Ballot, _ speaker: Speaker
     ) {
+        // Hosts may still tell of records that were chosen before a recovery.
+        guard !self.isOld(ballot.counter) else { return }
+        self.noteAnnouncement(register, ballot)
         guard self.registers[register]?.isChosen(ballot) != true else { return }
         self.fail(
             .linearizable, "\(speaker.name) calls \(register) at \(ballot) chosen, and it is not")

@@ -120,6 +120,10 @@ package struct FaultPlan: Equatable, Sendable {
     /// Changes of hosts and votes, per second: somebody joins, is removed or replaced, or other
     /// hosts are to vote.
     package var memberChanges = 0.0
+    /// Per minute and cluster: a majority of the voters, or every host, is lost permanently.
+    package var majorityLosses = 0.0
+    /// Per minute and cluster: an operator takes a backup.
+    package var backups = 0.0
 
     package init() {}
 

@@ -65,6 +65,14 @@ package struct Figures: Equatable, Sendable {
     /// Disks that were lost for good, or until they came back in another machine.
     package var lostDisks = 0
     package var foundDisks = 0
+    /// Complete backups, restores of one, and successful runs of `recover`.
+    package var backups = 0
+    package var restores = 0
+    package var recoveries = 0
+    /// Losses after which no survivor could recover in time, so that a backup was restored.
+    package var failedRecoveries = 0
+    /// How often `recover` was refused because the clock was behind the stored tokens.
+    package var clockRefusals = 0
     /// Processes that wanted a lock, and how many of them got it.
     package var lockers = 0
     package var locks = 0
@@ -132,6 +140,8 @@ package struct Figures: Equatable, Sendable {
             ("disks found again", \.foundDisks), ("lockers", \.lockers), ("locks held", \.locks),
             ("tasks", \.tasks), ("runs of tasks", \.taskRuns), ("poisonings", \.poisonings),
             ("tasks held", \.heldTasks), ("rival dispatches", \.rivalOperations),
+            ("backups", \.backups), ("restores", \.restores), ("recoveries", \.recoveries),
+            ("recoveries given up", \.failedRecoveries), ("clocks refused", \.clockRefusals),
             ("claims", \.claims),
             ("launches", \.launches), ("freezes", \.freezes),
             ("failovers", \.failovers), ("conflicts", \.conflicts),

@@ -107,6 +107,14 @@ struct History: Sendable {
         checker.fail(.linearizable, "a change that was answered with \"no quorum\" is chosen")
     }
 
+    /// Accepts any answer to the open questions: a lost cluster or its successor may give it.
+    mutating func excuseOpenQuestions() {
+        for id in self.open.keys {
+            self.open[id]?.register = nil
+            self.open[id]?.chosen = []
+        }
+    }
+
     /// The first question that was not answered, though this process lives.
     ///
     /// Questions to an agent that has died are never answered.

@@ -14,6 +14,9 @@ package struct Violation: Error, Hashable, Sendable, CustomStringConvertible {
         /// A value exists as long as what it is bound to, and as long as its time.
         case boundIsKept = "C5"
         case amnesiacIsSilent = "I13"
+        case noOldRun = "I14"
+        case nothingRepeats = "I15"
+        case backupIsOneInstant = "I16"
         /// A job that has ended runs again only if it says so.
         case restsWhenOver = "C3"
         /// Every tick has one fate, and runs only as often as the job allows.

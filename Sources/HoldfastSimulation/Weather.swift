@@ -24,6 +24,8 @@ package enum Weather: String, CaseIterable, Sendable {
     case queues
     /// Hosts that join, are removed and replaced, and other hosts that vote, among all other faults.
     case members
+    /// Backups, and majorities that are lost, after which an operator recovers or restores.
+    case recovery
     /// Partitions, and children that a kill doesn't end in time: promises are broken.
     case undying
 
@@ -51,6 +53,7 @@ package enum Weather: String, CaseIterable, Sendable {
             settings.hasQueues = true
             return settings
         case .members: return Self.members(seed)
+        case .recovery: return Self.recovery(seed)
         case .undying:
             var settings = Self.short(seed, keys: 1, Self.partitions(_:))
             settings.plan.undying = 1
@@ -91,6 +94,52 @@ package enum Weather: String, CaseIterable, Sendable {
         settings.sweepCount = 3
         settings.sweepInterval = .seconds(4)
         return settings
+    }
+
+    /// Three worlds of four have schedules and queues; the fourth has clocks that differ by hours.
+    private static func recovery(_ seed: UInt64) -> WorldSettings {
+        var settings = Self.short(seed, keys: 3, Self.recovery(_:))
+        if seed % 3 == 0 {
+            var random = Randomness(seed: seed ^ 0x2EC_0FE2)
+            settings.plan = .random(&random)
+            settings.plan.forgetsNothing()
+            // R8 relies on the wall clocks.
+            (settings.plan.wallSteps, settings.plan.slews) = (0, 0)
+            (settings.plan.suspensions, settings.plan.pauses) = (0, 0)
+        }
+        settings.plan.majorityLosses = 20
+        settings.plan.backups = 60
+        settings.plan.memberChanges = seed % 5 == 0 ? 0.3 : 0
+        settings.hostCount = [3, 4, 3, 5, 3, 4, 6][Int(seed % 7)]
+        settings.founderCount = settings.hostCount
+        settings.hasQueues = seed % 4 != 3
+        settings.hasSchedules = settings.hasQueues && seed % 2 == 0
+        settings.entryCount = 3
+        settings.stepLimit = seed % 2 == 0 ? 64 : 1
+        settings.faultPhase = .seconds(45)
+        settings.quietPhase = .seconds(45)
+        return settings
+    }
+
+    private static func recovery(_ plan: inout FaultPlan) {
+        plan.loss = 0.01
+        plan.repetition = 0.03
+        plan.lateness = 0.01
+        plan.longDelay = .seconds(4)
+        plan.delay = .milliseconds(10)
+        plan.isolations = 0.5
+        plan.partialCuts = 1
+        plan.cutLength = .seconds(4)
+        plan.agentCrashes = 3
+        plan.agentHangs = 0.5
+        plan.hangLength = .seconds(3)
+        plan.guardDisconnections = 1
+        plan.powerCuts = 0.5
+        plan.restartDelay = .milliseconds(500)
+        plan.shortLives = 0.3
+        plan.life = .seconds(2)
+        plan.requests = 4
+        plan.lockers = 1
     }
 
     private static func members(_ plan: inout FaultPlan) {

@@ -50,6 +50,7 @@ extension World {
         // A copied machine finishes the writes that were under way, but its disk is no voter's.
         guard !self.hosts[host].isClone else { return }
         guard let vote = self.checker.vote(of: host, with: batch.writes) else { return }
+        self.noteRecovery()
         let writes =
             vote.isInheritance
             ? self.hosts[host].disk.durable.registers.sorted { $0.key < $1.key }

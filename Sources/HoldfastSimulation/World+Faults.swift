@@ -6,6 +6,7 @@ extension World {
         self.queue.add(.tick, at: self.now + Self.tickLength)
         self.messagesBefore = self.figures.messages
         self.checker.checkStale()
+        self.tendRecovery()
         self.tendMembers()
         self.tendQueues()
         if self.isQuiet {

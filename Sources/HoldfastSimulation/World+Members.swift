@@ -131,7 +131,7 @@ extension World {
     // MARK: What people do
 
     mutating func tendMembers() {
-        guard !self.steward.isOver else { return }
+        guard !self.steward.isOver, !self.recovery.isBusy else { return }
         if self.chosenConfiguration == nil { self.request(.found(name: Self.clusterName), on: 0) }
         for host in self.steward.joiners.keys.sorted() { self.tend(host) }
         guard !self.isQuiet else { return self.askBackIn() }

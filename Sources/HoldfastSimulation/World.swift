@@ -55,6 +55,8 @@ package struct World: Sendable {
     var workload: QueueWorkload
     var resource: SimulatedResource
     var steward = Steward()
+    var recovery = RecoveryOperator()
+    var hasJudgedHistories = false
     var specCount = 0
     /// How many reads were asked for at the very end; a host may still join then.
     var lastReadCount = 0
@@ -79,6 +81,7 @@ package struct World: Sendable {
         self.keys = (0..<settings.keyCount).map(Self.key(_:))
         self.entries = (0..<settings.entryCount).map(Self.entry(_:))
         self.checker = Checker(names: self.names)
+        self.checker.recovery.isEnabled = settings.plan.majorityLosses > 0
         self.cutUntil = Array(repeating: .zero, count: settings.hostCount * settings.hostCount)
         self.buffers = self.cutUntil.map { _ in false }
         self.workload = QueueWorkload(settings)
@@ -110,8 +113,7 @@ package struct World: Sendable {
         let start = Moment(
             boot: Int64(self.random.below(1 << 40)), monotonic: Int64(self.random.below(1 << 40)),
             raw: Int64(self.random.below(1 << 40)))
-        // Tasks are due by the median of the clocks, which jumps when a host goes down.
-        let spread = self.settings.hasQueues ? 1000 : 7_200_000
+        let spread = self.settings.hasSynchronizedClocks ? 1000 : 7_200_000
         let wall = 1_700_000_000_000 + Int64(self.random.below(spread))
         let clock = SimulatedClock(
             start: start, wall: WallTime(milliseconds: wall), drift: self.drawDrift())
@@ -145,9 +147,7 @@ package struct World: Sendable {
             self.askEveryone()
             self.run(for: .seconds(11))
             self.requireAnswers()
-            self.judgeHistories()
-            self.judgeEntries()
-            self.judgeLocks()
+            self.judgeAllHistories()
         }
         self.finish()
     }

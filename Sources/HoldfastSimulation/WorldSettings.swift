@@ -62,6 +62,11 @@ package struct WorldSettings: Sendable {
         self.quietPhase = quietPhase
     }
 
+    /// Whether the wall clocks start within a second of each other, instead of two hours.
+    ///
+    /// Tasks are due by the median of the clocks, which jumps when a host goes down.
+    var hasSynchronizedClocks: Bool { self.hasQueues }
+
     /// The random world of a seed, which decides on its size, timers and faults.
     package static func random(seed: UInt64, faultPhase: Duration = .seconds(60)) -> Self {
         var random = Randomness(seed: seed ^ 0x5EED_0F_0A11)

@@ -50,7 +50,12 @@ struct LoneNode {
         return Self.row(Self.entry.register, 5, record.bytes)
     }
 
-    var now: Now { PlantedBug.now(self.milliseconds) }
+    /// The wall clock starts in 2023, because a recovery refuses the year 1970.
+    var now: Now {
+        var now = PlantedBug.now(self.milliseconds)
+        now.wall.milliseconds += 1_700_006_400_000
+        return now
+    }
 
     // MARK: What happens to it
 

@@ -213,6 +213,8 @@ package enum Mutant: UInt8, Hashable, Sendable, CaseIterable {
     case r3LeaseIsOver
     /// A host goes over to the recovered cluster before its epoch is retired.
     case r3NothingIsLeft
+    /// A host goes over to the recovered cluster before it knows what its guard still keeps.
+    case r3GuardIsHeard
     /// A voter acknowledges a write between its snapshot and the instant of the backup.
     case r5NothingNewerIsShown
     /// A snapshot is still read after its voter has given up waiting for the instant.
@@ -231,6 +233,36 @@ package enum Mutant: UInt8, Hashable, Sendable, CaseIterable {
     case r12AllMembersAnswer
     /// A host that is recovering sends its rows to another one that is recovering.
     case r12OneAtATime
+    /// The pages of a backup are read from the live rows.
+    case r5AllPagesOfOneSnapshot
+    /// Sessions from before a recovery stay open.
+    case r6SessionsAreClosed
+    /// Tokens continue at a fixed distance above the surviving data.
+    case r7BaseFromClock
+    /// A clock that is behind the stored counter provides the base.
+    case r7SlowClockIsRefused
+    /// The token that the operator names is ignored.
+    case r7AboveIsObeyed
+    /// Unfinished tasks are dispatched after a recovery.
+    case r8TasksAreHeld
+    /// A slot starts the task that it had taken before a recovery.
+    case r8SlotsAreCleared
+    /// A job with `restart: never` starts after a recovery.
+    case r8JobsAreHeld
+    /// Ticks that were due before a recovery are treated as missed.
+    case r8DueTicksAreUnknown
+    /// Ticks that were taken or queued before a recovery run after it.
+    case r8TakenTicksAreUnknown
+    /// A plan of ticks from before a recovery is applied after it.
+    case r8OldPlanIsRefused
+    /// An agreed sequence continues from its surviving record.
+    case r8SequencesAreHeld
+    /// A value keeps its surviving fence.
+    case r8FencesAreRaised
+    /// Invitations stay valid after a recovery.
+    case r8InvitationsAreRevoked
+    /// A request that was proposed before a recovery is applied again after it.
+    case r8OldRequestIsUnknown
 
     /// Messages name the operation that was asked for last, durable or not.
     case d4DurableOperation

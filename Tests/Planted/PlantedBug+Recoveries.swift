@@ -5,10 +5,100 @@ import HoldfastPaxos
 import HoldfastRecords
 import HoldfastSimulation
 
-/// Mistakes on the way on after a majority was lost (R1 to R3, R5, C11).
+/// Mistakes on the way on after a majority was lost (R1 to R8, C11).
 extension PlantedBug {
     static var aboutRecoveries: [PlantedBug] {
         Self.inRecovering + Self.aboutReplicas + Self.afterRecovery + Self.inBackups
+            + Self.amongRecoveries
+            + Self.inHolds
+    }
+
+    // MARK: Random worlds
+
+    private static var amongRecoveries: [PlantedBug] {
+        let repeating: [Mutant] = [
+            .r8TasksAreHeld, .r8DueTicksAreUnknown, .r8SequencesAreHeld, .r8FencesAreRaised,
+            .r8InvitationsAreRevoked, .r8JobsAreHeld,
+        ]
+        return repeating.map { Self.weather(.recovery, $0, breaks: [.nothingRepeats], within: 60) }
+            + [
+                Self.weather(.recovery, .r6SessionsAreClosed, breaks: [.noOldRun], within: 60),
+                Self.weather(.recovery, .r7BaseFromClock, breaks: [.tokensRise], within: 60),
+                Self.weather(.recovery, .r7AboveIsObeyed, breaks: [.tokensRise], within: 60),
+                Self.weather(.recovery, .r5AllPagesOfOneSnapshot, breaks: [.backupIsOneInstant]),
+            ]
+    }
+
+    // MARK: Holds
+
+    private static let recoveryTime = WallTime(milliseconds: 1_700_000_000_000)
+
+    /// The record of a key as a recovery leaves it.
+    private static func recovered(_ record: KeyRecord) -> KeyRecord {
+        var holds = RecoveryHolds(base: 1 << 50, time: Self.recoveryTime)
+        guard case .replace(let bytes) = holds.apply(to: .key(Self.key), value: record.bytes),
+            let held = try? KeyRecord(bytes: bytes)
+        else { return record }
+        return held
+    }
+
+    /// A job with a tick every second, of which none is decided in the last ten seconds.
+    private static var scheduled: KeyRecord {
+        var (record, spec) = (KeyRecord(), JobSpec(command: ["tick"]))
+        spec.schedule = JobSchedule(.every(.seconds(1), anchor: WallTime(milliseconds: 0)))
+        record.job = Declaration(spec: spec, generation: 1, isWanted: true, isTransient: false)
+        record.schedule = ScheduleState(
+            since: WallTime(milliseconds: Self.recoveryTime.milliseconds - 10_000))
+        return record
+    }
+
+    private static var inHolds: [PlantedBug] {
+        [
+            Self.core(.r7SlowClockIsRefused, "the clock is behind the tokens", .tokensRise) {
+                (try? RecoveryBase.compute(clock: Self.recoveryTime, stored: 1 << 60)) == nil
+            },
+            Self.core(.r8SlotsAreCleared, "a slot had taken its task", .nothingRepeats) {
+                Self.slot(ticket: 5000, recoveryBase: 0).map(Self.recovered)?.isRunWanted == false
+            },
+            Self.core(.r8TakenTicksAreUnknown, "a tick waited for a host", .nothingRepeats) {
+                var record = Self.scheduled
+                record.schedule?.run = TickRun(tick: Self.recoveryTime)
+                return record.isRunWanted && !Self.recovered(record).isRunWanted
+            },
+            Self.core(.r8OldPlanIsRefused, "a host plans by an old record", .nothingRepeats) {
+                let (old, now) = (Self.scheduled, Self.recoveryTime)
+                let plan = TickPlan(
+                    generation: 1, after: old.schedule?.decided ?? now, missed: [], due: [now])
+                let take = KeyChange.schedule(
+                    .take(plan, session: Self.session, nonce: Self.nonce(1), at: now))
+                return [old, Self.recovered(old)].map {
+                    take.apply(to: $0, counter: 9, isClosed: { _ in false }) == .keep(.already)
+                } == [false, true]
+            },
+            Self.core(.r8OldRequestIsUnknown, "a restart was proposed before", .nothingRepeats) {
+                Self.answerToRestartAcrossRecovery() == .unknown
+            },
+        ]
+    }
+
+    /// The answer to a `restart` that the lost voters may have chosen, and the survivor lacks.
+    private static func answerToRestartAcrossRecovery() -> NodeResponse? {
+        var host = LoneNode(voters: [1, 2, 3])
+        host.take(.guardReported(.hello(Self.hello(nil))))
+        let row = LoneNode.row(.key(Self.key), 0, Self.scheduled.bytes)
+        func promise(from voter: Int) {
+            let attempt = host.last(to: voter) {
+                if case .prepare(let attempt, row.register, _) = $0 { attempt } else { nil }
+            }
+            host.hear(
+                .promise(attempt: attempt ?? 0, accepted: row.accepted, isCopy: false), from: voter)
+        }
+        host.take(.requested(1, .change(Self.key, .restart)))
+        for voter in 2...3 { promise(from: voter) }
+        Self.announceRecovery(to: &host)
+        host.wait(milliseconds: 100)
+        promise(from: 1)
+        return host.response
     }
 
     // MARK: The voter that is left
@@ -135,13 +225,17 @@ extension PlantedBug {
                 return host.effects.contains(.askGuard(.retire(epoch: 1)))
                     && host.disk.configuration != host.configuration.bytes
             },
+            Self.core(.r3GuardIsHeard, "the guard has not said hello yet", .noOldRun) {
+                var host = LoneNode(voters: [1, 2, 3])
+                Self.announceRecovery(to: &host)
+                return host.disk.configuration != host.configuration.bytes
+            },
             Self.core(
                 .c11NotOverRecovery, "a task that was handed out before a recovery doesn't run",
                 .onePerKey
             ) {
-                // The voter that is left had counted to 1000 only.
-                Self.runsTask(ticket: 5000, counter: 6000)
-                    && !Self.runsTask(ticket: 5000, counter: 1001 + Limits.recoveryLeap)
+                [4000, 6000].map { Self.slot(ticket: 5000, recoveryBase: $0)?.isRunWanted }
+                    == [true, false]
             },
         ]
     }
@@ -160,14 +254,19 @@ extension PlantedBug {
             host.hear(.heartbeatAcknowledged(agentNumber: 1, sequence: sequence ?? 0), from: voter)
         }
         host.wait(milliseconds: milliseconds)
-        host.configuration = host.configuration.recovered(
-            by: LoneNode.seat(1), without: [2, 3].map(LoneNode.seat(_:)), nonce: Self.nonce(2))
-        host.hear(.configuration(host.configuration), from: 1)
+        Self.announceRecovery(to: &host)
         return host
     }
 
-    /// Whether a claim under this counter gets a slot whose task had that token while it waited.
-    private static func runsTask(ticket: Token, counter: UInt64) -> Bool {
+    private static func announceRecovery(to host: inout LoneNode) {
+        host.configuration = host.configuration.recovered(
+            by: LoneNode.seat(1), without: [2, 3].map(LoneNode.seat(_:)), nonce: Self.nonce(2),
+            base: 1 << 50, time: host.now.wall)
+        host.hear(.configuration(host.configuration), from: 1)
+    }
+
+    /// The slot that has taken a task whose entry had the token `ticket` while it waited.
+    private static func slot(ticket: Token, recoveryBase: Token) -> KeyRecord? {
         let now = WallTime(milliseconds: 0)
         var spec = JobSpec(command: QueuePolicy.noCommand)
         spec.queue = QueuePolicy()
@@ -181,14 +280,12 @@ extension PlantedBug {
                 entry: { [entry] _ in entry }, slot: { _ in nil })
             return dispatcher.steps(known, at: now).first?.action
         }
-        let claim = KeyChange.claim(session: Self.session, nonce: Self.nonce(2), at: now)
         guard case .write(let task?, _, _) = step(for: QueuedTask(command: ["task"], added: now)),
             case .hand(_, let job) = step(for: task),
             case .write(let slot) = KeyChange.run(job, request: Self.nonce(1))
-                .apply(to: nil, counter: 1, isClosed: { _ in false }),
-            case .write(let next) = claim.apply(
-                to: slot, counter: counter, isClosed: { _ in false })
-        else { return false }
-        return next.holder != nil
+                .afterRecovery(base: recoveryBase)
+                .apply(to: nil, counter: 1, isClosed: { _ in false })
+        else { return nil }
+        return slot
     }
 }
