@@ -400,8 +400,8 @@ extension Node {
     /// The newest session records that an acceptor has accepted.
     static func sessions(of acceptor: Acceptor) -> [HostName: SessionRecord] {
         var sessions: [HostName: SessionRecord] = [:]
-        let registers = acceptor.registers(
-            of: RegisterID.sessionBucket, after: nil, limit: Limits.hostCount)
+        // S2 needs every record. Sessions of former hosts are never deleted (X2).
+        let registers = acceptor.registers(of: RegisterID.sessionBucket, after: nil, limit: .max)
         for register in registers {
             guard let host = try? HostName(register.key),
                 let record = (acceptor.read(register).accepted?.value).flatMap({

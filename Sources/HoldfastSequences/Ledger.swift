@@ -3,6 +3,9 @@ import HoldfastPaxos
 
 /// Everything that a host has on disk, and which rows of it have changed since the last commit.
 struct Ledger: Hashable, Sendable {
+    /// The most owners of one sequence in one message.
+    static let ownersPerPiece = 256
+
     /// This host, and a name for its disk: one that was lost and begun anew has another.
     private let owner: OwnerRecord.ID
     /// The highest ballot that was promised (N2).
@@ -81,13 +84,23 @@ struct Ledger: Hashable, Sendable {
     func facts(from place: FactsPlace?, limitBytes: Int = 48 * 1024) -> FactsPiece {
         var piece = FactsPiece()
         var size = 0
-        func add(_ name: SequenceName, _ record: SequenceRecord, behind number: UInt64) -> Bool {
+        func add(_ record: SequenceRecord, from start: FactsPlace) -> Bool {
             guard size < limitBytes else {
-                piece.next = FactsPlace(name: name, number: number)
+                piece.next = start
                 return false
             }
+            let (name, number) = (start.name, start.number)
             var facts = SequenceFacts(name: name)
-            if number == 0 { facts.owners = record.owners.map(\.value) }
+            if number == 0 {
+                // Every host that ever took a number is an owner, so owners are paged too.
+                let ids = record.owners.keys(after: start.owner, limit: Self.ownersPerPiece + 1)
+                facts.owners = ids.prefix(Self.ownersPerPiece).compactMap { record.owners[$0] }
+                if ids.count > Self.ownersPerPiece {
+                    piece.facts.append(facts)
+                    piece.next = FactsPlace(name: name, number: 0, owner: facts.owners.last?.id)
+                    return false
+                }
+            }
             size += 80 + facts.owners.count * 160
             let room = max(1, (limitBytes - size) / 40)
             facts.spans = record.map.spans(after: number, limit: room)
@@ -98,9 +111,11 @@ struct Ledger: Hashable, Sendable {
             return false
         }
         if let place, let record = self.sequences[place.name] {
-            guard add(place.name, record, behind: place.number) else { return piece }
+            guard add(record, from: place) else { return piece }
         }
-        self.sequences.walk(after: place?.name) { name, record in add(name, record, behind: 0) }
+        self.sequences.walk(after: place?.name) { name, record in
+            add(record, from: FactsPlace(name: name, number: 0))
+        }
         return piece
     }
 

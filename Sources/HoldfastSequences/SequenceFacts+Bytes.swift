@@ -102,7 +102,7 @@ extension ByteReader {
                 return NumberMap.Span(
                     first: range.lowerBound, last: range.upperBound, ballot: try r.ballot())
             },
-            owners: try self.list(limit: Limits.hostCount) { (r) throws(MalformedBytes) in
+            owners: try self.list(limit: Ledger.ownersPerPiece) { (r) throws(MalformedBytes) in
                 try r.owner()
             })
     }

@@ -37,6 +37,10 @@ struct OwnerRecord: Hashable, Sendable {
 struct FactsPlace: Hashable, Sendable {
     var name: SequenceName
     var number: UInt64
+    /// The last owner that was sent.
+    ///
+    /// Owners come before spans, so `number` is 0 if this is set.
+    var owner: OwnerRecord.ID?
 }
 
 /// A part of all facts that fits into a message.

@@ -143,6 +143,7 @@ extension ByteWriter {
     fileprivate mutating func write(_ place: FactsPlace) {
         self.write(place.name.text)
         self.writeVariable(place.number)
+        self.write(place.owner) { $0.write($1) }
     }
 
     fileprivate mutating func write(_ hello: Hello) {
@@ -163,7 +164,9 @@ extension ByteWriter {
 extension ByteReader {
     fileprivate mutating func factsPlace() throws(MalformedBytes) -> FactsPlace? {
         try self.optional { (r) throws(MalformedBytes) in
-            FactsPlace(name: try r.sequenceName(), number: try r.count())
+            FactsPlace(
+                name: try r.sequenceName(), number: try r.count(),
+                owner: try r.optional { (r) throws(MalformedBytes) in try r.ownerID() })
         }
     }
 

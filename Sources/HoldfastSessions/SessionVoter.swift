@@ -159,8 +159,10 @@ package struct SessionVoter: Hashable, Sendable {
     /// Hosts whose session is open as far as this voter knows, and whose timer has run out.
     package func expired(at now: Moment) -> [(host: HostName, epoch: Epoch, nonce: Nonce)] {
         guard !self.isQuarantined(at: now) else { return [] }
-        return self.entries.keys.sorted().compactMap { host in
-            guard let record = self.entries[host]?.record, record.isOpen,
+        // Most entries may belong to former hosts, so only open sessions are sorted.
+        let open = self.entries.compactMap { $0.value.record?.isOpen == true ? $0.key : nil }
+        return open.sorted().compactMap { host in
+            guard let record = self.entries[host]?.record,
                 !self.refusesExpiry(of: host, epoch: record.epoch, at: now)
             else { return nil }
             return (host, record.epoch, record.nonce)

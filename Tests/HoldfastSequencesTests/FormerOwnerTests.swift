@@ -1,0 +1,30 @@
+import HoldfastCore
+import Testing
+
+@testable import HoldfastSequences
+
+@Suite("Sequences with many former hosts")
+struct FormerOwnerTests {
+    @Test(
+        "hosts form a view and learn every owner, however many hosts have taken a number",
+        arguments: [255, 256, 1024, 7000])
+    func manyOwners(formerCount: Int) throws {
+        let name = try SequenceName("workers")
+        var cluster = try Cluster(2)
+        #expect(cluster.answer(0, .next(name, count: 1)) == .success(.numbers([1...1])))
+        for number in 0..<formerCount {
+            let id = OwnerRecord.ID(host: try HostName("former-\(number)"), disk: 1)
+            var value = ByteWriter()
+            value.write(OwnerRecord(id: id, version: 1))
+            cluster.rows[1][RowName.owner(name, id).bytes] = value.bytes
+        }
+        try cluster.start(1)
+        cluster.pass(2000)
+        #expect(cluster.answer(1, .next(name, count: 1)) == .success(.numbers([2...2])))
+        let learned = cluster.rows[0].keys.count { key in
+            if case .owner = try? RowName(bytes: key) { true } else { false }
+        }
+        #expect(learned == formerCount + 2)
+        #expect(cluster.longestMessage < 128 * 1024)
+    }
+}
