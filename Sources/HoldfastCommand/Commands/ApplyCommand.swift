@@ -38,6 +38,7 @@ struct ApplyCommand: ParsableCommand {
         let others = self.prune ? try self.others(than: jobs, client) : []
         // A failure to get notes is no reason not to declare.
         Output.notes(jobs.notes + ((try? jobs.overlaps(client)) ?? []))
+        Output.warnOfDaemons(in: jobs)
         if !others.isEmpty { Output.error("holdfast: they are deleted once the file's jobs run") }
         try self.options.declare(
             jobs.jobs.map { .init(key: $0.key.text, job: JobDocument($0.spec)) }, from: self.file,

@@ -14,6 +14,10 @@ struct CheckCommand: ParsableCommand {
             for how long runs on a schedule usually last, and notes which of them overlap \
             their next tick.
 
+            A warning is printed for a command that visibly hands work to a daemon or another \
+            machine, such as 'docker run', 'systemd-run' or 'ssh'. Holdfast cannot stop that work, \
+            so two copies can run at once. Warnings do not change the exit status.
+
             Exit status: 0 no mistakes; 1 mistakes; 65 the file can't be read.
             """)
 
@@ -26,7 +30,7 @@ struct CheckCommand: ParsableCommand {
     @Flag(help: "Ask the cluster how long the runs of these jobs usually last.")
     var cluster = false
 
-    @Flag(help: "Print every note, also of many that are alike.")
+    @Flag(help: "Print every note and warning, even if many are alike.")
     var allNotes = false
 
     @OptionGroup var connection: ConnectionOptions
@@ -42,6 +46,7 @@ struct CheckCommand: ParsableCommand {
         }
         let lacking = HostCheck.checkOnThisHost(jobs)
         Output.notes(jobs.notes, all: self.allNotes)
+        Output.warnOfDaemons(in: jobs, all: self.allNotes)
         if self.cluster {
             Output.notes(try jobs.overlaps(self.connection.client()), all: self.allNotes)
         }

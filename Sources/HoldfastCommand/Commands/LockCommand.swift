@@ -20,6 +20,9 @@ struct LockCommand: ParsableCommand {
             key is held as long as the command or anything that it started lives, even if this \
             program is killed. Inside, asking for the same key again goes straight on.
 
+            The lock does not cover work that the command hands to a daemon or another machine, as \
+            'docker run' and 'ssh' do. Such work can continue after the lock is released or lost.
+
             With --pid a process that runs already holds it, such as a shell by '--pid $$', until \
             it and what it has started since have ended. The token is printed once it is held.
 
@@ -137,6 +140,7 @@ struct LockCommand: ParsableCommand {
                 .run(within: self.wait ?? LockBreaking.usualWait)
         }
         let client = try self.connection.localClient(for: "hold a lock")
+        Output.warnOfDaemon(in: self.command)
         // This comes before anything that starts a thread.
         let held = self.command.isEmpty ? nil : try HeldCommand(self.command)
         let question = LockQuestion(

@@ -19,6 +19,9 @@ struct RunCommand: ParsableCommand {
             The command runs on any host that fits, so it must be there: a name is looked up in \
             the PATH of the host, a path is taken from the present directory.
 
+            Holdfast cannot stop work that the command hands to a daemon or another machine, as \
+            'docker run' and 'ssh' do. Two copies of such work can run at once.
+
             With --attach the command has no input, and both its outputs come here as one. If the same \
             command runs under the key already, this waits for that one. Ctrl-C stops what this has \
             started. The exit status is that of the command, or 128 and its signal; 127 if it couldn't be \
@@ -84,6 +87,7 @@ struct RunCommand: ParsableCommand {
         let job = try self.options.job(
             self.command, Placement(require: self.require.sorted(), prefer: self.prefer.sorted()),
             restart: self.attach ? .never : self.restart ?? .onFailure)
+        Output.warnOfDaemon(in: self.command)
         let client = try self.connection.client()
         if self.attach { throw ExitCode(try self.attend(job, client)) }
         let document = try WaitNotice.during("\(self.key) to run", news: client.news(of: self.key))

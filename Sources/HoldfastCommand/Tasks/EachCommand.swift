@@ -63,6 +63,7 @@ struct EachCommand: ParsableCommand {
 
     private func runAll() throws -> Int32 {
         let work = LineWork(try self.readLines(), retries: self.retries)
+        Output.warnOfDaemon(in: self.command)
         let client = try self.connection.client()
         let hosts = try client.hosts().hosts.filter { host in
             host.state == .up && host.isDrained != true

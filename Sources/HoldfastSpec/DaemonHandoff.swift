@@ -1,0 +1,192 @@
+/// A command that asks a daemon or another machine to run its work.
+///
+/// The guard supervises only the client. The work continues when the client is frozen or killed,
+/// so it can overlap with the next run. Detection reads the command line only. It does not open
+/// scripts or expand variables.
+package struct DaemonHandoff: Hashable, Sendable {
+    /// Where the work runs.
+    package enum Destination: Hashable, Sendable {
+        case containerRuntime, serviceManager, scheduler, remoteHost
+    }
+
+    /// The program and its subcommand, such as `docker run`.
+    package var client: String
+    package var destination: Destination
+
+    /// Finds the first handoff in a command, looking through wrappers and inline shell scripts.
+    ///
+    /// - Parameter command: The program and its arguments.
+    /// - Returns: `nil` if the command line shows no handoff.
+    package static func find(in command: [String]) -> DaemonHandoff? {
+        Self.find(in: command[...], depth: 0)
+    }
+
+    /// The deepest nesting of inline scripts that is searched.
+    private static let depthLimit = 8
+
+    private static func find(in command: ArraySlice<String>, depth: Int) -> DaemonHandoff? {
+        var words = command
+        while let path = words.popFirst() {
+            let program = String(path.split(separator: "/").last ?? "")
+            guard let wrapper = CommandWrapper.named[program] else {
+                return Self.match(program, at: path, words)
+            }
+            switch wrapper.unwrap(words) {
+            case .command(let inner): words = inner
+            case .script(let script): return Self.find(inScript: script, depth: depth + 1)
+            }
+        }
+        return nil
+    }
+
+    private static func find(inScript script: String, depth: Int) -> DaemonHandoff? {
+        guard depth <= Self.depthLimit else { return nil }
+        let keywords: Set = ["if", "then", "elif", "else", "while", "until", "do", "!", "{"]
+        for words in ShellScript.commands(in: script) {
+            let command = words.drop { keywords.contains($0) || CommandWrapper.isAssignment($0) }
+            if let handoff = Self.find(in: command, depth: depth) { return handoff }
+        }
+        return nil
+    }
+}
+
+// MARK: Known clients
+
+extension DaemonHandoff {
+    private static let composeCommands = ["up", "run", "start", "restart", "exec"]
+    private static let dockerCommands =
+        ["run", "start", "restart", "exec"].flatMap { [$0, "container \($0)"] }
+        + Self.composeCommands.map { "compose \($0)" }
+        + ["service create", "stack deploy", "pod start", "kube play", "play kube"]
+    private static let kubectlCommands = [
+        "run", "exec", "apply", "create", "replace", "scale", "debug", "rollout restart",
+    ]
+
+    /// The subcommands that start work, by program.
+    ///
+    /// An empty list stands for every invocation.
+    private static let clients: [String: (destination: Destination, subcommands: [String])] = [
+        "docker": (.containerRuntime, Self.dockerCommands),
+        "nerdctl": (.containerRuntime, Self.dockerCommands),
+        "podman": (.containerRuntime, Self.dockerCommands),
+        "docker-compose": (.containerRuntime, Self.composeCommands),
+        "podman-compose": (.containerRuntime, Self.composeCommands),
+        "ctr": (
+            .containerRuntime,
+            ["run"] + ["tasks", "task", "t"].flatMap { ["\($0) start", "\($0) exec"] }
+        ),
+        "crictl": (.containerRuntime, ["run", "runp", "start", "exec"]),
+        "lxc": (.containerRuntime, ["launch", "start", "restart", "exec"]),
+        "incus": (.containerRuntime, ["launch", "start", "restart", "exec"]),
+        "systemd-run": (.serviceManager, []),
+        "run0": (.serviceManager, []),
+        "systemctl": (.serviceManager, ["start", "restart", "try-restart", "reload-or-restart"]),
+        "service": (.serviceManager, ["* start", "* restart"]),
+        "machinectl": (.serviceManager, ["start", "shell"]),
+        "supervisorctl": (.serviceManager, ["start", "restart"]),
+        "pm2": (.serviceManager, ["start", "restart"]),
+        "at": (.scheduler, []),
+        "batch": (.scheduler, []),
+        "sbatch": (.scheduler, []),
+        "srun": (.scheduler, []),
+        "qsub": (.scheduler, []),
+        "kubectl": (.scheduler, Self.kubectlCommands),
+        "oc": (.scheduler, Self.kubectlCommands),
+        "nomad": (.scheduler, ["run", "job run", "job dispatch", "alloc exec"]),
+        "ssh": (.remoteHost, []),
+    ]
+
+    private static func match(
+        _ program: String, at path: String, _ arguments: ArraySlice<String>
+    ) -> DaemonHandoff? {
+        guard let (destination, subcommands) = Self.clients[program],
+            !Self.isHarmless(program, at: path, arguments)
+        else { return nil }
+        guard !subcommands.isEmpty else { return Self(client: program, destination: destination) }
+        for subcommand in subcommands {
+            guard let words = Self.words(matching: subcommand, in: arguments) else { continue }
+            return Self(
+                client: ([program] + words).joined(separator: " "), destination: destination)
+        }
+        return nil
+    }
+
+    /// Returns the leading operands if they are `subcommand`, in which `*` matches any word.
+    private static func words(
+        matching subcommand: String, in arguments: ArraySlice<String>
+    ) -> [String]? {
+        var expected = subcommand.split(separator: " ")[...]
+        var matched: [String] = []
+        var mayBeValue = false
+        for word in arguments {
+            if word.hasPrefix("-") {
+                mayBeValue = !word.contains("=")
+                continue
+            }
+            if expected.first == "*" || expected.first == word[...] {
+                matched.append(word)
+                expected.removeFirst()
+                if expected.isEmpty { return matched }
+            } else if !mayBeValue {
+                return nil
+            }
+            mayBeValue = false
+        }
+        return nil
+    }
+
+    /// Whether this use of a known client starts no work outside the job.
+    private static func isHarmless(
+        _ program: String, at path: String, _ arguments: ArraySlice<String>
+    ) -> Bool {
+        if arguments == ["--help"] || arguments == ["--version"] { return true }
+        switch program {
+        case "at", "batch", "service":
+            // Applications use these names too.
+            let directories = ["", "/bin/", "/sbin/", "/usr/bin/", "/usr/sbin/"]
+            guard directories.contains(where: { path == $0 + program }) else { return true }
+            return program == "at" && arguments.contains { ["-l", "-c", "-r", "-d"].contains($0) }
+        case "ssh":
+            // Options may also follow the destination.
+            let syntax = CommandWrapper(valued: "BbcDEeFIiJLlmOoPpQRSWw")
+            var rest = arguments
+            var options = syntax.takeOptions(from: &rest)
+            rest = rest.dropFirst()
+            options += syntax.takeOptions(from: &rest)
+            // Tunnels and queries run no remote command.
+            return options.contains { ["N", "W", "O", "G", "Q", "V"].contains($0.name) }
+        default: return false
+        }
+    }
+}
+
+// MARK: Messages
+
+extension DaemonHandoff {
+    /// One line that says what can go wrong.
+    package var warning: String {
+        let place =
+            switch self.destination {
+            case .containerRuntime: "a container runtime"
+            case .serviceManager: "a service manager"
+            case .scheduler: "another scheduler"
+            case .remoteHost: "another machine"
+            }
+        return "'\(self.client)' hands work to \(place). "
+            + "Holdfast cannot stop that work, so two copies can run at once."
+    }
+}
+
+extension DaemonHandoff.Destination {
+    /// One line that says how to keep the guarantee.
+    package var hint: String {
+        let remedy =
+            switch self {
+            case .containerRuntime: "run the program directly, without a container"
+            case .serviceManager, .scheduler: "run the program directly, in the foreground"
+            case .remoteHost: "add that machine to the cluster and run the program there directly"
+            }
+        return remedy
+            + ". Otherwise, pass HOLDFAST_TOKEN to the work and make its storage reject older tokens."
+    }
+}
