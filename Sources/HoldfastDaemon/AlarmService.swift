@@ -200,7 +200,7 @@ final class AlarmService {
     }
 
     /// The command gets the text on its standard input, and its parts in its environment.
-    private static func job(
+    static func job(
         _ message: AlarmPlan.Message, id: String, _ output: [Key: String]
     ) -> JobSpec {
         let (notes, first) = (message.notes, message.notes[0])
@@ -215,13 +215,8 @@ final class AlarmService {
             ("ALARM_TEXT", Self.text(notes, output)),
         ].map { EnvironmentVariable(name: "HOLDFAST_" + $0.0, value: $0.1) }
         let spec = first.spec
-        var environment = spec.environment.filter { !$0.name.hasPrefix("HOLDFAST_ALARM") }
-        let size = environment.reduce(0) { $0 + $1.name.utf8.count + $1.value.utf8.count + 2 }
-        // A message without the job's own variables is better than none.
-        if size > Self.environmentBytes || environment.count > Limits.environmentCount / 2 {
-            environment = []
-        }
-        environment += own
+        // `Limits.alarmCommandBytes` leaves room for the added variables.
+        let environment = spec.environment.filter { !$0.name.hasPrefix("HOLDFAST_ALARM") } + own
         // Its user or its directory may be the very reason.
         let hasAccount = !["there is no user", "there is no group"].contains(
             where: first.told.reason.contains)
@@ -243,7 +238,6 @@ final class AlarmService {
         command -v timeout >/dev/null && set -- timeout 300 "$@"
         printf '%s\\n' "$HOLDFAST_ALARM_TEXT" | "$@"
         """
-    private static let environmentBytes = 32 * 1024
 
     private static func text(_ notes: [AlarmPlan.Note], _ output: [Key: String]) -> String {
         var text = ""

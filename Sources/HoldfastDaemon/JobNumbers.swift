@@ -216,7 +216,7 @@ final class JobNumbers {
         return try? Key("renumbered/\(StableHash.of(key.text))")
     }
 
-    private static func job(
+    static func job(
         _ command: [String], _ spec: JobSpec, _ old: UInt64, _ new: UInt64, on host: HostName
     ) -> JobSpec {
         JobSpec(

@@ -50,16 +50,17 @@ extension FieldForm {
 
     /// - Returns: At least one word; `nil` after a mistake, which was reported.
     static func words(
-        _ node: YAMLNode, of field: String, _ diagnosis: inout Diagnosis
+        _ node: YAMLNode, of field: String, atMost limit: Int = Limits.argumentCount,
+        _ diagnosis: inout Diagnosis
     ) -> [Located<String>]? {
         switch node.content {
         case .sequence(let items):
-            guard !items.isEmpty, items.count <= Limits.argumentCount else {
+            guard !items.isEmpty, items.count <= limit else {
                 diagnosis.report(
                     node.position,
                     items.isEmpty
                         ? "'\(field)' is empty"
-                        : "'\(field)' has more than \(Limits.argumentCount) words")
+                        : "'\(field)' has more than \(limit) words")
                 return nil
             }
             let words = items.enumerated().map { index, item in

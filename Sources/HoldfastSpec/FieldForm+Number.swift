@@ -38,7 +38,8 @@ extension FieldForm {
         _ node: YAMLNode, _ diagnosis: inout Diagnosis
     ) -> HostNumber.Response? {
         if case .sequence = node.content {
-            return Self.words(node, of: "renumbered", &diagnosis).map { words in
+            let words = Self.words(node, of: "renumbered", atMost: Limits.hookWordCount, &diagnosis)
+            return words.map { words in
                 Self.checkProgram(words[0], of: "renumbered", &diagnosis)
                 return .run(words.map { ExactText($0.value) })
             }

@@ -3,8 +3,6 @@ internal import HoldfastRecords
 
 /// Who is told what becomes of a job.
 extension FieldForm {
-    private static let tellerWords = 100
-
     /// A command as a list of words, or a line for a shell.
     static func teller(
         _ field: JobField, _ path: WritableKeyPath<JobWatch, [String]>
@@ -19,13 +17,11 @@ extension FieldForm {
                     job.spec.watch[keyPath: path] = Self.shellWords + [line.value]
                     return
                 }
-                guard let words = Self.words(node, of: field.rawValue, &diagnosis) else { return }
+                guard
+                    let words = Self.words(
+                        node, of: field.rawValue, atMost: Limits.hookWordCount, &diagnosis)
+                else { return }
                 Self.checkProgram(words[0], of: field.rawValue, &diagnosis)
-                if words.count > Self.tellerWords {
-                    diagnosis.report(
-                        node.position,
-                        "'\(field.rawValue)' has more than \(Self.tellerWords) words")
-                }
                 job.spec.watch[keyPath: path] = words.map(\.value)
             },
             write: { spec, _ in

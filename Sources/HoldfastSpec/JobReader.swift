@@ -83,26 +83,42 @@ struct JobReader {
         let bytes = self.spec.commandBytes
         // The other half is for each task, so that any task fits any queue.
         let share = self.spec.queue == nil ? 1 : 2
-        if bytes > Limits.commandBytes / share {
+        if bytes > Limits.jobCommandBytes / share {
             diagnosis.report(
                 self.launchPosition ?? position,
                 "command and environment have \(bytes) bytes together; "
-                    + "at most \(Limits.commandBytes / share) are possible")
+                    + "at most \(Limits.jobCommandBytes / share) are possible")
         }
-        if self.spec.environment.count > Limits.environmentCount / share {
+        if self.spec.environment.count > Limits.jobEnvironmentCount / share {
             diagnosis.report(
                 position,
-                "the job has more than \(Limits.environmentCount / share) variables in 'env'")
+                "the job has more than \(Limits.jobEnvironmentCount / share) variables in 'env'")
+        }
+        let watch = self.spec.watch
+        let alarms = [(JobField.onFailure, watch.onFailure), (.onRecovery, watch.onRecovery)]
+        for (field, command) in alarms where !command.isEmpty {
+            let bytes = self.spec.launchBytes(of: command)
+            guard bytes > Limits.alarmCommandBytes else { continue }
+            diagnosis.report(
+                self.places[field] ?? position,
+                "'\(field.rawValue)' and 'env' have \(bytes) bytes together; "
+                    + "the limit is \(Limits.alarmCommandBytes)")
         }
     }
 }
 
 extension JobSpec {
-    /// The bytes that count towards `Limits.commandBytes`, with the zero byte that execve(2) wants
+    /// The bytes that count towards `Limits.jobCommandBytes`, with the zero byte that execve(2) wants
     /// after each text.
     var commandBytes: Int {
-        let words = self.command + self.watch.onFailure + self.watch.onRecovery
-        return self.environment.reduce(words.reduce(0) { $0 + $1.utf8.count + 1 }) {
+        var words = self.command + self.watch.onFailure + self.watch.onRecovery
+        if case .run(let command) = self.number?.response { words += command.map(\.text) }
+        return self.launchBytes(of: words)
+    }
+
+    /// The size of `words` and the job's environment, as execve(2) counts it.
+    fileprivate func launchBytes(of words: [String]) -> Int {
+        self.environment.reduce(words.reduce(0) { $0 + $1.utf8.count + 1 }) {
             sum, variable in sum + variable.name.utf8.count + variable.value.utf8.count + 2
         }
     }

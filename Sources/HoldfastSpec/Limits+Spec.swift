@@ -15,6 +15,20 @@ extension Limits {
     package static let problemCount = 200
     /// The size of all commands and environments of one file, with templates and defaults applied.
     package static let jobsFileCommandBytes = 64 * 1024 * 1024
+    /// The size of the commands and the environment of one job.
+    ///
+    /// The rest of `commandBytes` is reserved for the variables that Holdfast adds to a launch.
+    package static let jobCommandBytes = Limits.commandBytes - 8 * 1024
+    /// The number of variables in `env`.
+    ///
+    /// The rest of `environmentCount` is reserved likewise.
+    package static let jobEnvironmentCount = 1000
+    /// The number of words in `on_failure`, `on_recovery` or `renumbered`, to which Holdfast adds.
+    package static let hookWordCount = 100
+    /// The size of `on_failure` or `on_recovery` together with the job's environment.
+    ///
+    /// The rest of `commandBytes` is reserved for the text of the alarm.
+    package static let alarmCommandBytes = 40 * 1024
     /// The length of a variable's name in `env`.
     package static let variableNameBytes = 255
     package static let labelNameBytes = 63

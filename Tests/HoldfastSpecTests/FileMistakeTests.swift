@@ -175,7 +175,7 @@ struct FileMistakeTests {
         let line = String(repeating: "x", count: Limits.commandBytes)
         #expect(
             mistakes(job("shell: \(line)")) == [
-                "f:4:12: command and environment have 98316 bytes together; at most 98304 are "
+                "f:4:12: command and environment have 98316 bytes together; at most 90112 are "
                     + "possible"
             ])
     }
