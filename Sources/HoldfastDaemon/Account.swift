@@ -1,4 +1,6 @@
 import Glibc
+import HoldfastCore
+import HoldfastGuardCore
 import HoldfastSpec
 
 /// The user and groups that a job runs as.
@@ -23,7 +25,6 @@ struct Account: Sendable {
     }
 
     private static let bufferBytes = 64 * 1024
-    private static let groupLimit = 1024
 
     /// - Parameters:
     ///   - user: A name or a number; `nil`: the user that this process runs as.
@@ -72,7 +73,7 @@ struct Account: Sendable {
     }
 
     private static func own() -> Account {
-        var groups = [gid_t](repeating: 0, count: Self.groupLimit)
+        var groups = [gid_t](repeating: 0, count: Int(max(0, getgroups(0, nil))))
         let count = getgroups(Int32(groups.count), &groups)
         let found = Self.lookUp { getpwuid_r(getuid(), $0, $1, $2, $3) }
         return Account(
@@ -96,11 +97,13 @@ struct Account: Sendable {
         guard var account = found else {
             throw LaunchImpossible(why: "there is no user '\(text)' on this host")
         }
-        var groups = [gid_t](repeating: 0, count: Self.groupLimit)
+        var groups = [gid_t](repeating: 0, count: Limits.groupCount)
         var count = Int32(groups.count)
-        if getgrouplist(account.name, account.groupID, &groups, &count) >= 0 {
-            account.groups = Array(groups.prefix(Int(max(0, count))))
+        guard getgrouplist(account.name, account.groupID, &groups, &count) >= 0 else {
+            throw LaunchImpossible(
+                why: "user '\(account.name)' is in \(count) groups; the limit is \(groups.count)")
         }
+        account.groups = Array(groups.prefix(Int(count)))
         return account
     }
 

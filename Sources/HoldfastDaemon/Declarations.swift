@@ -60,8 +60,10 @@ final class Declarations {
     }
 
     /// As many of them as a value may have bytes for, the newest first.
+    ///
+    /// The list is empty if the newest does not fit. Otherwise `undo` would restore an older one.
     private static func value(_ all: [PreviousDocument]) -> [UInt8]? {
-        for count in stride(from: min(all.count, Self.count), to: 0, by: -1) {
+        for count in stride(from: min(all.count, Self.count), through: 0, by: -1) {
             let list = PreviousList(previous: Array(all.prefix(count)))
             guard let bytes = try? JSON.encode(list) else { return nil }
             if bytes.count <= Limits.entryBytes { return bytes }

@@ -13,6 +13,8 @@ enum PortFrame: Equatable {
     case unready([Key: Token])
 
     /// How many jobs of a cluster can have a port.
+    ///
+    /// Concurrent declarations can exceed it, so only the size of a frame bounds the lists.
     static let portLimit = 2000
     static let troubleLimit = 10
     /// Differs from the first byte of all other relays.
@@ -29,7 +31,7 @@ enum PortFrame: Equatable {
             out.write(sum)
         case .list(let ports):
             out.write(UInt8(2))
-            out.write(list: Array(ports.sorted { $0.key < $1.key }.prefix(Self.portLimit))) {
+            out.write(list: ports.sorted { $0.key < $1.key }) {
                 $0.write($1.key.text)
                 $0.write($1.value)
             }
@@ -38,7 +40,7 @@ enum PortFrame: Equatable {
             out.write(list: texts) { $0.write($1) }
         case .unready(let runs):
             out.write(UInt8(4))
-            out.write(list: Array(runs.sorted { $0.key < $1.key }.prefix(Self.portLimit))) {
+            out.write(list: runs.sorted { $0.key < $1.key }) {
                 $0.write($1.key.text)
                 $0.write($1.value)
             }
@@ -51,7 +53,7 @@ enum PortFrame: Equatable {
         switch (try input.byte(), try input.byte()) {
         case (Self.format, 1): self = .question(try input.integer())
         case (Self.format, 2):
-            let pairs = try input.list(limit: Self.portLimit) { (r) throws(MalformedBytes) in
+            let pairs = try input.list(limit: .max) { (r) throws(MalformedBytes) in
                 (try r.key(), try r.jobPort())
             }
             self = .list(Dictionary(pairs) { $1 })
@@ -61,7 +63,7 @@ enum PortFrame: Equatable {
                     try r.text(limit: Limits.textBytes)
                 })
         case (Self.format, 4):
-            let pairs = try input.list(limit: Self.portLimit) { (r) throws(MalformedBytes) in
+            let pairs = try input.list(limit: .max) { (r) throws(MalformedBytes) in
                 (try r.key(), try r.ordinal())
             }
             self = .unready(Dictionary(pairs) { $1 })

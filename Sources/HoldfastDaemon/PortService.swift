@@ -278,16 +278,22 @@ final class PortService {
     }
 
     private func complain(_ troubles: [Key: String]) {
-        let texts = self.ports.compactMap { key, port in
+        var texts = self.ports.compactMap { key, port in
             let why = (try? self.entrance(of: port)) == nil ? "the path is too long" : troubles[key]
             return why.map {
                 "\(self.port.host) can't answer for '\(key)' at \(port.name): \($0); it tries again, and "
                     + "'holdfast connect' works there"
             }
-        }.sorted().prefix(PortFrame.troubleLimit)
-        self.take(Array(texts), of: self.port.host)
+        }.sorted()
+        if texts.count > PortFrame.troubleLimit {
+            let shown = PortFrame.troubleLimit - 1
+            texts[shown...] = [
+                "\(self.port.host) cannot listen for \(texts.count - shown) more jobs"
+            ]
+        }
+        self.take(texts, of: self.port.host)
         for voter in self.voters where voter != self.port.host && !texts.isEmpty {
-            self.port.tell(.relay(PortFrame.troubles(Array(texts)).bytes, to: voter))
+            self.port.tell(.relay(PortFrame.troubles(texts).bytes, to: voter))
         }
     }
 

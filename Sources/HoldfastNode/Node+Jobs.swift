@@ -189,7 +189,8 @@ extension Node {
     /// The agent could not prepare a launch.
     mutating func abandonLaunch(_ name: RunName, reason: String, isPassing: Bool) {
         // A record with a longer text could be read by nobody, and would block the key.
-        let short = String(decoding: reason.utf8.prefix(Self.reasonBytes), as: UTF8.self)
+        var short = String(decoding: reason.utf8.prefix(Self.reasonBytes), as: UTF8.self)
+        if reason.utf8.count > Self.reasonBytes { short += "…" }
         var how = Ending.How.refused(short)
         if isPassing, let key = try? Key(name.key),
             self.learner.keys[key]?.record.job?.spec.restart.condition == .never

@@ -37,6 +37,14 @@ struct OverviewTests {
         #expect(page.contains("exited 3 on &lt;i&gt;"))
     }
 
+    @Test("a page that covers only part of the keys says so, and counts failures of the rest")
+    func partial() {
+        let keys = Array(repeating: Self.key("a", failed: false), count: Overview.loadedKeyCount)
+        let page = Self.overview(keys).page
+        #expect(page.contains("only the first 10000 keys") && page.contains("<p class=\"bad\">"))
+        #expect(!Self.overview(Array(keys.dropLast())).page.contains("only the first"))
+    }
+
     @Test("the title says at once what is wrong")
     func title() {
         let failed = [Self.key("a", failed: true), Self.key("b", failed: false)]

@@ -11,6 +11,9 @@ struct UndoCommand: ParsableCommand {
             The last five declarations of a key are kept for 30 days; 'holdfast get KEY --previous 2' \
             prints one. Typed twice, it is as it was.
 
+            A declaration is not kept if its JSON exceeds 64 KiB. If more than 500 jobs are deleted \
+            in one minute, only the first 500 are certain to be kept.
+
             Exit status: as that of 'apply'; 4 nothing is known of an earlier declaration.
             """)
 
@@ -42,7 +45,8 @@ extension APIClient {
             throw CommandFailure(
                 what: "cannot find an earlier declaration of '\(key)'",
                 why: all.isEmpty
-                    ? "no 'apply' has changed it in the last 30 days"
+                    ? "no 'apply' has changed it in the last 30 days, or the declaration was not "
+                        + "kept (see 'holdfast undo --help')"
                     : "only \(all.count) \(all.count == 1 ? "is" : "are") kept",
                 next: "see 'holdfast get \(Printable.shellWord(key.text))' for the present one",
                 exitStatus: .unknownKey)

@@ -3,6 +3,9 @@ package import HoldfastAPI
 /// What a host shows to everybody who reaches its `http` address: states, and nothing that a job is
 /// given or writes.
 package struct Overview: Sendable {
+    /// The server stops loading `keys` at this number.
+    package static let loadedKeyCount = 10_000
+
     package var status: StatusDocument
     package var hosts: [HostDocument]
     /// In the order of their names, without what was declared.
@@ -161,8 +164,10 @@ extension Overview {
     /// A page that needs nothing else, no script included.
     package var page: String {
         let failed = self.keys.filter(\.hasFailed)
+        let isPartial = self.keys.count >= Self.loadedKeyCount
+        let hasFailures = !failed.isEmpty || isPartial && self.status.jobs.failed > 0
         let mood =
-            self.status.quorum.ok && self.status.problems.isEmpty && failed.isEmpty ? "good" : "bad"
+            self.status.quorum.ok && self.status.problems.isEmpty && !hasFailures ? "good" : "bad"
         var out = """
             <!doctype html>
             <html lang="en">
@@ -184,6 +189,11 @@ extension Overview {
         }
         for warning in self.status.warnings + self.status.missing.map(\.text) {
             out += "<p class=\"doubtful\">\(Self.escape(warning))</p>\n"
+        }
+        if isPartial {
+            out +=
+                "<p class=\"doubtful\">This page covers only the first \(self.keys.count) keys. "
+                + "Run 'holdfast ps --failed' to check all keys.</p>\n"
         }
         out += Self.table(
             "Failed", ["Key", "Why"],

@@ -19,7 +19,6 @@ package final class WatchServer {
     private static let interest = TimeAmount.seconds(70)
     /// For so long the one before stands in while it is being made.
     private static let making = TimeAmount.seconds(2)
-    private static let keyCount = 10_000
 
     private let address: PeerAddress
     private let machine: String?
@@ -138,7 +137,9 @@ package final class WatchServer {
         self.backend.jobs.list(KeyQuery(range, withJobs: false)) { result in
             guard case .success(let page) = result else { return answer(found) }
             let all = found + page.keys
-            guard let next = page.next.flatMap({ try? Key($0) }), all.count < Self.keyCount else {
+            guard let next = page.next.flatMap({ try? Key($0) }),
+                all.count < Overview.loadedKeyCount
+            else {
                 return answer(all)
             }
             self.keys(all, after: next, answer)
