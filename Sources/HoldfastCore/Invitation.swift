@@ -18,7 +18,9 @@ package struct Invitation: Hashable, Sendable {
     package init(number: UInt64, secret: Identifier128, addresses: [PeerAddress] = []) {
         self.number = number
         self.secret = secret
-        self.addresses = Array(addresses.prefix(Self.addressLimit))
+        // One byte holds the length of an address. The addresses are only hints for a join.
+        let fitting = addresses.filter { "\($0)".utf8.count <= UInt8.max }
+        self.addresses = Array(fitting.prefix(Self.addressLimit))
     }
 
     /// Makes one that nobody can guess.
@@ -35,7 +37,7 @@ package struct Invitation: Hashable, Sendable {
         out.write(UInt8(self.addresses.count))
         for address in self.addresses {
             let text = Array("\(address)".utf8)
-            out.write(UInt8(truncatingIfNeeded: text.count))
+            out.write(UInt8(text.count))
             for byte in text { out.write(byte) }
         }
         out.write(CRC32C.of(out.bytes))

@@ -7,9 +7,22 @@ package enum Limits {
     /// A name in the domain name system (RFC 1035, section 2.3.4).
     package static let domainNameBytes = 253
     package static let voterCount = 15
+    /// Current members of a cluster.
+    ///
+    /// A join beyond this number is refused. Former hosts do not count.
     package static let hostCount = 1024
+    /// Hosts in one stored or transmitted list.
+    ///
+    /// A list can be longer than `hostCount`. Concurrent joins pass the same check, and a list of
+    /// members also names removed voters and the hosts that the last recovery gave up.
+    package static let listedHostCount = 4 * Limits.hostCount
+    /// The answer to a join, which lists every member.
+    package static let joinAnswerBytes = 4 * 1024 * 1024
     /// One record of a register, encoded.
-    package static let recordBytes = 256 * 1024
+    ///
+    /// The largest job fits together with the longest history of ticks, so a record that was
+    /// accepted can always grow.
+    package static let recordBytes = 512 * 1024
     /// Registers named in one message: even with the longest names they fit into a frame.
     package static let inventoryCount = 2048
     /// Names of registers in one message: they fit into a frame together with their ballots.
@@ -22,7 +35,7 @@ package enum Limits {
     package static let ungreetedConnectionCount = 64
     /// One frame between agent and guard; below the default socket buffer.
     package static let guardFrameBytes = 128 * 1024
-    /// Arguments and environment of one command together.
+    /// Arguments and environment of one launch together, with the variables that Holdfast adds.
     package static let commandBytes = 96 * 1024
     package static let argumentCount = 1024
     package static let environmentCount = 1024

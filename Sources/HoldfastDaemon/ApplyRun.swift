@@ -136,6 +136,8 @@ final class ApplyRun {
             ApplyResult.Row(
                 key: key.text, outcome: .failed,
                 error: "it is a lock: \(LockStateDocument.text(record?.lock))")
+        case .refused(.tooLarge, _):
+            ApplyResult.Row(key: key.text, outcome: .failed, error: APIFailure.oversizedRecord)
         case .refused(let refusal, _):
             ApplyResult.Row(key: key.text, outcome: .failed, error: "refused: \(refusal)")
         case .unknown, .entry, .keys, .known, .membership, .backup:

@@ -197,7 +197,7 @@ package final class EntryService: EntryBackend {
         _ entry: EntryID, _ order: EntryOrder, _ response: NodeResponse
     ) -> Result<EntryOutcome, APIFailure> {
         switch response {
-        case .entry(let record, let refusal):
+        case .entry(let record, let refusal) where refusal != .tooLarge:
             if refusal == .voidBinding { return .failure(Self.voidBinding(entry)) }
             let isThere = record?.value != nil
             let document = record.flatMap {
@@ -205,7 +205,7 @@ package final class EntryService: EntryBackend {
             }
             return .success(
                 EntryOutcome(refusal: refusal.flatMap(Self.refusal), entry: document))
-        case .chosen, .refused, .keys, .known, .membership, .backup, .unknown, .noQuorum:
+        case .entry, .chosen, .refused, .keys, .known, .membership, .backup, .unknown, .noQuorum:
             let verb = order.value == nil ? "delete" : "put"
             return .failure(
                 self.answers.failure(
@@ -219,7 +219,7 @@ package final class EntryService: EntryBackend {
         case .absent: .absent
         case .otherToken: .otherToken
         case .staleFence: .staleFence
-        case .voidBinding, .notVoid: nil
+        case .voidBinding, .notVoid, .tooLarge: nil
         }
     }
 

@@ -75,6 +75,10 @@ struct HostAnswers {
                     next: MembershipText.entrance, exit: .unavailable)
             }
             return .noQuorum(what, have: quorum.have, of: quorum.of, next: next)
+        case .refused(.tooLarge, _), .entry(_, .tooLarge?):
+            return APIFailure(
+                status: 413, what: what, why: APIFailure.oversizedRecord,
+                next: "make it smaller; nothing was changed", exit: .badData)
         case .unknown, .chosen, .refused, .entry, .keys, .known, .membership, .backup:
             return .outcomeUnknown(
                 what, why: "no quorum confirmed it in time, and it may yet come true",
@@ -84,6 +88,8 @@ struct HostAnswers {
 }
 
 extension APIFailure {
+    static let oversizedRecord = "it exceeds the limits of a stored record"
+
     static func isLock(
         _ what: String, _ lock: LockState?,
         next: String = "choose another key, or wait until nobody has it; nothing was changed"

@@ -260,11 +260,23 @@ package final class HostDriver {
         return vitals
     }
 
+    /// Encodes a message, or logs an error and returns `nil` if it does not fit into a frame.
+    private func frame(_ envelope: Envelope, for host: HostName) -> [UInt8]? {
+        let frame = envelope.bytes
+        guard frame.count > Limits.peerFrameBytes else { return frame }
+        self.logger.error(
+            "dropped a message that exceeds the frame limit",
+            metadata: [
+                "to": "\(host)", "bytes": "\(frame.count)", "limit": "\(Limits.peerFrameBytes)",
+            ])
+        return nil
+    }
+
     private func perform(_ effect: NodeEffect, _ now: Now) {
         switch effect {
         case .write(let writes, let number): self.write(writes, number, now)
         case .send(let envelope, let host):
-            let frame = envelope.bytes
+            guard let frame = self.frame(envelope, for: host) else { return }
             // What users read must not delay what the lease needs.
             if envelope.message.isForUsers {
                 self.network?.sendBulk(frame, to: host)
@@ -272,7 +284,8 @@ package final class HostDriver {
                 self.network?.send(frame, to: host)
             }
         case .sendSoon(let envelope, let host):
-            self.network?.sendSoon(envelope.bytes, to: host)
+            guard let frame = self.frame(envelope, for: host) else { return }
+            self.network?.sendSoon(frame, to: host)
         case .askGuard(let request): self.forGuard.append(request)
         case .launch(let name, let epoch, let spec):
             let launch = NumberedLaunch(name: name, epoch: epoch, spec: spec)

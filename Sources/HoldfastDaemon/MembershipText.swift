@@ -116,6 +116,10 @@ enum MembershipText {
                 "\(Self.count(hosts, "host")) \(hosts == 1 ? "is" : "are") up, and \(seats) are "
                     + "to vote", next: "let more hosts join first, or bring back who is away",
                 .temporary)
+        case .tooManyHosts:
+            return refused(
+                "\(cluster) already has the maximum of \(Limits.hostCount) hosts",
+                next: "remove a host with 'holdfast remove HOST', then join again", .configuration)
         case .overtaken(let configuration):
             let names = configuration.voters.map(\.host.text).joined(separator: " ")
             return refused(

@@ -232,7 +232,7 @@ package final class ScheduleService: ScheduleBackend {
             APIFailure(
                 status: 409, what: what, why: "no tick of it is held",
                 next: "see 'holdfast history \(key)'", exit: .negative)
-        case .held, .declared, .locked, .otherPermits, .queueFull:
+        case .held, .declared, .locked, .otherPermits, .queueFull, .tooLarge:
             self.answers.failure(what, response)
         }
     }

@@ -256,6 +256,7 @@ package struct Composer {
             self.needsCounterAbove = above
             return .later
         case .write(let next):
+            guard Self.isReadable(next) else { return .refused(.key(.tooLarge)) }
             if next.token != record?.token ?? 0 {
                 // P12: one ballot makes one holding.
                 guard !self.didMoveHolder else { return .later }
@@ -266,6 +267,16 @@ package struct Composer {
             self.baselines[pending.id] = Baseline(lastRequest: record?.lastRequest)
             return .applied
         }
+    }
+
+    /// Whether every host could read the record back (P1).
+    ///
+    /// An unreadable record would block its key, every backup and every change of voters.
+    private static func isReadable(_ record: KeyRecord) -> Bool {
+        // One ballot can carry thousands of lock changes, and `LockChange` bounds their record.
+        guard record.job != nil || record.lock == nil else { return true }
+        let bytes = record.bytes
+        return bytes.count <= Limits.recordBytes && (try? KeyRecord(bytes: bytes)) != nil
     }
 
     /// Why there is nothing to do where the record is as the change would make it, whoever made it
@@ -343,6 +354,9 @@ package struct Composer {
             self.needsCounterAbove = above
             return .later
         case .write(let next, let refusal):
+            guard (try? EntryRecord(bytes: next.bytes)) != nil else {
+                return .refused(.entry(.tooLarge))
+            }
             if next.token != record?.token ?? 0 {
                 // P12: one ballot makes one value, which its token names. Whoever is answered by
                 // this ballot must find the value that the answer shows.

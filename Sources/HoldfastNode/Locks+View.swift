@@ -75,7 +75,7 @@ extension LockRefusal {
             switch refusal {
             case .declared, .running, .locked: .declared
             case .otherPermits: .otherPermits(record?.lock?.permits ?? 1)
-            case .queueFull: .queueFull
+            case .queueFull, .tooLarge: .queueFull
             case .held, .already, .unknownKey, .notWanted, .notScheduled: .busy(record?.lock)
             }
     }

@@ -47,7 +47,7 @@ extension Member {
     static func list(bytes: [UInt8]) throws(MalformedBytes) -> [Member] {
         var input = ByteReader(bytes)
         guard try input.byte() == Self.format else { throw .unknown }
-        let members = try input.list(limit: Limits.hostCount) { (r) throws(MalformedBytes) in
+        let members = try input.list(limit: Limits.listedHostCount) { (r) throws(MalformedBytes) in
             var member = Member(
                 host: try r.hostName(), acceptor: try r.identifier(),
                 address: try r.text(limit: Limits.textBytes), isLeaving: try r.bool())

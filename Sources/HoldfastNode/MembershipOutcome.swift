@@ -65,6 +65,8 @@ package enum MembershipRefusal: Hashable, Sendable {
     /// The last host can't be removed.
     case lastHost(HostName)
     case tooFewHosts(seats: Int, hosts: Int)
+    /// The cluster already has `Limits.hostCount` members.
+    case tooManyHosts
     /// Another change came first.
     case overtaken(ClusterConfiguration)
     /// This host doesn't know yet who is up; it does in some seconds.

@@ -163,7 +163,13 @@ extension Node {
             || self.hearing.isListener(host)
             || buckets.allSatisfy { Learner.commonBuckets.contains(Int($0)) }
         guard !isTold else { return self.known(in: buckets) }
-        let own = self.learner.registers(concerning: host).prefix(Limits.inventoryCount).filter {
+        var concerning = self.learner.registers(concerning: host)
+        if concerning.count > Limits.inventoryCount {
+            // Each exchange starts at a random place, so that every register gets its turn.
+            let first = Int(self.outbox.randomness.next() % UInt64(concerning.count))
+            concerning = Array(concerning[first...] + concerning[..<first])
+        }
+        let own = concerning.prefix(Limits.inventoryCount).filter {
             buckets.contains(UInt8(Learner.bucket(of: $0)))
         }
         let named = Set(own)

@@ -168,7 +168,7 @@ extension Node {
             let left = Limits.inventoryCount - named.count
             for entry in self.learner.inventory(of: Int(bucket), limit: left) {
                 self.lookCount += 1
-                room -= entry.register.bucket.utf8.count + entry.register.key.utf8.count
+                room -= entry.register.nameBytes
                 guard room >= 0 else { return named }
                 named.append(entry)
             }
@@ -211,7 +211,13 @@ extension Node {
             self.outbox.send(.chosen(entry.register, accepted), to: host)
         }
         guard isBehind, !isAnswer else { return }
-        self.outbox.send(.inventory(buckets: buckets, own, isAnswer: true), to: host)
+        // The other host sends the records that are left out, which is harmless.
+        var room = Limits.inventoryNameBytes
+        let fitting = own.prefix(Limits.inventoryCount).prefix {
+            room -= $0.register.nameBytes
+            return room >= 0
+        }
+        self.outbox.send(.inventory(buckets: buckets, Array(fitting), isAnswer: true), to: host)
     }
 
     // MARK: Rescan

@@ -168,7 +168,10 @@ extension Node {
         {
             return self.hasListened ? refusal : .hasJustStarted
         }
-        guard let replaced = admission.replaces else { return nil }
+        guard let replaced = admission.replaces else {
+            let others = self.members.count { !$0.isLeaving && $0.host != admission.host }
+            return others < Limits.hostCount ? nil : .tooManyHosts
+        }
         guard self.hosts.contains(replaced) else { return .unknownHost(replaced) }
         guard self.hasListened else { return .hasJustStarted }
         // Also one without a session may have a vote that nobody else has.

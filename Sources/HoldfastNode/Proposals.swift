@@ -115,6 +115,13 @@ struct Proposals: Sendable {
             return []
         }
         self.idle.cancel(register)
+        // P5: other hosts must be able to read this ballot and the one promised with it (P6).
+        guard self.highestCounter(register, work, view) < Limits.counter - 1 else {
+            outbox.warnOnce(
+                "cannot change '\(register.key)': its ballot counter has reached the limit of 2^62")
+            outbox.setTimer(.retry(register), after: Self.backOffLimit)
+            return []
+        }
         let id = outbox.nextNumber()
         let size = configuration.voters.count
         // P2: the cached ballot is taken out before it is used.

@@ -31,7 +31,8 @@ struct TickCalendars: Sendable {
         var clock: UInt64
     }
 
-    private static let zonesPerMessage = 64
+    /// More than the time zone database has, including its aliases.
+    static let zonesPerMessage = 2048
     private static let readInterval = Duration.seconds(60)
     /// After so many intervals the zones that could be read are read again: tzdata may be replaced.
     private static let roundsBetween: UInt64 = 60

@@ -32,7 +32,7 @@ extension Acceptor {
             guard let accepted = slot.accepted, write == 0 || slot.write > write else {
                 return true
             }
-            byteCount += accepted.value.count + register.key.utf8.count
+            byteCount += accepted.value.count + register.nameBytes
             page.rows.append(Row(register: register, accepted: accepted))
             return true
         }
@@ -48,11 +48,12 @@ extension Acceptor {
 
     /// These rows, where they fit into one page; `nil` where they don't.
     package func rows(of registers: [RegisterID], bytes: Int) -> RowsPage? {
+        guard registers.count <= Limits.inventoryCount else { return nil }
         var page = RowsPage(through: self.newestWrite, ceiling: self.highestCounter)
         var byteCount = 0
         for register in registers {
             guard let accepted = self.slots[register]?.accepted else { continue }
-            byteCount += accepted.value.count + register.key.utf8.count
+            byteCount += accepted.value.count + register.nameBytes
             guard byteCount <= bytes else { return nil }
             page.rows.append(Row(register: register, accepted: accepted))
         }
@@ -206,4 +207,9 @@ extension Acceptor {
 
     /// No counter above this was ever promised or accepted here.
     package var highestCounter: UInt64 { max(self.ceiling, self.greatestAccepted) }
+}
+
+extension RegisterID {
+    /// The length of the bucket and the key together, in bytes.
+    package var nameBytes: Int { self.bucket.utf8.count + self.key.utf8.count }
 }

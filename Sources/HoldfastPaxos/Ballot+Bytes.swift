@@ -76,7 +76,7 @@ extension ByteReader {
         }
         configuration.origin = try self.optional { (r) throws(MalformedBytes) in
             ClusterConfiguration.Origin(
-                cluster: try r.identifier(), lost: try r.voters(limit: Limits.hostCount),
+                cluster: try r.identifier(), lost: try r.voters(limit: Limits.listedHostCount),
                 base: try r.ordinal(), time: try r.wallTime())
         }
         return configuration

@@ -93,7 +93,7 @@ extension SequenceMessage {
         case .prepare:
             let view = View(
                 ballot: ballot, leader: try input.hostName(),
-                hosts: try input.list(limit: Limits.hostCount) { (r) throws(MalformedBytes) in
+                hosts: try input.list(limit: Limits.listedHostCount) { (r) throws(MalformedBytes) in
                     try r.hostName()
                 },
                 isWhole: try input.bool())
@@ -180,7 +180,7 @@ extension ByteReader {
         Hello(
             life: try self.integer(), number: try self.variable(), beat: try self.integer(),
             members: try self.integer(),
-            echoes: try self.list(limit: Limits.hostCount) { (r) throws(MalformedBytes) in
+            echoes: try self.list(limit: Limits.listedHostCount) { (r) throws(MalformedBytes) in
                 Hello.Echo(host: try r.hostName(), beat: try r.integer())
             },
             leader: try self.optional { (r) throws(MalformedBytes) in try r.hostName() },

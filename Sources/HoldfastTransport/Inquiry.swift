@@ -12,7 +12,7 @@ package enum Inquiry {
     /// The greatest question, in bytes.
     package static let questionBytes = 4096
     /// The greatest answer, in bytes.
-    package static let answerBytes = 64 * 1024
+    package static let answerBytes = Limits.joinAnswerBytes
     /// How many questions of strangers a host answers at the same time.
     static let countLimit = 128
     /// How long an answer may take.

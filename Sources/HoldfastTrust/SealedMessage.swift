@@ -12,7 +12,6 @@ package struct SealedMessage: Equatable, Sendable {
     }
 
     private static let format: UInt8 = 2
-    private static let contentBytes = 64 * 1024
 
     /// The number of the invitation.
     package var invitation: UInt64
@@ -76,7 +75,7 @@ package struct SealedMessage: Equatable, Sendable {
         guard try input.byte() == Self.format else { throw .unknown }
         self.invitation = try input.integer()
         self.proof = try input.blob(limit: 32)
-        self.content = try input.blob(limit: Self.contentBytes)
+        self.content = try input.blob(limit: Limits.joinAnswerBytes)
         try input.finish()
     }
 }

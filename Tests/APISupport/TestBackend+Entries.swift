@@ -48,7 +48,7 @@ extension TestBackend {
         case .keep(.absent): refusal = .absent
         case .keep(.otherToken): refusal = .otherToken
         case .keep(.staleFence): refusal = .staleFence
-        case .keep(.voidBinding), .keep(.notVoid), .needsCounter: break
+        case .keep(.voidBinding), .keep(.notVoid), .keep(.tooLarge), .needsCounter: break
         }
         let record = self.entries[entry].flatMap { $0.value == nil ? nil : $0 }
         answer(

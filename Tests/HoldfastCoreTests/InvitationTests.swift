@@ -42,6 +42,16 @@ struct InvitationTests {
         #expect(throws: Invitation.Flaw.notOne) { try Invitation(text) }
     }
 
+    @Test("an address that is too long for an invitation is left out", arguments: [7, 7411])
+    func longAddress(port: UInt16) throws {
+        let label = String(repeating: "x", count: 63)
+        let name = [label, label, label, String(label.dropLast(2))].joined(separator: ".")
+        let addresses = [try PeerAddress(host: name, port: port), try PeerAddress("h2:7411")]
+        var random = Randomness(seed: 1)
+        let read = try Invitation(Invitation(using: &random, addresses: addresses).text)
+        #expect(read.addresses == (port == 7 ? addresses : [addresses[1]]))
+    }
+
     @Test("two are never alike")
     func fresh() {
         var random = Randomness(seed: 1)

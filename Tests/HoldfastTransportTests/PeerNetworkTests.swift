@@ -171,6 +171,21 @@ extension TransportTests {
             #expect(refused == .notReached(why: "connection refused"))
         }
 
+        @Test("an answer can list the members of the largest cluster")
+        func largeAnswer() async throws {
+            let listener = try RawSocket(listeningAt: 0)
+            let address = try PeerAddress(host: "127.0.0.1", port: listener.port)
+            let security = try Protection.key.security(of: "a")
+            let answer = Inquiry.ask(at: address, with: security, on: TestHost.group.next()) { _ in
+                [1]
+            }
+            let connection = try TLSSocket(accepting: listener, as: "b")
+            _ = connection.read(Bytes.inquiry([1]).count)
+            let members = [UInt8](repeating: 7, count: 400 * Limits.hostCount)
+            connection.send(Bytes.inquiry(members))
+            #expect(try await answer.get().bytes == members)
+        }
+
         @Test("who is no host of Holdfast gives no answer")
         func wrongAnswer() async throws {
             let listener = try RawSocket(listeningAt: 0)

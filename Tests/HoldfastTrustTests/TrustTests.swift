@@ -103,6 +103,16 @@ struct TrustTests {
         }
     }
 
+    @Test("a sealed message carries the largest answer to a join")
+    func largestMessage() throws {
+        let key = Identifier128(high: 0, low: 1)
+        let message = SealedMessage(
+            Array(repeating: 1, count: Limits.joinAnswerBytes), invitation: 1,
+            verifier: InvitationVerifier(of: Self.invitation()), by: .member, joiner: key,
+            member: key)
+        #expect(try SealedMessage(bytes: message.bytes) == message)
+    }
+
     @Test("an invitation is good for so many keys, until its end, and for the same one again")
     func uses() throws {
         func guest(_ number: UInt64, _ name: String, at time: Int64) throws

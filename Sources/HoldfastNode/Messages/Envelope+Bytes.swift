@@ -373,7 +373,7 @@ extension ByteReader {
         case .clock:
             return .clock(
                 try self.wallTime(),
-                try self.list(limit: 64) { (r) throws(MalformedBytes) in
+                try self.list(limit: TickCalendars.zonesPerMessage) { (r) throws(MalformedBytes) in
                     ZoneMark(
                         name: try r.text(limit: Limits.keyBytes), fingerprint: try r.integer())
                 }, wantsAnswer: try self.bool())

@@ -77,7 +77,7 @@ package enum JoinAnswer: Hashable, Sendable {
         switch try input.byte() {
         case 1:
             let configuration = try input.blob(limit: Limits.recordBytes)
-            let members = try input.blob(limit: Limits.recordBytes)
+            let members = try input.blob(limit: Limits.joinAnswerBytes)
             self = .welcome(
                 Welcome(
                     configuration: try ClusterConfiguration(bytes: configuration),

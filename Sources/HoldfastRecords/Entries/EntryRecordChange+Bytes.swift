@@ -88,7 +88,8 @@ extension ByteReader {
         case 1: return .absent
         case 2: return .present
         case 3: return .any
-        case 4: return .token(try self.ordinal())
+        // A user can name any token. It is only compared.
+        case 4: return .token(try self.integer())
         default: throw .unknown
         }
     }

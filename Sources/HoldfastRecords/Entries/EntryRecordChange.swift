@@ -28,6 +28,8 @@ package enum EntryRecordChange: Hashable, Sendable {
         case voidBinding = 5
         /// No binding of the value is known to have ended.
         case notVoid = 6
+        /// The new record would exceed a limit of its readers (P1).
+        case tooLarge = 7
     }
 
     /// The nonce of a change that no user asked for.

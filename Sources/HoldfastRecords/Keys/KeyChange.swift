@@ -78,13 +78,16 @@ package enum KeyChange: Hashable, Sendable {
         /// Those who have the lock or wait for it asked for another number of permits.
         case otherPermits = 22
         case queueFull = 23
+        /// The new record would exceed a limit of its readers (P1).
+        case tooLarge = 24
 
         /// Whether the record is as the change would make it.
         package var isAsAsked: Bool {
             switch self {
             case .already, .held, .notWanted, .running: true
             // A key that isn't there may have been removed by the change or before it.
-            case .unknownKey, .notScheduled, .declared, .locked, .otherPermits, .queueFull:
+            case .unknownKey, .notScheduled, .declared, .locked, .otherPermits, .queueFull,
+                .tooLarge:
                 false
             }
         }

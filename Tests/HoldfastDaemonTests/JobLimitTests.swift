@@ -1,0 +1,270 @@
+import Foundation
+import HoldfastAPI
+import HoldfastCore
+import HoldfastGuardCore
+import HoldfastJSON
+import HoldfastNode
+import HoldfastPaxos
+import HoldfastRecords
+import HoldfastSpec
+import HoldfastStorage
+import NIOCore
+import NIOPosix
+import Testing
+
+@testable import HoldfastDaemon
+
+@Suite("Limits of a job")
+struct JobLimitTests {
+    /// One bound of a jobs file.
+    struct Bound: CustomTestStringConvertible, Sendable {
+        let testDescription: String
+        let limit: Int
+        /// Part of the error for `limit + 1`.
+        let error: String
+        /// The fields of a job that has the given size.
+        let fields: @Sendable (Int) -> String
+    }
+
+    private static func text(_ count: Int) -> String { String(repeating: "x", count: count) }
+
+    private static func words(_ count: Int) -> String {
+        "[" + Array(repeating: "/bin/true", count: count).joined(separator: ",") + "]"
+    }
+
+    private static func labels(_ count: Int) -> String {
+        let pairs = (0..<count).map {
+            Self.text(Limits.labelNameBytes - 3) + "\(100 + $0): "
+                + Self.text(Limits.labelValueBytes)
+        }
+        return "{" + pairs.joined(separator: ",") + "}"
+    }
+
+    /// Fields that make Holdfast add the most variables to a launch.
+    private static let extras = "number: n, port: 8080"
+
+    // "/bin/true" counts as 10 bytes, and the variable "V" as 3 plus its value.
+    static let bounds = [
+        Bound(testDescription: "command bytes", limit: 90_112, error: "at most 90112") {
+            "command: [/bin/true, \(Self.text($0 - 11))], \(Self.extras)"
+        },
+        Bound(testDescription: "environment bytes", limit: 90_112, error: "at most 90112") {
+            "command: [/bin/true], env: {V: \(Self.text($0 - 13))}, \(Self.extras)"
+        },
+        Bound(testDescription: "arguments", limit: 1024, error: "more than 1024 words") {
+            "command: \(Self.words($0))"
+        },
+        Bound(testDescription: "variables", limit: 1000, error: "more than 1000 variables") {
+            "command: [/bin/true], on_failure: x, number: {of: n, renumbered: [/bin/true]}, env: {"
+                + (0..<$0).map { "V\($0): x" }.joined(separator: ",") + "}"
+        },
+        Bound(testDescription: "variable name", limit: 255, error: "1 to 255 bytes") {
+            "command: [/bin/true], env: {\(Self.text($0)): x}"
+        },
+        Bound(testDescription: "renumbered bytes", limit: 90_112, error: "at most 90112") {
+            "command: [/bin/true], number: {of: n, renumbered: [/bin/true, \(Self.text($0 - 21))]}"
+        },
+        Bound(testDescription: "renumbered words", limit: 100, error: "more than 100 words") {
+            "command: [/bin/true], number: {of: n, renumbered: \(Self.words($0))}"
+        },
+        Bound(testDescription: "on_failure bytes", limit: 40_960, error: "the limit is 40960") {
+            "command: [/bin/true], on_failure: [/bin/true, \(Self.text($0 - 11))]"
+        },
+        Bound(testDescription: "on_failure with env", limit: 40_960, error: "the limit is 40960") {
+            "command: [/bin/true], on_failure: [/bin/true], env: {V: \(Self.text($0 - 13))}"
+        },
+        Bound(testDescription: "on_recovery bytes", limit: 40_960, error: "the limit is 40960") {
+            "command: [/bin/true], on_recovery: [/bin/true, \(Self.text($0 - 11))]"
+        },
+        Bound(testDescription: "on_failure words", limit: 100, error: "more than 100 words") {
+            "command: [/bin/true], on_failure: \(Self.words($0))"
+        },
+        Bound(testDescription: "labels", limit: 64, error: "more than 64 labels") {
+            "command: [/bin/true], hosts: {require: \(Self.labels($0))}"
+        },
+        Bound(testDescription: "directory", limit: 4095, error: "'directory'") {
+            "command: [/bin/true], directory: /\(Self.text($0 - 1))"
+        },
+        Bound(testDescription: "give_up", limit: 100, error: "100") {
+            "command: [/bin/true], restart: {give_up: \($0) in 1h}"
+        },
+        Bound(testDescription: "log files", limit: 100, error: "100") {
+            "command: [/bin/true], logs: {count: \($0)}"
+        },
+        Bound(testDescription: "kept ticks", limit: 1000, error: "1000") {
+            "command: [/bin/true], schedule: {every: 1h, keep: \($0)}"
+        },
+        Bound(testDescription: "queued ticks", limit: 100, error: "100") {
+            "command: [/bin/true], schedule: {every: 1h, overlap: {queue: \($0)}}"
+        },
+        Bound(testDescription: "retries", limit: 100, error: "100") {
+            "command: [/bin/true], schedule: {every: 1h, retries: {count: \($0)}}"
+        },
+    ]
+
+    private static let key = Self.text(Limits.keyBytes)
+
+    private static func read(_ fields: String, under section: String = "jobs") throws -> JobSpec {
+        let text = "version: 1\n\(section):\n  a: {\(fields)}\n"
+        return try #require(try JobsFile.read(text: text, file: "f").jobs.first?.spec)
+    }
+
+    @Test("a job at a limit passes every reader and can be launched", arguments: bounds)
+    func atLimit(_ bound: Bound) throws {
+        let spec = try Self.read(bound.fields(bound.limit))
+        let json = try JSON.encode(JobDocument(spec))
+        #expect(try JSON.decode(JobDocument.self, from: json).spec() == spec)
+        for job in [spec] + (try Self.hooks(of: spec)) {
+            try Self.checkReaders(of: Self.record(of: job))
+            try Self.checkLaunch(of: job)
+        }
+    }
+
+    @Test("a job above a limit is refused, and the error names the limit", arguments: bounds)
+    func aboveLimit(_ bound: Bound) throws {
+        let error = #expect(throws: InvalidFile.self) {
+            try Self.read(bound.fields(bound.limit + 1))
+        }
+        #expect(error?.problems.contains { $0.message.contains(bound.error) } == true)
+    }
+
+    @Test("the largest task can be launched in the largest queue")
+    func largestTask() throws {
+        let queue = try Self.read(
+            "env: {V: \(Self.text(Limits.jobCommandBytes / 2 - 100))}", under: "queues")
+        let task = QueuedTask(
+            command: ["/bin/true", Self.text(QueuedTask.byteLimit)],
+            added: WallTime(milliseconds: 0))
+        try Self.checkLaunch(of: task.job(in: queue))
+    }
+
+    @Test("the largest job still fits into a record with the longest history of ticks")
+    func grownRecord() throws {
+        let spec = try Self.read(
+            "command: [/bin/true, \(Self.text(Limits.jobCommandBytes - 11))], "
+                + "directory: /\(Self.text(4094)), schedule: {every: 1h, keep: 1000}, "
+                + "hosts: {require: \(Self.labels(64)), prefer: \(Self.labels(64))}")
+        var record = Self.record(of: spec)
+        var state = ScheduleState(since: WallTime(milliseconds: 0))
+        state.fates = try (0..<Limits.keptTickCount + 2 * Limits.queuedTickCount).map { number in
+            let time = WallTime(milliseconds: Int64(number % 2) << 49)
+            let ending = TickEnding(
+                host: try HostName(Self.text(Limits.hostNameBytes - 4) + "\(1000 + number)"),
+                token: Limits.counter >> (number % 2), how: .refused(Self.text(80)),
+                cause: .itself, attempts: .max, started: WallTime(milliseconds: 1 << 48),
+                ended: time, wasReplaced: false, leftOverCount: .max)
+            return TickFate(time, .ended(ending))
+        }
+        record.schedule = state
+        try Self.checkReaders(of: record)
+    }
+
+    @Test("a list of ports is complete, even if concurrent declarations exceeded the limit")
+    func portList() throws {
+        let ports = try (0...PortFrame.portLimit).map {
+            (try Key(Self.text(Limits.keyBytes - 4) + "\(1000 + $0)"), JobPort(.port(1, to: nil)))
+        }
+        let frame = PortFrame.list(Dictionary(uniqueKeysWithValues: ports))
+        #expect(frame.bytes.count < Limits.peerFrameBytes)
+        #expect(try PortFrame(bytes: frame.bytes) == frame)
+    }
+
+    @Test("undo offers no older declaration in place of one that was too large to keep")
+    func oversizedDeclaration() throws {
+        let host = try LoneHost()
+        let key = try Key("job")
+        let counts: [Int] = try host.run { port, promise in
+            let declarations = Declarations(port)
+            declarations.keep(JobSpec(command: ["/bin/true"]), of: key) {
+                declarations.find(key) { _, before in
+                    let large = JobSpec(command: ["/bin/true", Self.text(Limits.entryBytes)])
+                    declarations.keep(large, of: key) {
+                        declarations.find(key) { promise.succeed([before.count, $1.count]) }
+                    }
+                }
+            }
+        }
+        #expect(counts == [1, 0])
+        try host.end()
+    }
+
+    // MARK: Readers
+
+    private static func record(of spec: JobSpec) -> KeyRecord {
+        var record = KeyRecord()
+        record.job = Declaration(spec: spec, generation: 1, isWanted: true, isTransient: false)
+        return record
+    }
+
+    /// The jobs that Holdfast derives from `spec`, at their largest.
+    private static func hooks(of spec: JobSpec) throws -> [JobSpec] {
+        var jobs: [JobSpec] = []
+        if case .run(let command) = spec.number?.response {
+            jobs.append(JobNumbers.job(command.map(\.text), spec, .max, .max, on: LoneHost.host))
+        }
+        for isOver in [false, true] {
+            let told = ToldTrouble(
+                kind: 1, token: .max, host: Self.text(63), reason: Self.text(1100), at: 0,
+                count: 1, isOver: isOver)
+            let notes = try (1000..<1100).map {
+                AlarmPlan.Note(key: try Key(Self.text(251) + "\($0)"), spec: spec, told: told)
+            }
+            guard !notes[0].command.isEmpty else { continue }
+            // The last job that fits into the text has 4,000 bytes of invalid UTF-8 as its output.
+            let output = [notes[16].key: String(repeating: "\u{FFFD}", count: 4000)]
+            let job = AlarmService.job(.init(id: "", notes: notes), id: Self.key, output)
+            #expect(spec.environment.allSatisfy(job.environment.contains))
+            jobs.append(job)
+        }
+        return jobs
+    }
+
+    /// Passes a record through its own decoder, a peer frame, the store and a backup.
+    private static func checkReaders(of record: KeyRecord) throws {
+        #expect(try KeyRecord(bytes: record.bytes) == record)
+        let id = Identifier128(high: 1, low: 1)
+        let register = RegisterID.key(try Key(Self.key))
+        let accepted = Accepted(
+            ballot: Ballot(counter: Limits.counter, incarnation: 1), value: record.bytes)
+        let envelope = Envelope(
+            cluster: id, version: 1, acceptor: id, message: .chosen(register, accepted))
+        #expect(try Envelope(bytes: envelope.bytes) == envelope)
+
+        let folder = try TemporaryFolder.make("limits")
+        defer { try? FileManager.default.removeItem(atPath: folder) }
+        let store = try AcceptorStore(
+            directory: folder + "/data", host: LoneHost.host, freshIdentity: id)
+        try store.commit([.accepted(register, accepted)], operation: 1)
+        #expect(try store.load().registers == [register: accepted])
+
+        let row = BackupFile.Row(
+            register: register, counter: Limits.counter, incarnation: 1, value: record.bytes)
+        let head = BackupFile.Head(
+            cluster: id, name: "prod", host: LoneHost.host, release: "1",
+            at: WallTime(milliseconds: 0), longest: .seconds(6))
+        var (writer, reader) = (BackupWriter(), BackupReader())
+        let bytes = writer.head(head) + writer.rows([row, row]) + writer.end()
+        #expect(try reader.take(bytes) == [row, row])
+    }
+
+    /// Checks that the guard can read the launch, with the longest additions to it.
+    private static func checkLaunch(of spec: JobSpec) throws {
+        var spec = spec
+        // Schedules, ports and queues add these before the launch is prepared.
+        for name in ["TICK", "ATTEMPT", "PORT", "QUEUE", "TASK"] {
+            spec.environment.append(.init(name: "HOLDFAST_" + name, value: Self.text(200)))
+        }
+        spec.environment.append(.init(name: "HOME", value: Self.text(Limits.textBytes)))
+        let loop = MultiThreadedEventLoopGroup.singleton.next()
+        let promise = loop.makePromise(of: LaunchOrder.self)
+        loop.execute { [spec] in
+            LaunchPreparation(host: LoneHost.host, users: .own, threads: .singleton, loop: loop)
+                .prepare(RunName(key: Self.key, token: .max), epoch: 1, spec, number: .max) {
+                    promise.completeWith($0.mapError { $0 })
+                }
+        }
+        var order = try promise.futureResult.wait()
+        order.supplementaryGroups = Array(0..<UInt32(Limits.groupCount))
+        #expect(try GuardFrame.decodeRequest(GuardFrame.encode(.launch(order))) == .launch(order))
+    }
+}

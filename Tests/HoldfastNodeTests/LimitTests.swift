@@ -1,0 +1,281 @@
+import HoldfastCore
+import HoldfastPaxos
+import HoldfastRecords
+import HoldfastSessions
+import Testing
+
+@testable import HoldfastNode
+
+/// `Cluster` decodes every frame that it delivers, so an unreadable message fails these tests.
+@Suite("Limits of a cluster")
+struct LimitTests {
+    private let a = name("a")
+    private let job = key("job")
+    private let service = JobSpec(command: ["/bin/true"])
+
+    /// Returns a unique name of exactly `length` bytes.
+    private static func padded(_ number: Int, to length: Int) -> String {
+        String(repeating: "0", count: length - "\(number)".count) + "\(number)"
+    }
+
+    private static func longestMember(_ number: Int) -> Member {
+        let id = Identifier128(high: 99, low: UInt64(number))
+        return Member(
+            host: name(Self.padded(number, to: Limits.hostNameBytes)), acceptor: id, key: id,
+            address: String(repeating: "x", count: Limits.domainNameBytes) + ":65535")
+    }
+
+    private static func longestEntry(_ number: Int) throws -> EntryID {
+        EntryID(
+            bucket: try BucketName(String(repeating: "b", count: Limits.keyBytes)),
+            key: try Key(Self.padded(number, to: Limits.keyBytes)))
+    }
+
+    /// Restarts the running agents, with `change` applied to their disks.
+    private func restart(_ cluster: inout Cluster, _ change: (inout DurableState) -> Void) throws {
+        let hosts = Cluster.names.filter { cluster.hosts[$0]?.node != nil }
+        for host in hosts {
+            cluster.crashAgent(host)
+            var disk = try #require(cluster.hosts[host]?.disk)
+            change(&disk)
+            cluster.hosts[host]?.disk = disk
+        }
+        for host in hosts { cluster.start(host) }
+    }
+
+    // MARK: Former hosts
+
+    /// Adds closed sessions whose names sort before those of the current hosts.
+    private static func addFormerHosts(to disk: inout DurableState) {
+        let closed = SessionRecord(
+            epoch: 1, nonce: Nonce(high: 0, low: 1), phase: .closed(.byHolder))
+        // Above the base, the rows count as votes and need no repair (M6).
+        let ballot = Ballot(counter: (disk.serving?.base ?? 0) + 1, incarnation: 1)
+        for number in 0..<Limits.hostCount {
+            disk.registers[.session(of: name(Self.padded(number, to: 5)))] = Accepted(
+                ballot: ballot, value: closed.bytes)
+        }
+    }
+
+    @Test("a job fails over in a cluster with 1,024 former hosts")
+    func failoverWithFormerHosts() throws {
+        var cluster = try Cluster.serving()
+        _ = cluster.answer(.change(self.job, .declare(self.service)), at: self.a)
+        cluster.run(for: .seconds(1))
+        let holder = try #require(cluster.runners(of: self.job).first)
+        cluster.crashMachine(holder)
+        try self.restart(&cluster, Self.addFormerHosts)
+        let hasMoved = cluster.run(
+            until: { !$0.runners(of: self.job).isEmpty }, within: .seconds(15))
+        #expect(hasMoved)
+    }
+
+    @Test("S2: a restarted voter refuses a closed session, however many former hosts there are")
+    func closedSessionWithFormerHosts() throws {
+        var cluster = try Cluster.serving()
+        let lost = name("c")
+        cluster.crashMachine(lost)
+        cluster.run(for: .seconds(10))
+        try self.restart(&cluster, Self.addFormerHosts)
+        var node = try #require(cluster.hosts[self.a]?.node)
+        let stored = try #require(node.acceptor.read(.session(of: lost)).accepted)
+        let closed = try SessionRecord(bytes: stored.value)
+        let heartbeat = SessionVoter.Heartbeat(
+            epoch: closed.epoch, nonce: closed.nonce, agentNumber: 1, sequence: 1,
+            term: .seconds(6))
+        let answer = node.voter.receive(heartbeat, of: lost, at: cluster.moment.moment)
+        #expect(answer == .refused(closed))
+    }
+
+    // MARK: Current hosts
+
+    @Test("the 1,024th host joins, and the next one only after a removal")
+    func fullCluster() throws {
+        var cluster = try Cluster.serving()
+        let present = try #require(cluster.hosts[self.a]?.node?.members)
+        let members = present + (present.count..<Limits.hostCount - 1).map(Self.longestMember)
+        try self.restart(&cluster) { $0.members = Member.bytes(of: members) }
+        cluster.run(for: .seconds(1))
+        func admit(_ host: String, _ number: UInt64) -> NodeResponse? {
+            let admission = Admission(
+                host: name(host), acceptor: Identifier128(high: 98, low: number), address: "x:1")
+            return cluster.answer(.admit(admission), at: self.a)
+        }
+        func hostCount(in response: NodeResponse?) throws -> Int? {
+            guard case .membership(.welcome(let welcome)) = response else { return nil }
+            #expect(try JoinAnswer(bytes: JoinAnswer.welcome(welcome).bytes) == .welcome(welcome))
+            return welcome.members.count
+        }
+        #expect(try hostCount(in: admit("last", 1)) == Limits.hostCount)
+        #expect(try hostCount(in: admit("last", 1)) == Limits.hostCount, "a repeated join")
+        #expect(admit("extra", 2) == .membership(.refused(.tooManyHosts)))
+        _ = cluster.answer(.remove(name("last")), at: self.a)
+        #expect(try hostCount(in: admit("extra", 2)) == Limits.hostCount)
+    }
+
+    @Test("the longest lists of members and lost hosts fit into a join answer and a record")
+    func longestHostLists() throws {
+        let members = (0..<Limits.listedHostCount).map(Self.longestMember)
+        let seats = members.map { ClusterConfiguration.Voter(host: $0.host, acceptor: $0.acceptor) }
+        var configuration = ClusterConfiguration.first(
+            name: "prod", founder: seats[0], term: .seconds(6))
+        configuration.origin = .init(
+            cluster: configuration.cluster, lost: seats, base: 1, time: WallTime(milliseconds: 0))
+        #expect(configuration.bytes.count <= Limits.recordBytes)
+        let answer = JoinAnswer.welcome(Welcome(configuration: configuration, members: members))
+        #expect(answer.bytes.count < Limits.joinAnswerBytes - 1024)
+        #expect(try JoinAnswer(bytes: answer.bytes) == answer)
+    }
+
+    // MARK: Records
+
+    @Test(
+        "P1: a job whose record could not be read back is refused, and its key stays usable",
+        arguments: [
+            (words: 1, bytes: Limits.commandBytes + 1),
+            (words: Limits.argumentCount + 1, bytes: 1),
+            (words: 6, bytes: Limits.commandBytes),
+        ])
+    func oversizedJob(words: Int, bytes: Int) throws {
+        var cluster = try Cluster.serving()
+        let spec = JobSpec(
+            command: Array(repeating: String(repeating: "x", count: bytes), count: words))
+        #expect(
+            cluster.answer(.change(self.job, .declare(spec)), at: self.a)
+                == .refused(.tooLarge, nil))
+        _ = cluster.answer(.change(self.job, .declare(self.service)), at: self.a)
+        let runs = cluster.run(until: { !$0.runners(of: self.job).isEmpty }, within: .seconds(3))
+        #expect(runs)
+    }
+
+    @Test("P1: a value is stored up to its limit, and refused above it", arguments: [0, 1])
+    func oversizedValue(excess: Int) throws {
+        var cluster = try Cluster.serving()
+        let entry = try Self.longestEntry(1)
+        let value = [UInt8](repeating: 7, count: Limits.entryBytes + excess)
+        let put = EntryPut(value: value, condition: .any, at: cluster.moment.wall)
+        let written = cluster.answer(.changeEntry(entry, .put(put), within: nil), at: self.a)
+        let read = cluster.answer(.readEntry(entry, within: nil), at: name("b"))
+        guard excess == 0 else {
+            #expect(written == .entry(nil, .tooLarge) && read == .entry(nil, nil))
+            return
+        }
+        guard case .entry(let record, nil) = read else { throw MalformedBytes.unknown }
+        #expect(record?.value == value)
+    }
+
+    @Test(
+        "P5: no ballot is used that other hosts could not read", arguments: [3, 2, 1] as [UInt64])
+    func exhaustedCounter(distance: UInt64) throws {
+        var cluster = try Cluster.serving()
+        let entry = EntryID(key: key("k"))
+        try self.restart(&cluster) {
+            $0.registers[entry.register] = Accepted(
+                ballot: Ballot(counter: Limits.counter - distance, incarnation: 1),
+                value: EntryRecord().bytes)
+        }
+        cluster.run(for: .seconds(1))
+        let put = EntryPut(value: [1], condition: .any, at: cluster.moment.wall)
+        let answer = cluster.answer(.changeEntry(entry, .put(put), within: nil), at: self.a)
+        let hasWarned = cluster.events.contains { $0.event.text.contains("limit of 2^62") }
+        guard distance == 3 else {
+            #expect(answer == .noQuorum && hasWarned)
+            return
+        }
+        guard case .entry(let record, nil) = answer else { throw MalformedBytes.unknown }
+        #expect(record?.token == Limits.counter - 1)
+    }
+
+    // MARK: Messages
+
+    private static func isReadable(_ message: PeerMessage) -> Bool {
+        let envelope = Envelope(
+            cluster: nil, version: 1, acceptor: Identifier128(high: 1, low: 1), message: message)
+        return (try? Envelope(bytes: envelope.bytes)) == envelope
+    }
+
+    @Test(
+        "every page of a state transfer is readable, however many rows were written meanwhile",
+        arguments: [
+            (count: Limits.inventoryCount, nameBytes: 4, lastBytes: 1),
+            (count: Limits.inventoryCount + 1, nameBytes: 4, lastBytes: 1),
+            (count: Limits.inventoryCount, nameBytes: Limits.keyBytes, lastBytes: 1),
+            (count: 120, nameBytes: Limits.keyBytes, lastBytes: Limits.recordBytes),
+        ])
+    func stateTransfer(count: Int, nameBytes: Int, lastBytes: Int) throws {
+        var cluster = try Cluster.serving()
+        var node = try #require(cluster.hosts[self.a]?.node)
+        let since = node.acceptor.newestWrite
+        let rows = (1...count).map { number in
+            Row(
+                register: RegisterID(
+                    bucket: String(repeating: "b", count: nameBytes),
+                    key: Self.padded(number, to: nameBytes)),
+                accepted: Accepted(
+                    ballot: Ballot(counter: 1, incarnation: 1),
+                    value: Array(repeating: 0, count: number == count ? lastBytes : 1)))
+        }
+        let copied = node.acceptor.copy(rows)
+        let (writes, number) = try #require(copied)
+        node.write(writes, number: number)
+        node.answer(
+            1, life: node.settings.incarnation, since: since, after: nil, isRecovery: false,
+            to: name("b"))
+        cluster.hosts[self.a]?.node = node
+        var pages: [PeerMessage] = []
+        cluster.passes = { envelope, _, _ in
+            if case .rows = envelope.message { pages.append(envelope.message) }
+            return true
+        }
+        _ = cluster.run(until: { _ in !pages.isEmpty }, within: .seconds(2))
+        #expect(pages.map(Self.isReadable) == [true])
+    }
+
+    @Test("the answer to an inventory is readable, however many records concern the other host")
+    func inventoryAnswer() throws {
+        var cluster = try Cluster.serving()
+        var node = try #require(cluster.hosts[self.a]?.node)
+        let worker = name("worker")
+        let ballot = Ballot(counter: 1 << 20, incarnation: 1)
+        var named: [KnownBallot] = []
+        for number in 0..<Limits.inventoryCount + 1000 {
+            var record = EntryRecord()
+            record.value = [1]
+            let register = try Self.longestEntry(number).register
+            if number < 1000 {
+                named.append(KnownBallot(register: register, ballot: ballot))
+            } else {
+                record.bindings.host = SessionID(host: worker, epoch: 1)
+            }
+            _ = node.learner.learn(
+                register, Accepted(ballot: ballot, value: record.bytes), at: cluster.moment.moment)
+        }
+        named.append(KnownBallot(register: .key(key("unknown")), ballot: ballot))
+        let buckets = (Learner.commonBuckets.upperBound..<Learner.bucketCount).map { UInt8($0) }
+        node.exchange(buckets, named, isAnswer: false, with: worker)
+        cluster.hosts[self.a]?.node = node
+        var answers: [PeerMessage] = []
+        cluster.passes = { envelope, _, receiver in
+            if case .inventory = envelope.message, receiver == worker {
+                answers.append(envelope.message)
+            }
+            return false
+        }
+        _ = cluster.run(until: { _ in !answers.isEmpty }, within: .seconds(2))
+        #expect(answers.map(Self.isReadable) == [true])
+    }
+
+    @Test("a forwarded change can name any token, and a clock message every time zone")
+    func otherMessages() throws {
+        let deletion = EntryDeletion(condition: .token(.max), at: WallTime(milliseconds: 0))
+        #expect(
+            Self.isReadable(
+                .forwardEntry(
+                    attempt: 1, try Self.longestEntry(1),
+                    .delete(deletion, request: Nonce(high: 0, low: 1)), above: 1, through: 2)))
+        let zones = (0..<2048).map {
+            ZoneMark(name: Self.padded($0, to: Limits.keyBytes), fingerprint: 1)
+        }
+        #expect(Self.isReadable(.clock(WallTime(milliseconds: 0), zones, wantsAnswer: false)))
+    }
+}
