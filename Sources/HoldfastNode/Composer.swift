@@ -256,6 +256,7 @@ package struct Composer {
             self.needsCounterAbove = above
             return .later
         case .write(let next):
+            // mutant p1RecordIsReadable: true
             guard Self.isReadable(next) else { return .refused(.key(.tooLarge)) }
             if next.token != record?.token ?? 0 {
                 // P12: one ballot makes one holding.

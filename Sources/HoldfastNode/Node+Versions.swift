@@ -401,7 +401,9 @@ extension Node {
     static func sessions(of acceptor: Acceptor) -> [HostName: SessionRecord] {
         var sessions: [HostName: SessionRecord] = [:]
         // S2 needs every record. Sessions of former hosts are never deleted (X2).
-        let registers = acceptor.registers(of: RegisterID.sessionBucket, after: nil, limit: .max)
+        // mutant s2AllSessionsLoaded: Limits.hostCount
+        let limit = Int.max
+        let registers = acceptor.registers(of: RegisterID.sessionBucket, after: nil, limit: limit)
         for register in registers {
             guard let host = try? HostName(register.key),
                 let record = (acceptor.read(register).accepted?.value).flatMap({

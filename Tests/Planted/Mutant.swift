@@ -11,6 +11,8 @@ package enum Mutant: UInt8, Hashable, Sendable, CaseIterable {
     case p1AcceptancesOfMajority
     /// The first record that a promise reports is built on, not the one of the highest ballot.
     case p1HighestRecord
+    /// A record is proposed although no host could read it back.
+    case p1RecordIsReadable
 
     /// Ballots carry the same incarnation everywhere: two proposers use one ballot.
     case p2IncarnationInBallot
@@ -296,6 +298,8 @@ package enum Mutant: UInt8, Hashable, Sendable, CaseIterable {
     case s2TimerRefusesClosing
     /// A voter acknowledges heartbeats of what it took in as closed.
     case s2ClosingRefusesBeats
+    /// A starting voter loads only as many session records as a cluster can have hosts.
+    case s2AllSessionsLoaded
     /// A closing may be written over a closing.
     case s2ClosedIsFinal
     /// A host goes on though a majority of promises reports its closing as the newest.

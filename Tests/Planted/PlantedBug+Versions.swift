@@ -138,6 +138,29 @@ extension PlantedBug {
                 .noAcknowledgementAfterClosing
             ) { Self.refusesAfterClosing(among: [0, 1, 3]) },
             Self.core(
+                .s2AllSessionsLoaded, "a closing refuses heartbeats among many former hosts",
+                .noAcknowledgementAfterClosing
+            ) {
+                let former = (0..<Limits.hostCount).map {
+                    Row(
+                        register: .session(of: Self.named("a\($0)")),
+                        accepted: Self.closing.accepted)
+                }
+                var host = LoneNode()
+                host.seal(for: [0, 1, 3])
+                host.fetch(former + [Self.closing], from: 1)
+                return host.hasGoneOn && !host.acknowledges()
+            },
+            Self.core(.p1RecordIsReadable, "an oversized job leaves its key usable", .liveness) {
+                var composer = Composer(
+                    register: .key(Self.key), found: nil, isChosen: true,
+                    ballot: Ballot(counter: 1, incarnation: 1))
+                let job = JobSpec(command: Array(repeating: "x", count: Limits.argumentCount + 1))
+                let change = PendingChange(.key(.declare(job, request: Self.nonce(1))))
+                _ = composer.take(change, isClosed: { _ in false })
+                return (try? KeyRecord(bytes: composer.draft.value)) != nil
+            },
+            Self.core(
                 .m6ClosingAmongTheSame, "a closing that is copied in a sweep refuses heartbeats",
                 .noAcknowledgementAfterClosing
             ) { Self.refusesAfterClosing(among: [0, 1, 2]) },
