@@ -219,7 +219,7 @@ struct LimitTests {
         let (writes, number) = try #require(copied)
         node.write(writes, number: number)
         node.answer(
-            1, life: node.settings.incarnation, since: since, after: nil, isRecovery: false,
+            1, life: node.settings.incarnation, since: since, after: nil,
             to: name("b"))
         cluster.hosts[self.a]?.node = node
         var pages: [PeerMessage] = []
