@@ -166,6 +166,12 @@ static long restore_limits(const struct holdfast_launch *plan) {
         /* Only -1000 needs undoing, and who could set it may unset it. */
         if (written < 0 && written != -EACCES) return written;
     }
+    /* The mark is best effort: a hard limit below it refuses it. */
+    uint64_t locks[2] = {0, 0};
+    if (plan->limit_mark != 0 && call(SYS_prlimit64, 0, RLIMIT_LOCKS, 0, (long)locks, 0) == 0) {
+        locks[0] = plan->limit_mark;
+        call(SYS_prlimit64, 0, RLIMIT_LOCKS, (long)locks, 0, 0);
+    }
     uint64_t files[2] = {plan->open_files_soft, plan->open_files_hard};
     long result = call(SYS_prlimit64, 0, 7 /* RLIMIT_NOFILE */, (long)files, 0, 0);
     call(SYS_umask, 022, 0, 0, 0, 0);

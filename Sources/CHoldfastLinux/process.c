@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -46,12 +47,20 @@ static int read_stat(int proc, pid_t number, struct holdfast_process *process, i
     const char *rest = strrchr(text, ')');
     if (rest == NULL) return -ESRCH;
     process->number = number;
+    unsigned flags = 0;
+    unsigned long pending = 0;
     int found = sscanf(
         rest + 1,
-        " %c %d %d %d %*d %*d %*u %*u %*u %*u %*u %*u %*u %*d %*d %*d %*d %d %*d %lu",
-        &process->state, &process->parent, &process->group, &process->session, threads,
-        (unsigned long *)&process->started);
-    return found == 6 ? 0 : -ESRCH;
+        " %c %d %d %d %*d %*d %u %*u %*u %*u %*u %*u %*u %*d %*d %*d %*d %d %*d %lu"
+        " %*s %*s %*s %*s %*s %*s %*s %*s %lu",
+        &process->state, &process->parent, &process->group, &process->session, &flags, threads,
+        (unsigned long *)&process->started, &pending);
+    if (found != 8) return -ESRCH;
+    /* From the kernel's sched.h. A thread that exits says nothing about the other threads. */
+    enum { PF_EXITING = 0x4, PF_SIGNALED = 0x400 };
+    process->is_dying = (pending & 1UL << (SIGKILL - 1)) || (flags & PF_SIGNALED)
+        || ((flags & PF_EXITING) && *threads == 1);
+    return 0;
 }
 
 /*
@@ -60,7 +69,7 @@ static int read_stat(int proc, pid_t number, struct holdfast_process *process, i
  *
  * Returns one that executes; if there is none, one that is stopped; 0 when all have ended.
  */
-static pid_t find_live_thread(int proc, pid_t number, char *state) {
+static pid_t find_live_thread(int proc, pid_t number, struct holdfast_process *process) {
     _Alignas(8) char entries[2048];
     pid_t live = 0;
     int folder = open_entry(proc, number, "task");
@@ -77,7 +86,8 @@ static pid_t find_live_thread(int proc, pid_t number, char *state) {
             bool stopped = thread.state == 'T' || thread.state == 't';
             if (live != 0 && stopped) continue;
             live = each;
-            *state = thread.state;
+            process->state = thread.state;
+            process->is_dying = thread.is_dying;
             if (stopped) continue;
             close(folder);
             return live;
@@ -93,7 +103,7 @@ static int read_process(int proc, pid_t number, struct holdfast_process *process
     if (result < 0) return result;
     pid_t thread = number;
     if (process->state == 'Z' && threads > 1) {
-        thread = find_live_thread(proc, number, &process->state);
+        thread = find_live_thread(proc, number, process);
     }
     process->thread = thread != 0 ? thread : number;
     process->waits_for_child = process->state == 'D' && is_in_clone(proc, process->thread);
@@ -140,6 +150,19 @@ int holdfast_list_processes(int proc, struct holdfast_process *table, int capaci
             if (read_process(proc, atoi(name), &table[count]) == 0) count++;
         }
     }
+}
+
+uint64_t holdfast_read_limit_mark(int proc, pid_t number) {
+    static const char label[] = "\nMax file locks";
+    char text[2048];
+    int fd = open_entry(proc, number, "limits");
+    if (fd < 0) return 0;
+    ssize_t size = holdfast_read_again(fd, text, sizeof text - 1);
+    close(fd);
+    if (size <= 0) return 0;
+    text[size] = 0;
+    const char *line = strstr(text, label);
+    return line == NULL ? 0 : strtoull(line + strlen(label), NULL, 10);
 }
 
 int holdfast_signal_listed(int proc, const struct holdfast_process *process, int signal) {

@@ -97,8 +97,7 @@ int holdfast_alarm_clear(void) {
     return result_of(setitimer(ITIMER_REAL, &never, NULL));
 }
 
-/* Keeps the streams and these two alone. */
-static void close_others(int one, int other) {
+void holdfast_close_others(int one, int other) {
     unsigned low = (unsigned)(one < other ? one : other);
     unsigned high = (unsigned)(one < other ? other : one);
     if (low > 3) syscall(SYS_close_range, 3, low - 1, 0);
@@ -113,7 +112,7 @@ static void stand_in(pid_t guard, int ready, int64_t boot_nanoseconds) {
     if (prctl(PR_SET_PDEATHSIG, SIGKILL, 0, 0, 0) < 0 || getppid() != guard) _exit(1);
     int target = holdfast_pidfd_open(guard);
     if (target < 0) _exit(1);
-    close_others(target, ready);
+    holdfast_close_others(target, ready);
     /* A process session of its own: what stops the guard's group does not stop this. */
     setsid();
     prctl(PR_SET_NAME, "hf-stand-in", 0, 0, 0);

@@ -2,104 +2,137 @@
 #include "CHoldfastLinux.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <poll.h>
 #include <signal.h>
+#include <stdio.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/socket.h>
-#include <sys/syscall.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
-#ifndef SYS_close_range
-#define SYS_close_range 436
+#ifndef MCL_ONFAULT
+#define MCL_ONFAULT 4
 #endif
 
-/* One thing that the sentinel kills when its guard ends; a number may have two. */
-struct watched_process {
-    uint32_t number;
-    int32_t kind;       /* as in `order`; 0 where the place is free */
-    int fd;
-};
-
-enum { order_forget = 1, order_process = 2, order_group = 3, watched_limit = 32768 };
+enum { order_forget = 1, order_watch = 2, holder_limit = 32768 };
 
 struct order {
-    uint32_t number;
     int32_t kind;
+    struct holdfast_holder holder;
 };
 
+static const char name[] = "hf-sentinel";
+
 /* Used in the sentinel's process alone; in others its pages stay untouched and cost nothing. */
-static struct watched_process watched[watched_limit];
-static int watched_count;
+static struct holdfast_holder holders[holder_limit];
+static int holder_count;
 
 static void forget(uint32_t number) {
-    for (int index = 0; index < watched_count; index++) {
-        if (watched[index].kind == 0 || watched[index].number != number) continue;
-        close(watched[index].fd);
-        watched[index].kind = 0;
+    for (int index = holder_count - 1; index >= 0; index--) {
+        if (holders[index].number != number) continue;
+        close(holders[index].pidfd);
+        holders[index] = holders[--holder_count];
     }
 }
 
 static void take(struct order order, int fd) {
     if (order.kind == order_forget) {
         if (fd >= 0) close(fd);
-        forget(order.number);
+        forget(order.holder.number);
         return;
     }
-    int place = 0;
-    while (place < watched_count && watched[place].kind != 0) place++;
     /* No room, or a descriptor lost on its way: the guard sees the end, and grants no more. */
-    if (place == watched_limit || fd < 0) _exit(2);
-    if (place == watched_count) watched_count++;
-    watched[place] = (struct watched_process){order.number, order.kind, fd};
+    if (holder_count == holder_limit || fd < 0) _exit(2);
+    order.holder.pidfd = fd;
+    holders[holder_count++] = order.holder;
 }
 
-static void end_all(void) {
-    for (int index = 0; index < watched_count; index++) {
-        if (watched[index].kind == order_group) holdfast_cgroup_kill(watched[index].fd);
-        if (watched[index].kind == order_process) {
-            holdfast_pidfd_send_signal(watched[index].fd, SIGKILL);
-        }
+/* Replaces the guard's name and command line, so that `pkill -f holdfast` spares the sentinel. */
+static void rename_process(void) {
+    char text[2048];
+    int fd = open("/proc/self/stat", O_RDONLY | O_CLOEXEC);
+    ssize_t size = fd < 0 ? -1 : holdfast_read_again(fd, text, sizeof text - 1);
+    if (fd >= 0) close(fd);
+    text[size < 0 ? 0 : size] = 0;
+    /* The second field ends with the last bracket. Fields 48 and 49 bound the command line. */
+    const char *field = strrchr(text, ')');
+    for (int index = 2; index < 48 && field != NULL; index++) field = strchr(field + 1, ' ');
+    unsigned long start, end;
+    if (field != NULL && sscanf(field, "%lu %lu", &start, &end) == 2 && start > 0 && end > start) {
+        memset((char *)start, 0, end - start);
+        snprintf((char *)start, end - start, "%s", name);
     }
+    prctl(PR_SET_NAME, name, 0, 0, 0);
 }
 
-static void stand_sentinel(int socket) {
-    /* A process session of its own: what stops the guard's group does not stop this. */
+static void detach(int socket, int guard) {
+    sigset_t all;
+    sigfillset(&all);
+    sigprocmask(SIG_SETMASK, &all, NULL);
+    /* A signal to the guard's process group must not reach the sentinel. */
     setsid();
-    prctl(PR_SET_NAME, "hf-sentinel", 0, 0, 0);
-    if (socket > 3) syscall(SYS_close_range, 3, (unsigned)socket - 1, 0);
-    syscall(SYS_close_range, (unsigned)socket + 1, ~0U, 0);
+    /* A stopped sentinel continues when the guard dies. */
+    prctl(PR_SET_PDEATHSIG, SIGCONT, 0, 0, 0);
+    holdfast_close_others(socket, guard);
     holdfast_become_realtime();
+    mlockall(MCL_CURRENT | MCL_ONFAULT);
+    rename_process();
+}
+
+/*
+ * Reads orders until the guard is dead. The socket alone would not tell: a child that is stuck
+ * before its exec can hold a copy of the guard's end.
+ */
+static void await_death(int socket, int guard) {
     for (;;) {
+        struct pollfd waiting[2] = {
+            {.fd = socket, .events = POLLIN}, {.fd = guard, .events = POLLIN}};
+        if (poll(waiting, 2, -1) < 0) continue;
         struct order order = {0};
         int fd = -1;
-        struct pollfd waiting = {.fd = socket, .events = POLLIN};
-        if (poll(&waiting, 1, -1) < 0) continue;
         ssize_t size = holdfast_seqpacket_receive(socket, &order, sizeof order, &fd);
-        if (size == -EAGAIN || size == -EINTR) continue;
         if (size == sizeof order) {
             take(order, fd);
-            continue;
+        } else if (size != -EINTR && (size != -EAGAIN || waiting[1].revents != 0)) {
+            return;
         }
-        /* The other end is gone, and with it the guard: nobody else has that end. */
-        end_all();
-        _exit(0);
     }
 }
 
-int holdfast_sentinel_start(pid_t *number) {
+static void kill_known(const char *runs) {
+    int directory = holdfast_open_directory(AT_FDCWD, runs);
+    if (directory >= 0) holdfast_cgroup_kill(directory);
+    for (int index = 0; index < holder_count; index++) {
+        holdfast_pidfd_send_signal(holders[index].pidfd, holders[index].root ? SIGSTOP : SIGKILL);
+    }
+}
+
+int holdfast_sentinel_start(const char *runs, pid_t *number) {
     int ends[2];
     if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0, ends) < 0) {
         return -errno;
     }
-    pid_t child = fork();
-    if (child == 0) stand_sentinel(ends[1]);
-    int result = child < 0 ? -errno : ends[0];
+    int guard = holdfast_pidfd_open(getpid());
+    pid_t child = guard < 0 ? -1 : fork();
+    *number = child;
+    if (child == 0) {
+        detach(ends[1], guard);
+        await_death(ends[1], guard);
+        kill_known(runs);
+        return 0;
+    }
+    int result = guard < 0 ? guard : child < 0 ? -errno : ends[0];
+    if (guard >= 0) close(guard);
     close(ends[1]);
     if (child < 0) close(ends[0]);
-    *number = child;
     return result;
+}
+
+const struct holdfast_holder *holdfast_sentinel_holders(int *count) {
+    *count = holder_count;
+    return holders;
 }
 
 static int tell(int sentinel, struct order order, int fd, int timeout) {
@@ -114,11 +147,20 @@ static int tell(int sentinel, struct order order, int fd, int timeout) {
     }
 }
 
-int holdfast_sentinel_watch(int sentinel, uint32_t number, int fd, bool is_group, int timeout) {
-    struct order order = {number, is_group ? order_group : order_process};
-    return tell(sentinel, order, fd, timeout);
+int holdfast_sentinel_watch(int sentinel, struct holdfast_holder holder, int timeout) {
+    return tell(sentinel, (struct order){order_watch, holder}, holder.pidfd, timeout);
 }
 
 int holdfast_sentinel_forget(int sentinel, uint32_t number, int timeout) {
-    return tell(sentinel, (struct order){number, order_forget}, -1, timeout);
+    return tell(sentinel, (struct order){order_forget, {.number = number}}, -1, timeout);
+}
+
+int holdfast_tie_create(int ends[2]) {
+    return socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends) < 0 ? -errno : 0;
+}
+
+int holdfast_tie_arm(int end, pid_t group) {
+    bool is_armed = fcntl(end, F_SETOWN, -group) == 0 && fcntl(end, F_SETSIG, SIGKILL) == 0
+        && fcntl(end, F_SETFL, O_ASYNC) == 0;
+    return is_armed ? 0 : -errno;
 }

@@ -263,6 +263,7 @@ package final class Agent: Sendable {
                 case .report(let report, let pipe):
                     driver.guardReported(report, logPipe: pipe)
                 case .lost(let isDead): driver.step(.guardLost(isDead: isDead))
+                case .emptied: driver.step(.deadGuardEmptied)
                 }
             }
         }

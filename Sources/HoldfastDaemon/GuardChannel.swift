@@ -14,16 +14,24 @@ package final class GuardChannel: Sendable {
         case report(GuardReport, logPipe: OwnedDescriptor?)
         /// The connection ended.
         ///
-        /// If `isDead`, the guard's process is gone, and so is everything that it ran. A second
-        /// report may say that later.
+        /// If `isDead`, the guard's process is gone. A second report may say that later.
         case lost(isDead: Bool)
+        /// No process is left of the guard that said hello last, which is dead (S10).
+        case emptied
+    }
+
+    /// The guard that said hello last, until its death is handled or the next guard says hello.
+    private struct LastGuard {
+        let connection: GuardConnection
+        /// When its death was reported.
+        var diedAt: Moment?
+        /// How long after `diedAt` its processes are checked again.
+        var nextCheck = Duration.zero
     }
 
     private struct State {
         var connection: GuardConnection?
         var isStopped = false
-        /// The control group of a dead guard's runs, until they are known to have ended.
-        var unprovenPlace: String?
     }
 
     private let path: String
@@ -39,6 +47,9 @@ package final class GuardChannel: Sendable {
     /// How often and for how long to check whether a guard that closed its connection is dead.
     private static let lookCount = 60
     private static let lookMilliseconds: Int32 = 20
+    /// How long the first check of a dead guard's processes waits, and for how long checks repeat.
+    private static let firstCheckTimeout = Duration.milliseconds(500)
+    private static let checkingTimeout = Duration.seconds(60)
 
     /// - Parameters:
     ///   - path: The guard's socket.
@@ -96,7 +107,7 @@ package final class GuardChannel: Sendable {
         ThisThread.takePrecedence()
         var hasComplained = false
         var next: GuardConnection?
-        var previous: GuardConnection?
+        var last: LastGuard?
         var briefCount = 0
         while !self.isStopped {
             do throws(SystemCallFailure) {
@@ -106,15 +117,11 @@ package final class GuardChannel: Sendable {
                 self.state.withLock { $0.connection = connection }
                 hasComplained = false
                 let start = Clocks.read()
-                self.read(connection)
+                self.read(connection, &last)
                 self.state.withLock { $0.connection = nil }
                 let isBrief = Clocks.read().holderElapsed(since: start) <= Self.settledTime
                 briefCount = isBrief ? briefCount + 1 : 0
-                // A dying guard may have accepted this connection without saying where its runs
-                // are; the connection before it knows.
-                let ended = connection.runsPlace == nil ? previous ?? connection : connection
-                next = self.reportEnd(of: ended, isHasty: briefCount < 2)
-                previous = next == nil ? nil : ended
+                next = self.reportEnd(of: connection, &last, isHasty: briefCount < 2)
                 if next != nil { continue }
             } catch {
                 if !hasComplained {
@@ -124,16 +131,20 @@ package final class GuardChannel: Sendable {
                         metadata: ["socket": "\(self.path)", "why": "\(error.why)"])
                 }
             }
+            self.checkForDeath(of: &last)
             usleep(Self.retryMicroseconds)
         }
     }
 
-    private func read(_ connection: GuardConnection) {
+    private func read(_ connection: GuardConnection, _ last: inout LastGuard?) {
         while true {
             do throws(GuardFrameError) {
                 switch try connection.receive() {
                 case .report(let report, let pipe):
-                    if case .hello = report { self.prove(by: connection) }
+                    if case .hello = report {
+                        if let last { self.conclude(last, before: connection) }
+                        last = LastGuard(connection: connection)
+                    }
                     self.deliver(.report(report, logPipe: pipe))
                 case .closed: return
                 }
@@ -150,53 +161,57 @@ package final class GuardChannel: Sendable {
         try GuardConnection(path: self.path)
     }
 
-    /// Reports that the connection is lost.
-    ///
-    /// If the guard is dead and nothing of its runs is left, it reports that, too: only then may
-    /// the session be given back (S10).
+    /// Reports that the connection is lost, and waits briefly to see whether the guard has died.
     ///
     /// - Parameters:
     ///   - connection: The one that has ended.
+    ///   - last: Cleared if that guard lives on and refuses this agent. It may be a copy (S11), and
+    ///     the death of a copy proves nothing.
     ///   - isHasty: Whether to connect again at once. A guard that lives has most likely replaced
     ///     its program (G7), and its deadlines need renewal. After several brief connections
     ///     another agent may have taken over, or the guard refused this one: then there is no
     ///     hurry.
     /// - Returns: The next connection, if there is one already.
-    private func reportEnd(of connection: GuardConnection, isHasty: Bool) -> GuardConnection? {
+    private func reportEnd(
+        of connection: GuardConnection, _ last: inout LastGuard?, isHasty: Bool
+    ) -> GuardConnection? {
         guard !self.isStopped else { return nil }
         self.deliver(.lost(isDead: false))
         for _ in 0..<Self.lookCount where !self.isStopped {
-            if connection.guardHasEnded(within: Self.lookMilliseconds) {
-                self.empty(after: connection)
-                return nil
-            }
+            if connection.guardHasEnded(within: Self.lookMilliseconds) { return nil }
             if isHasty, let next = try? self.connect() { return next }
         }
+        if last?.connection.guardHasEnded() == false { last = nil }
         return nil
     }
 
-    /// Kills what a dead guard left, as no other guard may come (G8).
-    private func empty(after connection: GuardConnection) {
-        if connection.emptyLeftOvers(within: .seconds(1)) {
-            self.deliver(.lost(isDead: true))
-            return
+    /// Reports the guard's death, kills its processes (G10), and reports when none is left (S10).
+    private func checkForDeath(of last: inout LastGuard?) {
+        guard let known = last, known.connection.guardHasEnded() else { return }
+        let isFirst = known.diedAt == nil
+        let diedAt = known.diedAt ?? Clocks.read()
+        guard Clocks.read().holderElapsed(since: diedAt) >= known.nextCheck,
+            known.nextCheck < Self.checkingTimeout
+        else { return }
+        if isFirst { self.deliver(.lost(isDead: true)) }
+        if known.connection.emptyLeftOvers(within: isFirst ? Self.firstCheckTimeout : .zero) {
+            last = nil
+            return self.deliver(.emptied)
         }
-        self.state.withLock { $0.unprovenPlace = connection.runsPlace }
-        self.logger.info("what the dead guard left is for the next guard to end")
+        if isFirst {
+            self.logger.info("the guard has exited; there is no proof yet that its jobs have ended")
+        }
+        last?.diedAt = diedAt
+        // Each check reads all processes, so checks become rarer.
+        last?.nextCheck = Clocks.read().holderElapsed(since: diedAt) * 5 / 4
     }
 
-    /// Reports a dead guard's runs as ended once its successor says hello.
-    ///
-    /// A guard empties its control group before its hello (G8). It knows nothing of another group,
-    /// such as that of a guard started by hand from another login.
-    private func prove(by connection: GuardConnection) {
-        let isProven = self.state.withLock { state in
-            guard let place = state.unprovenPlace, place == connection.runsPlace else {
-                return false
-            }
-            state.unprovenPlace = nil
-            return true
-        }
-        if isProven { self.deliver(.lost(isDead: true)) }
+    /// Reports what is known about the previous guard, before the hello of the next is delivered.
+    private func conclude(_ last: LastGuard, before next: GuardConnection) {
+        guard last.connection.guardHasEnded() else { return }
+        if last.diedAt == nil { self.deliver(.lost(isDead: true)) }
+        // A guard empties its control group before its hello (G8).
+        let isSamePlace = next.runsPlace != nil && next.runsPlace == last.connection.runsPlace
+        if isSamePlace || last.connection.emptyLeftOvers(within: .zero) { self.deliver(.emptied) }
     }
 }

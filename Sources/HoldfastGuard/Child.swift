@@ -12,6 +12,8 @@ struct Child {
     let processID: Int32
     let process: OwnedDescriptor
     let stopSignal: Int32
+    /// Kills the process group of a run if the guard dies; `nil` for an attachment.
+    var tie: ProcessGroupTie?
     /// Set for an attachment, which the guard did not start.
     var attachment: Attachment?
     /// Whether an attachment leads its process group, so that the whole group belongs to it.

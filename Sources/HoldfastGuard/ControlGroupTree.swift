@@ -50,6 +50,22 @@ final class ControlGroupTree: ChildTree {
         }
         do {
             self.runs = try self.home.open("runs")
+        } catch {
+            throw .system(what, error)
+        }
+        // This also takes the permission back from the agent of an earlier guard.
+        do {
+            try self.runs.permitKill(by: ThisProcess.userID)
+        } catch  where error.isOfRemovedGroup {
+            try? self.own.remove(name)
+            throw GuardFailure(
+                "cannot use control groups",
+                why: "this kernel has no cgroup.kill",
+                next: "upgrade to Linux 5.14 or later, or use --contain subreaper", .system)
+        } catch {
+            Notice.write("cannot take ownership of cgroup.kill", ["error": error.why])
+        }
+        do {
             self.runaways = try Runaways(mark, runsPath: self.runsPath)
             try Self.empty(self.runs)
             self.runaways.empty(earlier)
@@ -58,6 +74,31 @@ final class ControlGroupTree: ChildTree {
             throw .system(what, error)
         }
         Self.removeAbandoned(in: self.own)
+    }
+
+    /// Lets the agent's user kill all runs after the guard's death, and verify that (G10, S10).
+    func delegate(to agent: UInt32) {
+        self.home.makeReadable()
+        self.runs.makeReadable()
+        do {
+            try self.runs.permitKill(by: agent)
+        } catch {
+            Notice.write("the agent cannot kill the jobs if this guard dies", ["error": error.why])
+        }
+    }
+
+    /// How long a starting guard waits for the sentinel of the previous one.
+    private static let sentinelTimeout = Duration.seconds(2)
+
+    /// Lets the previous guard's sentinel finish: only it knows the lock holders outside `runs`.
+    private static func awaitSentinel(in home: ControlGroup) {
+        guard let leaf = try? home.open("guard") else { return }
+        let start = Clocks.read()
+        while leaf.state?.contains(.populated) == true,
+            Clocks.read().holderElapsed(since: start) < Self.sentinelTimeout
+        {
+            ThisProcess.pause(milliseconds: 1)
+        }
     }
 
     /// EWOULDBLOCK.
@@ -154,6 +195,7 @@ final class ControlGroupTree: ChildTree {
             // A guard with another socket lives there.
             guard (try? home.lock()) != nil else { return }
             try Self.empty(try home.open("runs"))
+            Self.awaitSentinel(in: home)
             let name = path.split(separator: "/").last.map(String.init) ?? ""
             // The place stays if something else is in it.
             try? ControlGroup.open(path.dropLast(name.count) + "").remove(name)
@@ -216,6 +258,7 @@ final class ControlGroupTree: ChildTree {
 
     /// Moves the guard into a fresh leaf, which was killed no more often than fresh cgroups.
     private static func moveIn(_ home: ControlGroup) throws(SystemCallFailure) {
+        Self.awaitSentinel(in: home)
         try Self.end(home.children().filter { name in name == "guard" }, in: home)
         try home.make("guard")
         try home.open("guard").enter()

@@ -66,16 +66,8 @@ final class EnteredTrees {
 
     /// Whether a process is the attachment's own, descends from that, or is in the group that it leads.
     private func isOf(_ child: Child, _ start: Int, _ table: ProcessTable) -> Bool {
-        let main = child.processID
-        if child.isGroupLeader, table[start].group == main { return true }
-        guard !child.hasEnded else { return false }
-        var index = start
-        for _ in 0..<table.count {
-            if table[index].number == main { return true }
-            let parent = table[index].parent
-            guard parent > 1, let next = table.index(of: parent) else { return false }
-            index = next
-        }
-        return false
+        table.isInTree(
+            start, root: child.hasEnded ? nil : child.processID,
+            group: child.isGroupLeader ? child.processID : nil)
     }
 }

@@ -121,7 +121,7 @@ extension GuardLoop {
                     try self.entered.prepare()
                 }
             }
-            try self.beginWard(child)
+            try self.registerWithSentinel(child)
         } catch {
             Notice.write("nothing would stand behind a holder", ["error": error.why])
             return .notGranted(slot: slot, .tooManyRuns)
@@ -133,119 +133,6 @@ extension GuardLoop {
         self.children[slot]?.attachment?.isHeld = true
         let isInCgroup = child.cgroup.group != nil
         return .granted(slot: slot, isInCgroup ? .cgroup : .group)
-    }
-
-    // MARK: - The sentinel (G4)
-
-    /// Has the sentinel end the child if the guard dies; the first child starts the sentinel.
-    private func beginWard(_ child: Child) throws(SystemCallFailure) {
-        guard let sentinel = self.sentinel else { return try self.beginSentinel(with: child) }
-        do {
-            try self.tell(sentinel, of: child)
-        } catch {
-            // The sentinel is gone or stuck.
-            try self.beginSentinel(with: child)
-        }
-    }
-
-    private func tell(_ sentinel: Sentinel, of child: Child) throws(SystemCallFailure) {
-        if let group = child.cgroup.group {
-            try self.tell { timeout throws(SystemCallFailure) in
-                try sentinel.watch(
-                    group.directory, child.generation, isGroup: true, timeout: timeout)
-            }
-        }
-        // The process is named as well, because it may leave its group.
-        if let number = child.process.number, !child.hasEnded {
-            try self.tell { timeout throws(SystemCallFailure) in
-                try sentinel.watch(number, child.generation, isGroup: false, timeout: timeout)
-            }
-        }
-    }
-
-    /// Sends a message to the sentinel, and waits for room only if there is none.
-    private func tell(
-        _ message: (Duration) throws(SystemCallFailure) -> Void
-    ) throws(SystemCallFailure) {
-        do {
-            try message(.zero)
-        } catch {
-            try message(self.timeout)
-        }
-    }
-
-    /// G3: how long one message may wait for the sentinel without making a deadline late.
-    private var timeout: Duration {
-        let wait = self.machine.nextWakeUp(after: Clocks.read()) ?? Self.longestTimeout
-        return min(Self.longestTimeout, max(.zero, wait - Self.timeoutMargin))
-    }
-
-    private static let longestTimeout = Duration.milliseconds(100)
-    private static let timeoutMargin = Duration.milliseconds(20)
-
-    /// Starts another sentinel and tells it of everything that is held.
-    private func beginSentinel(with child: Child?) throws(SystemCallFailure) {
-        let next = try Sentinel()
-        do throws(SystemCallFailure) {
-            for held in self.children.compactMap({ $0 }) where held.attachment?.isHeld == true {
-                try self.tell(next, of: held)
-            }
-            if let child { try self.tell(next, of: child) }
-            try self.poller.add(next.socket.number ?? -1, Source.data(.sentinel))
-        } catch {
-            // The sentinel ends before its socket does, which it would take for the guard's death.
-            next.end()
-            throw error
-        }
-        self.dropSentinel()
-        self.sentinel = next
-    }
-
-    private func dropSentinel() {
-        guard let old = self.sentinel else { return }
-        if let number = old.socket.number { self.poller.remove(number) }
-        old.end()
-        self.sentinel = nil
-    }
-
-    /// Replaces the sentinel, whose socket has ended because somebody killed it.
-    func replaceSentinel() {
-        self.dropSentinel()
-        guard self.children.contains(where: { $0?.attachment?.isHeld == true }) else { return }
-        Notice.write("the sentinel was killed; another takes its place")
-        do {
-            try self.beginSentinel(with: nil)
-            self.sentinelFailedAt = nil
-        } catch {
-            self.sentinelFailedAt = Clocks.read()
-            Notice.write(
-                "nothing stands behind those who hold; trying again", ["error": error.why])
-        }
-    }
-
-    static let sentinelRetryPeriod = Duration.seconds(1)
-
-    /// Tries again to start a sentinel, a second after that failed.
-    func retrySentinel() {
-        guard let failedAt = self.sentinelFailedAt else { return }
-        guard self.sentinel == nil else { return self.sentinelFailedAt = nil }
-        guard Clocks.read().holderElapsed(since: failedAt) >= Self.sentinelRetryPeriod else {
-            return
-        }
-        self.sentinelFailedAt = nil
-        self.replaceSentinel()
-    }
-
-    /// Tells the sentinel to forget a child that goes on without its lock.
-    func endWatch(_ child: Child) {
-        guard let sentinel = self.sentinel, child.attachment != nil else { return }
-        do {
-            try self.tell { timeout throws(SystemCallFailure) in
-                try sentinel.forget(child.generation, timeout: timeout)
-            }
-        } catch {
-            self.replaceSentinel()
-        }
     }
 
     // MARK: - Ending

@@ -90,11 +90,18 @@ extension GuardLoop {
         } catch {
             throw .step(.pipe, errorNumber: error.errorNumber)
         }
+        let tie: ProcessGroupTie
+        do {
+            try self.requireSentinel()
+            tie = try ProcessGroupTie()
+        } catch {
+            throw .step(.parentDeath, errorNumber: error.errorNumber)
+        }
         while true {
             let cgroup = try self.makeCgroup(order)
             do {
                 let launched = try self.launch(order, cgroup, output: pipe.writing, deadline)
-                try self.admit(launched, order, cgroup, pipe.reading, slot)
+                try self.admit(launched, order, cgroup, pipe.reading, tie, slot)
                 return launched.processID
             } catch {
                 self.tree.release(cgroup, processID: 0)
@@ -125,20 +132,21 @@ extension GuardLoop {
             throw .step(.containment, errorNumber: error.errorNumber)
         }
         return try self.launcher.launch(
-            order, in: place, output: output, extra: self.tree.mark(cgroup), before: deadline,
-            watching: self.vmClock)
+            order, in: place, output: output, extra: self.tree.mark(cgroup),
+            limitMark: self.mark.limit, before: deadline, watching: self.vmClock)
     }
 
     /// Records a running child, or ends it if it cannot be watched.
     private func admit(
         _ launched: ChildLauncher.Launched, _ order: LaunchOrder, _ cgroup: ChildCgroup,
-        _ pipe: OwnedDescriptor, _ slot: Int
+        _ pipe: OwnedDescriptor, _ tie: ProcessGroupTie, _ slot: Int
     ) throws(ChildLauncher.Failure) {
         let child = Child(
             name: order.name, generation: self.launchCount, cgroup: cgroup,
             processID: launched.processID, process: launched.process,
-            stopSignal: order.stopSignal)
+            stopSignal: order.stopSignal, tie: tie)
         do {
+            try tie.arm(group: child.processID)
             try self.watch(child, in: slot)
         } catch {
             self.tree.admit(child)

@@ -117,7 +117,8 @@ extension Child {
             origin: self.cgroup.origin, process: self.process.number ?? -1,
             stopSignal: self.stopSignal, hasEnded: self.hasEnded, isKilled: self.isKilled,
             awaitsFrozen: self.awaitsFrozen, isPaused: self.isPaused,
-            isGroupLeader: self.isGroupLeader, hold: self.attachment?.hold)
+            isGroupLeader: self.isGroupLeader, hold: self.attachment?.hold,
+            tie: self.tie?.descriptors ?? [])
     }
 
     init(
@@ -135,7 +136,10 @@ extension Child {
             processID: run.processID, process: process, stopSignal: saved.stopSignal,
             hasEnded: saved.hasEnded, isKilled: saved.isKilled, awaitsFrozen: saved.awaitsFrozen,
             isPaused: saved.isPaused)
-        guard let attachment else { return }
+        guard let attachment else {
+            self.tie = try ProcessGroupTie(inheriting: saved.tie)
+            return
+        }
         self.isGroupLeader = saved.isGroupLeader
         self.attachment = Attachment(
             nonce: attachment, hold: saved.hold ?? .processAlone, isHeld: run.name.token > 0)

@@ -32,8 +32,7 @@ final class GuardLoop {
     let tree: any ChildTree
     /// Attachments that are held without a control group.
     let entered = EnteredTrees()
-    /// The process that ends holders of locks if the guard dies (G4); started with the first of
-    /// them.
+    /// The process that kills all jobs and lock holders if the guard dies (G10).
     var sentinel: Sentinel? {
         didSet { self.tree.spare(self.sentinel?.processID) }
     }
@@ -112,6 +111,7 @@ final class GuardLoop {
 
     /// Serves until the machine says that it is over.
     func run() {
+        self.retrySentinel()
         self.prove()
         while !self.hasEnded {
             if self.isReplacementDue { self.replaceProgram() }
@@ -128,6 +128,7 @@ final class GuardLoop {
             self.lookAtHeirs()
         }
         self.flushLink()
+        self.dropSentinel()
         self.tree.tearDown()
     }
 

@@ -48,6 +48,9 @@ package enum GuardProgram {
             let tree = try ContainmentTrial.choose(
                 options.containment, RunMark(name: options.name, incarnation: incarnation),
                 after: RunMark(name: options.name, incarnation: earlier.incarnation), launcher)
+            if let agent = options.separateAgent {
+                (tree as? ControlGroupTree)?.delegate(to: agent)
+            }
             // The note is written before anything is launched, so that the next guard finds the
             // runs.
             listener.note = GuardNote(tree, incarnation).text

@@ -94,8 +94,8 @@ final class ProcessTree: ChildTree {
             var found: [Int32] = []
             for index in 0..<self.table.count
             where !self.table[index].isDead && isConcerned(index) {
-                self.table.signal(index, Self.end)
-                found.append(self.table[index].number)
+                // Any user can copy a mark. Such a process must not keep this guard from starting.
+                if self.table.kill(index) { found.append(self.table[index].number) }
             }
             guard !found.isEmpty || !self.table.isComplete else { return }
             obstacle.wait { found.isEmpty ? nil : found }

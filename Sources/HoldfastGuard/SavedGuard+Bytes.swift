@@ -7,7 +7,7 @@ extension SavedGuard {
     private static let magic: UInt32 = 0x5347_4648
     /// The version is raised with every change of the layout, so that no program misreads
     /// another's.
-    package static let version: UInt32 = 5
+    package static let version: UInt32 = 6
     /// The limit in bytes, more than the greatest machine takes: 65,536 remembered keys, 16,384
     /// runs.
     package static let limit = 64 * 1024 * 1024
@@ -147,5 +147,6 @@ extension ByteWriter {
         self.write(child.origin) { writer, origin in writer.write(origin) }
         self.write(child.isPaused)
         self.write(child.hold) { writer, hold in writer.write(hold.rawValue) }
+        self.write(list: child.tie) { writer, number in writer.write(number) }
     }
 }

@@ -112,6 +112,8 @@ extension ByteReader {
         child.origin = try self.optional { reader throws(MalformedBytes) in try reader.directory() }
         child.isPaused = try self.bool()
         child.hold = try self.optional { reader throws(MalformedBytes) in try reader.hold() }
+        child.tie = try self.list(limit: 2) { reader throws(MalformedBytes) in try reader.integer()
+        }
         guard slot < Limits.runCount, LaunchOrder.signals.contains(child.stopSignal) else {
             throw .tooLarge
         }

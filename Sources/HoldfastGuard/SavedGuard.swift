@@ -31,13 +31,16 @@ package struct SavedGuard: Equatable, Sendable {
         package var isGroupLeader: Bool
         /// Set for an attachment only.
         package var hold: AttachmentHold?
+        /// The descriptors of a run's `ProcessGroupTie`; empty for an attachment.
+        package var tie: [Int32]
 
         package init(
             slot: Int, generation: UInt32, cgroup: String, cgroupNumber: Int32, group: Int32?,
             origin: String? = nil, process: Int32, stopSignal: Int32, hasEnded: Bool,
             isKilled: Bool, awaitsFrozen: Bool, isPaused: Bool = false,
-            isGroupLeader: Bool = false, hold: AttachmentHold? = nil
+            isGroupLeader: Bool = false, hold: AttachmentHold? = nil, tie: [Int32] = []
         ) {
+            self.tie = tie
             self.origin = origin
             self.isPaused = isPaused
             self.isGroupLeader = isGroupLeader
@@ -55,7 +58,7 @@ package struct SavedGuard: Equatable, Sendable {
         }
     }
 
-    /// The process that ends holders of locks if the guard dies.
+    /// The process that kills all jobs and lock holders if the guard dies.
     package struct Sentinel: Equatable, Sendable {
         package var socket: Int32
         package var processID: Int32
@@ -132,7 +135,7 @@ package struct SavedGuard: Equatable, Sendable {
             numbers += [own, home, runs]
         }
         for child in self.children {
-            numbers.append(child.process)
+            numbers += [child.process] + child.tie
             if let group = child.group { numbers.append(group) }
         }
         if let sentinel = self.sentinel { numbers.append(sentinel.socket) }

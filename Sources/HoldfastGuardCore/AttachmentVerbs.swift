@@ -140,7 +140,7 @@ package enum AttachmentEvent: Hashable, Sendable {
 /// What the guard's driver must do about attachments; each is answered before anything else.
 package enum AttachmentEffect: Hashable, Sendable {
     case enter(AttachmentOrder, slot: Int)
-    /// Hold the attachment as its order says, tell the sentinel of it (G4), and then answer; nothing may
+    /// Hold the attachment as its order says, tell the sentinel of it (G10), and then answer; nothing may
     /// be granted at or after `before`.
     case grant(slot: Int, before: Moment)
 }

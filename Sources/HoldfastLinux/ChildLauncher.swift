@@ -70,15 +70,18 @@ package final class ChildLauncher {
     ///   - place: Where it is born.
     ///   - output: Becomes its standard output and error; stays the caller's.
     ///   - extra: One more entry for the environment.
+    ///   - limitMark: The child's `RunMark.limit`; 0 for none.
     ///   - deadline: Nothing is executed at or after it.
     ///   - clock: Nothing is executed if the machine was disrupted since this was last asked.
     /// - Returns: The running child, which the caller reaps.
     /// - Throws: `Failure`; then there is no child, and none to reap.
     package func launch(
         _ order: LaunchOrder, in place: Birthplace, output: OwnedDescriptor,
-        extra: String? = nil, before deadline: Moment, watching clock: VMClock? = nil
+        extra: String? = nil, limitMark: UInt64 = 0, before deadline: Moment,
+        watching clock: VMClock? = nil
     ) throws(Failure) -> Launched {
         var plan = self.plan(order, in: place, before: deadline)
+        plan.limit_mark = limitMark
         plan.vmclock = clock?.page
         if let clock { plan.vmclock_seen = clock.last.raw }
         plan.output = output.number ?? -1

@@ -148,6 +148,19 @@ package final class ControlGroup {
         try SystemCallFailure.check("write", holdfast_cgroup_kill(self.directory))
     }
 
+    /// Lets every user read the state of the group, whatever the umask was at its creation.
+    package func makeReadable() {
+        fchmod(self.directory, 0o755)
+    }
+
+    /// Permits a user to kill the group, and to change nothing else.
+    ///
+    /// - Throws: ENOENT if the kernel has no `cgroup.kill` (before Linux 5.14).
+    package func permitKill(by userID: UInt32) throws(SystemCallFailure) {
+        guard fchownat(self.directory, "cgroup.kill", userID, gid_t.max, 0) != 0 else { return }
+        throw SystemCallFailure(call: "fchownat", errorNumber: errno)
+    }
+
     package func setFrozen(_ isFrozen: Bool) throws(SystemCallFailure) {
         try SystemCallFailure.check(
             "write", holdfast_cgroup_set_frozen(self.directory, isFrozen))

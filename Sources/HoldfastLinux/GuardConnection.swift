@@ -31,9 +31,8 @@ package final class GuardConnection: Sendable {
 
     private struct Reader: Sendable {
         var decoder = GuardReportDecoder()
-        /// The directory with the control groups of the guard's runs; `nil` if it has none.
-        var runsPath: String?
-        var incarnation: UInt64?
+        /// Set by the guard's hello.
+        var processes: GuardedProcesses?
     }
 
     private let socket: PacketSocket
@@ -76,72 +75,23 @@ package final class GuardConnection: Sendable {
         self.guardProcess.hasEnded(within: milliseconds)
     }
 
-    /// Kills what the runs of a dead guard left, if this user may, and waits for its end (G8).
+    /// Kills the processes of a dead guard, if this user may, and waits for them to end (G10).
     ///
-    /// The next guard does the same before it says hello; this is for the time until there is one.
+    /// The sentinel kills them too, unless it died with the guard.
     ///
     /// - Parameter limit: How long to wait.
-    /// - Returns: Whether every run's tree was read back as empty. `false` while the guard lives,
-    ///   without control groups, and where they belong to another user.
+    /// - Returns: Whether it is proven that none is left (S10). `false` while the guard lives, and
+    ///   without control groups.
     package func emptyLeftOvers(within limit: Duration) -> Bool {
-        let (place, incarnation) = self.reader.withLock { reader in
-            (reader.runsPath, reader.incarnation)
+        guard self.guardHasEnded(), let processes = self.reader.withLock({ $0.processes }) else {
+            return false
         }
-        guard self.guardHasEnded(), let path = place else { return false }
-        guard Self.emptyGroups(below: path, within: limit) else { return false }
-        // The runs of a guard are in a place of its name.
-        let name = path.split(separator: "/").dropLast().last ?? ""
-        return Self.endMarked(
-            RunMark(name: String(name), incarnation: incarnation), within: limit)
-    }
-
-    /// Kills what left its control group, as root may, and has the mark of its guard.
-    private static func endMarked(_ mark: RunMark, within limit: Duration) -> Bool {
-        guard let table = try? ProcessTable() else { return false }
-        let start = Clocks.read()
-        while true {
-            table.refresh()
-            var isFound = false
-            for index in 0..<table.count
-            where !table[index].isDead && table.isMarked(index, mark, within: limit) {
-                table.signal(index, SIGKILL)
-                isFound = true
-            }
-            if !isFound { return table.isComplete }
-            guard Clocks.read().holderElapsed(since: start) < limit else { return false }
-            usleep(1000)
-        }
-    }
-
-    /// Kills the groups of the runs, and reads them back as empty.
-    ///
-    /// systemd, or a guard that starts beside the dead one, may remove them at any moment. A group
-    /// that was removed was empty; other failures prove nothing.
-    private static func emptyGroups(below path: String, within limit: Duration) -> Bool {
-        let start = Clocks.read()
-        while true {
-            let runs: ControlGroup
-            do { runs = try ControlGroup.open(path) } catch { return error.isOfRemovedGroup }
-            var isEmpty = true
-            // Groups are opened one at a time: there may be more of them than descriptors.
-            for name in runs.children() {
-                do {
-                    let group = try runs.open(name)
-                    if group.state?.contains(.populated) != false { isEmpty = false }
-                    try group.kill()
-                } catch {
-                    guard error.isOfRemovedGroup else { return false }
-                }
-            }
-            if isEmpty { return true }
-            guard Clocks.read().holderElapsed(since: start) < limit else { return false }
-            usleep(1000)
-        }
+        return processes.killAndVerify(within: limit)
     }
 
     /// The directory with the control groups of the runs, known once the guard has said hello;
     /// `nil` without control groups.
-    package var runsPlace: String? { self.reader.withLock { reader in reader.runsPath } }
+    package var runsPlace: String? { self.reader.withLock { $0.processes?.runsPath } }
 
     /// Finds that directory: the guard is in `…/guard`, its runs are in `…/runs`.
     private static func runsPath(ofPeer socket: Int32) -> String? {
@@ -227,8 +177,12 @@ package final class GuardConnection: Sendable {
             // The place is read now: the guard moves there after it began to listen and before it
             // says hello.
             guard case .hello(let hello) = report else { return }
-            reader.runsPath = Self.runsPath(ofPeer: self.socket.number)
-            reader.incarnation = hello.incarnation
+            let path =
+                hello.containment == .cgroup ? Self.runsPath(ofPeer: self.socket.number) : nil
+            // The runs of a guard are in a directory that has its name.
+            let name = path?.split(separator: "/").dropLast().last ?? ""
+            reader.processes = GuardedProcesses(
+                runsPath: path, mark: RunMark(name: String(name), incarnation: hello.incarnation))
         }
         if case .hello = report {
             // If the greeting can't be sent, the connection has ended, which the next `receive`

@@ -22,14 +22,17 @@ package final class ProcessTable {
         package var group: Int32 { self.raw.group }
         package var session: Int32 { self.raw.session }
 
-        /// Whether the process executes nothing: it is stopped, or dead and not reaped, or waits
-        /// for a stopped child between vfork(2) and its exec.
+        /// Whether the process executes nothing: it is stopped, dying, or dead and not reaped, or
+        /// waits for a stopped child between vfork(2) and its exec.
         package var isQuiet: Bool {
             switch UInt8(bitPattern: self.raw.state) {
             case UInt8(ascii: "T"), UInt8(ascii: "t"), UInt8(ascii: "Z"), UInt8(ascii: "X"): true
-            default: self.raw.waits_for_child
+            default: self.raw.waits_for_child || self.isDying
             }
         }
+
+        /// Whether the process was killed or is exiting, so that it never returns to user space.
+        package var isDying: Bool { self.raw.is_dying }
 
         package var isDead: Bool {
             switch UInt8(bitPattern: self.raw.state) {
@@ -121,6 +124,32 @@ package final class ProcessTable {
         holdfast_signal_listed(self.proc, &self.table[index], number) == 0
     }
 
+    /// Sends SIGKILL to exactly the process that was seen.
+    ///
+    /// - Returns: `false` if this user is not permitted to.
+    package func kill(_ index: Int) -> Bool {
+        holdfast_signal_listed(self.proc, &self.table[index], SIGKILL) != -EPERM
+    }
+
+    /// Whether a process is `root`, descends from it, or is in the process group `group`.
+    package func isInTree(_ start: Int, root: Int32?, group: Int32?) -> Bool {
+        if self[start].group == group { return true }
+        guard let root else { return false }
+        var index = start
+        for _ in 0..<self.count {
+            if self[index].number == root { return true }
+            let parent = self[index].parent
+            guard parent > 1, let next = self.index(of: parent) else { return false }
+            index = next
+        }
+        return false
+    }
+
+    /// Whether a process has the guard's `RunMark.limit`; never waits for the process.
+    func hasLimit(_ index: Int, of mark: RunMark) -> Bool {
+        mark.limit != 0 && holdfast_read_limit_mark(self.proc, self[index].number) == mark.limit
+    }
+
     /// The run that a process belongs to, by the environment with which it was executed.
     ///
     /// - Parameters:
@@ -143,6 +172,7 @@ package final class ProcessTable {
     /// If the guard's incarnation is unknown, all marks with its name fit, except those of
     /// processes in another PID namespace.
     package func isMarked(_ index: Int, _ mark: RunMark, within limit: Duration? = nil) -> Bool {
+        if self.hasLimit(index, of: mark) { return true }
         let limit = limit ?? Self.executingTimeout
         let start = Clocks.read()
         while true {

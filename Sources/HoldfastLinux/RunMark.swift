@@ -19,6 +19,12 @@ package struct RunMark: Hashable, Sendable {
 
     private static func prefix(_ name: String) -> String { "HOLDFAST_GUARD_RUN=\(name)/" }
 
+    /// A second mark: the soft `RLIMIT_LOCKS` of the guard's runs; 0 without an incarnation.
+    ///
+    /// Linux does not enforce this limit. Unlike the environment, it survives `env -i` and a
+    /// changed process title, and every user can read it.
+    package var limit: UInt64 { self.incarnation.map { 1 << 62 | $0 >> 2 } ?? 0 }
+
     /// The entry for the processes of one launch.
     package func text(launch number: Int32) -> String {
         let text = Self.prefix(self.name) + "\(number)"

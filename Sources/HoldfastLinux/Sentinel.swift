@@ -1,21 +1,77 @@
 import CHoldfastLinux
+import Glibc
 import HoldfastCore
 
-/// A small process that kills what this one holds and did not start, when this one ends (G4).
+/// A small process that kills all jobs and lock holders when the guard dies (G10).
 ///
-/// PR_SET_PDEATHSIG works only for the death of a process's parent, and the parent of a lock's
-/// holder is not the guard. So the guard's death is watched by a process that does nothing else.
+/// PR_SET_PDEATHSIG reaches only the guard's own children. It reaches neither their descendants nor
+/// the holders of locks.
 package final class Sentinel {
     /// This process's end of the socket.
     package let socket: OwnedDescriptor
     package let processID: Int32
 
-    /// Starts a sentinel that has nothing to kill yet.
-    package init() throws(SystemCallFailure) {
-        var number: Int32 = 0
-        let socket = try SystemCallFailure.check("fork", holdfast_sentinel_start(&number))
+    /// How long the sentinel tries to stop the trees of lock holders before it kills them.
+    private static let stopTimeout = Duration.milliseconds(100)
+    /// How long the sentinel pursues processes that keep forking.
+    private static let searchTimeout = Duration.seconds(60)
+
+    /// Starts a sentinel that kills `processes`, and knows no lock holder yet.
+    package init(killing processes: GuardedProcesses) throws(SystemCallFailure) {
+        var number: Int32 = -1
+        let socket = try SystemCallFailure.check(
+            "fork", holdfast_sentinel_start(processes.runsPath ?? "", &number))
+        if number == 0 {
+            Self.killRemaining(processes)
+            _exit(0)
+        }
         self.socket = OwnedDescriptor(socket)
         self.processID = number
+    }
+
+    /// Runs in the sentinel after the guard's death: kills the processes that must be searched for.
+    private static func killRemaining(_ processes: GuardedProcesses) {
+        var count: Int32 = 0
+        let first = holdfast_sentinel_holders(&count)
+        let holders = UnsafeBufferPointer(start: first, count: Int(count)).filter { $0.root != 0 }
+        let table = try? ProcessTable()
+        if let table, !holders.isEmpty { Self.killTrees(of: holders, in: table) }
+        for holder in holders { _ = holdfast_pidfd_send_signal(holder.pidfd, SIGKILL) }
+        guard let table else { return }
+        let start = Clocks.read()
+        while processes.killMarked(in: table).isAnyNew,
+            Clocks.read().holderElapsed(since: start) < Self.searchTimeout
+        {
+            usleep(1000)
+        }
+    }
+
+    /// Kills the descendants and process groups of lock holders that have no control group.
+    ///
+    /// All are stopped first, because the children of a killed process leave the tree.
+    private static func killTrees(of holders: [holdfast_holder], in table: ProcessTable) {
+        let trees = holders.map { holder in
+            // The ID of a holder that has ended may belong to another process.
+            (
+                root: holdfast_poll_one(holder.pidfd, 0) == 1 ? nil : holder.root,
+                group: holder.group == 0 ? nil : holder.group
+            )
+        }
+        let (start, ownID) = (Clocks.read(), getpid())
+        while true {
+            let isLast = Clocks.read().holderElapsed(since: start) >= Self.stopTimeout
+            table.refresh()
+            let members = (0..<table.count).filter { index in
+                table[index].number != ownID
+                    && trees.contains { table.isInTree(index, root: $0.root, group: $0.group) }
+            }
+            if isLast || members.allSatisfy({ table[$0].isQuiet }) {
+                for index in members { table.signal(index, SIGKILL) }
+                return
+            }
+            for index in members { table.signal(index, SIGSTOP) }
+            usleep(1000)
+        }
     }
 
     /// Takes over the sentinel of an earlier image of this process, with all it was told.
@@ -29,20 +85,26 @@ package final class Sentinel {
         KernelFile.text(of: "/proc/\(processID)/comm") == "hf-sentinel\n"
     }
 
+    /// Registers a lock holder.
+    ///
     /// - Parameters:
-    ///   - descriptor: That of a process, or of a control group's directory.
-    ///   - number: Names the descriptor when it is to be forgotten.
-    ///   - isGroup: Whether the descriptor is that of a control group.
+    ///   - descriptor: The holder's process descriptor.
+    ///   - number: Names the holder in `forget`.
+    ///   - tree: Set to kill the holder's descendants too, and the process group that it leads.
     ///   - timeout: How long to wait for the sentinel to read earlier messages; in whole
     ///     milliseconds.
     /// - Throws: EAGAIN or ETOOMANYREFS if it did not read them, EPIPE if it is gone.
     package func watch(
-        _ descriptor: Int32, _ number: UInt32, isGroup: Bool, timeout: Duration
+        _ descriptor: Int32, _ number: UInt32, tree: (root: Int32, leadsGroup: Bool)? = nil,
+        timeout: Duration
     ) throws(SystemCallFailure) {
+        let root = tree?.root ?? 0
+        let holder = holdfast_holder(
+            number: number, root: root, group: tree?.leadsGroup == true ? root : 0,
+            pidfd: descriptor)
         try SystemCallFailure.check(
             "send",
-            holdfast_sentinel_watch(
-                self.socket.number ?? -1, number, descriptor, isGroup, Self.milliseconds(timeout)))
+            holdfast_sentinel_watch(self.socket.number ?? -1, holder, Self.milliseconds(timeout)))
     }
 
     package func forget(_ number: UInt32, timeout: Duration) throws(SystemCallFailure) {

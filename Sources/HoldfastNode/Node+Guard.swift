@@ -49,11 +49,16 @@ extension Node {
         // S10: nobody can read back that a process without a control group is gone.
         // mutant s10LooseIsUnproven: true
         let isProvable = !self.locks.hasLooseHolders && self.locks.knowsAttachments
-        guard self.session.loseGuard(isDead: isDead, isProvable: isProvable, &self.outbox) else {
-            return
-        }
+        guard self.session.loseGuard(isProvable: isProvable, &self.outbox) else { return }
+        // mutant s10DeathIsKnown: if !isDead { self.releaseOrphanedSession() }
         self.awaitGuard()
         self.runs.forgetAll()
+    }
+
+    /// Gives back the session of a dead guard, of which no process is left (S10).
+    mutating func releaseOrphanedSession() {
+        let facts = self.session.releaseOrphan()
+        self.route(facts)
     }
 
     private mutating func didRenew(_ epoch: Epoch, _ sequence: UInt64, isFenced: Bool) {

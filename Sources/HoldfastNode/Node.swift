@@ -203,6 +203,7 @@ package struct Node: Sendable {
         case .addressChanged(let address): self.advertise(address)
         case .guardReported(let report): self.receive(report)
         case .guardLost(let isDead): self.loseGuard(isDead: isDead)
+        case .deadGuardEmptied: self.releaseOrphanedSession()
         case .launchImpossible(let name, let reason, let isPassing):
             self.abandonLaunch(name, reason: reason, isPassing: isPassing)
         // mutant m4CopyIsSilent: ()

@@ -20,6 +20,8 @@ package enum NodeEvent: Equatable, Sendable {
     case guardReported(GuardReport)
     /// The connection to the guard ended; `isDead`: its process is known to be gone.
     case guardLost(isDead: Bool)
+    /// The guard that said hello last is dead, and none of its processes is left (S10).
+    case deadGuardEmptied
     /// A launch that the agent itself could not prepare: the guard never heard of it.
     ///
     /// What is passing doesn't finish a job that never runs again.

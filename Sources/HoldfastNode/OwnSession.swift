@@ -81,6 +81,9 @@ struct OwnSession: Sendable {
     ) -> [Fact] {
         self.guardLink = GuardLink(
             hello: hello, isEnding: hello.isEnding, isFenced: hello.isFenced)
+        // S10: the end of this guard will prove nothing about the processes of an earlier one.
+        // mutant s10ProofIsForOneGuard: self.orphan
+        self.orphan = nil
         return self.begin(configuration, &outbox)
     }
 
@@ -98,18 +101,10 @@ struct OwnSession: Sendable {
                 return []
             }
             // S11: the guard vouches that what it runs belongs to this session.
-            self.orphan = nil
             return self.serve(session.epoch, session.nonce, configuration, outbox.now)
         }
-        if let orphan = self.orphan,
-            // mutant s10DeathIsKnown: true
-            orphan.isGuardDead, link.hello.containment == .cgroup
-        {
-            // S10: the new guard has emptied the groups of its predecessor, and retires the epoch.
-            self.phase = .retiring(orphan.epoch, orphan.nonce, release: true)
-            outbox.add(.askGuard(.retire(epoch: orphan.epoch)))
-            return []
-        }
+        // `didRelease` continues from here.
+        if case .releasing = self.phase { return [] }
         return self.goOn(&outbox)
     }
 
@@ -382,7 +377,7 @@ struct OwnSession: Sendable {
         switch self.phase {
         case .serving(let lease):
             outbox.timers.cancel(.beat)
-            self.phase = .retiring(lease.epoch, lease.nonce, release: false)
+            self.phase = .retiring(lease.epoch, lease.nonce)
             outbox.add(.askGuard(.retire(epoch: lease.epoch)))
             return [.isOver]
         // Its answers would come from voters that are lost.
@@ -423,7 +418,7 @@ struct OwnSession: Sendable {
         let isOther = record.epoch == lease.epoch && record.nonce != lease.nonce
         guard record.proves(closed: lease.epoch) || isOther else { return [] }
         outbox.timers.cancel(.beat)
-        self.phase = .retiring(lease.epoch, lease.nonce, release: false)
+        self.phase = .retiring(lease.epoch, lease.nonce)
         outbox.add(.askGuard(.retire(epoch: lease.epoch)))
         return [.isOver]
     }
@@ -443,10 +438,8 @@ struct OwnSession: Sendable {
         if let retired = self.guardLink?.hello.retiredThrough {
             self.guardLink?.hello.retiredThrough = max(retired, epoch)
         }
-        self.orphan = nil
         switch self.phase {
-        case .retiring(epoch, let nonce, release: true): return self.release(epoch, nonce)
-        case .retiring(epoch, _, release: false): return self.goOn(&outbox)
+        case .retiring(epoch, _): return self.goOn(&outbox)
         case .serving(let lease) where lease.epoch == epoch:
             // The guard is ending, and has retired what it served.
             outbox.timers.cancel(.beat)
@@ -494,24 +487,19 @@ struct OwnSession: Sendable {
     /// The guard's connection, or the guard itself, is gone.
     ///
     /// - Parameters:
-    ///   - isDead: Whether the process of the guard is known to be gone.
-    ///   - isProvable: Whether the next guard can read back that nothing of it is left (S10).
+    ///   - isProvable: Whether empty control groups would prove that nothing of it is left (S10).
     ///   - outbox: What leaves.
     /// - Returns: Whether there was a guard.
-    mutating func loseGuard(isDead: Bool, isProvable: Bool, _ outbox: inout Outbox) -> Bool {
-        guard let link = self.guardLink else {
-            if isDead { self.orphan?.isGuardDead = true }
-            return false
-        }
+    mutating func loseGuard(isProvable: Bool, _ outbox: inout Outbox) -> Bool {
+        guard let link = self.guardLink else { return false }
         self.guardLink = nil
         outbox.timers.cancel(.beat)
         switch self.phase {
         case .serving(let lease):
-            self.orphan = OrphanedSession(
-                epoch: lease.epoch, nonce: lease.nonce, isGuardDead: isDead)
+            self.orphan = OrphanedSession(epoch: lease.epoch, nonce: lease.nonce)
         case .opening(let epoch, let nonce), .adopting(let epoch, let nonce),
-            .retiring(let epoch, let nonce, _):
-            self.orphan = OrphanedSession(epoch: epoch, nonce: nonce, isGuardDead: isDead)
+            .retiring(let epoch, let nonce):
+            self.orphan = OrphanedSession(epoch: epoch, nonce: nonce)
         case .idle, .examining, .ended: break
         case .releasing: return true
         }
@@ -519,5 +507,15 @@ struct OwnSession: Sendable {
         if !isProvable || link.hello.containment != .cgroup { self.orphan = nil }
         self.phase = .idle
         return true
+    }
+
+    /// Gives back the session of a dead guard, of which no process is left (S10).
+    ///
+    /// No agent can resume the session: an agent only resumes a session that its guard serves, and
+    /// a new guard serves none.
+    mutating func releaseOrphan() -> [Fact] {
+        guard let orphan = self.orphan else { return [] }
+        self.orphan = nil
+        return self.release(orphan.epoch, orphan.nonce)
     }
 }

@@ -7,10 +7,11 @@ import HoldfastSessions
 ///     idle ──guard──▶ examining ──▶ opening ──chosen──▶ adopting ──guard──▶ serving
 ///      ▲                 ▲  ▲                                                  │
 ///      │                 │  └────────── retiring ◀── closed by others ─────────┤
-///      │                 └── releasing ◀──┘                                    │
+///      │                 └── releasing ◀────────────── the guard ends ─────────┤
 ///      └──────────────────────────── guard lost ───────────────────────────────┘
 ///
-/// A guard that vouches for a session leads from idle straight to serving.
+/// A guard that vouches for a session leads from idle straight to serving. Proof that a dead
+/// guard has left no process leads from idle to releasing.
 enum SessionPhase: Equatable, Sendable {
     /// No guard, or no cluster yet.
     case idle
@@ -20,9 +21,8 @@ enum SessionPhase: Equatable, Sendable {
     /// The session is open; the guard is asked to serve it.
     case adopting(Epoch, Nonce)
     case serving(HolderLease)
-    /// The guard is asked to end everything of the epoch; then it is released, unless it is
-    /// chosen closed already.
-    case retiring(Epoch, Nonce, release: Bool)
+    /// The guard is asked to end everything of the epoch, which this host has lost.
+    case retiring(Epoch, Nonce)
     case releasing(Epoch, Nonce)
     /// The guard is ending, and everything has been given back.
     case ended
@@ -46,7 +46,6 @@ struct GuardLink: Equatable, Sendable {
 struct OrphanedSession: Equatable, Sendable {
     var epoch: Epoch
     var nonce: Nonce
-    var isGuardDead: Bool
 }
 
 /// The session of a silent host, which is closed once a majority agrees (S3).

@@ -61,8 +61,10 @@ package struct FaultPlan: Equatable, Sendable {
     package var hangLength = Duration.seconds(15)
     /// The connection between agent and guard breaks; both live.
     package var guardDisconnections = 0.0
-    /// kill -9 of the guard: its children die with it.
+    /// kill -9 of the guard: the sentinel kills its jobs (G10).
     package var guardKills = 0.0
+    /// Per killed guard: it is not restarted until the faults end.
+    package var guardsStayDown = 0.2
     /// SIGSTOP of the guard for up to `hangLength`: the kernel timer stands behind it (G4).
     package var guardStops = 0.0
     /// Power failure: agent, guard, children and unsynced writes.

@@ -48,6 +48,8 @@ struct SimulatedHost: Sendable {
     var connection: UInt64?
     /// The connection that the guard obeys.
     var guardConnection: UInt64?
+    /// The life of the agent that saw its guard die, until it finds no process of that guard.
+    var deadGuardWitness: UInt64?
     /// When the last request or report arrives: none may overtake another on a socket.
     var lastRequestArrival = VirtualTime.zero
     var lastReportArrival = VirtualTime.zero

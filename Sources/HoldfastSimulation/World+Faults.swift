@@ -62,7 +62,9 @@ extension World {
         if self.happens(self.plan.guardKills), self.hosts[host].guardProcess != nil {
             self.figures.guardKills += 1
             self.killGuard(host)
-            self.restartGuard(host, after: self.restartDelay())
+            if !self.random.chance(self.plan.guardsStayDown) {
+                self.restartGuard(host, after: self.restartDelay())
+            }
         }
         if self.happens(self.plan.guardStops), self.hosts[host].guardProcess != nil {
             self.figures.guardStops += 1

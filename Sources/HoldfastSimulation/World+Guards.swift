@@ -24,42 +24,70 @@ extension World {
 
     /// Kills what an earlier guard left; the new one starts when it is gone (G8).
     private mutating func emptyLeftOvers(_ host: Int) {
-        for name in self.hosts[host].children.keys.sorted()
-        where self.hosts[host].children[name]?.isDoomed == false
-            && self.hosts[host].children[name]?.isBeyondReach == false
-        {
+        self.killReachableChildren(host)
+        self.restartGuard(host, after: .milliseconds(5))
+    }
+
+    private mutating func killReachableChildren(_ host: Int) {
+        for (name, child) in self.hosts[host].children.sorted(by: { $0.key < $1.key })
+        where !child.isDoomed && !child.isBeyondReach {
             self.doom(host, name)
         }
-        self.restartGuard(host, after: .milliseconds(5))
     }
 
     package mutating func restartGuard(_ host: Int, after delay: Duration = .zero) {
         self.queue.add(.guardStarts(host), at: self.now + delay)
     }
 
-    /// Kills the guard by SIGKILL; its children die with it (PR_SET_PDEATHSIG).
+    /// Kills the guard by SIGKILL; the sentinel then kills all jobs and lock holders (G10).
+    ///
+    /// Every simulated job has children outside of its process group, which the kernel does not
+    /// kill with the guard.
     package mutating func killGuard(_ host: Int) {
         guard self.hosts[host].guardProcess != nil else { return }
         self.note(host, "guard", "is killed")
         self.endGuard(host)
-        // mutant g4ParentDeath: []
-        for name in self.hosts[host].children.keys.sorted()
-        where self.hosts[host].children[name]?.isBeyondReach == false {
-            self.doom(host, name)
-        }
+        // mutant g10SentinelKills: ()
+        self.killReachableChildren(host)
     }
 
-    /// Kills the guard and its sentinel, which would end processes outside of control groups.
+    /// Kills the guard and its sentinel at once.
     ///
-    /// Those processes execute for another second, and no guard sees them.
+    /// Jobs execute until the agent or the next guard kills them. Lock holders are taken to be
+    /// outside of control groups: they execute for another second, and no guard sees them.
     package mutating func killGuardAndSentinel(_ host: Int) {
+        guard self.hosts[host].guardProcess != nil else { return }
         for (name, child) in self.hosts[host].children.sorted(by: { $0.key < $1.key })
         where child.isAttachment {
             self.hosts[host].children[name]?.isBeyondReach = true
             self.hosts[host].children[name]?.lifeLeft = .seconds(1)
             self.planEnd(host, name)
         }
-        self.killGuard(host)
+        self.note(host, "guard", "is killed with its sentinel")
+        self.endGuard(host)
+    }
+
+    /// Lets the agent that saw its guard die kill the jobs, and check that none is left (G10, S10).
+    mutating func checkDeadGuard(_ host: Int, _ agentLife: UInt64) {
+        guard self.hosts[host].agentLife == agentLife,
+            self.hosts[host].deadGuardWitness == agentLife
+        else { return }
+        if !self.hosts[host].isHung {
+            // mutant g10AgentKills: ()
+            self.killReachableChildren(host)
+            let isEmpty = self.hosts[host].children.values.allSatisfy(\.isBeyondReach)
+            // mutant s10ProofIsAwaited: true
+            if isEmpty { return self.reportEmptied(host) }
+        }
+        self.queue.add(
+            .deadGuardChecked(host, agentLife: agentLife), at: self.now + .milliseconds(20))
+    }
+
+    private mutating func reportEmptied(_ host: Int) {
+        guard self.hosts[host].deadGuardWitness == self.hosts[host].agentLife else { return }
+        self.hosts[host].deadGuardWitness = nil
+        self.note(host, "agent", "finds no process of its dead guard")
+        self.tell(host, .deadGuardEmptied)
     }
 
     private mutating func endGuard(_ host: Int) {
@@ -155,6 +183,10 @@ extension World {
         guard self.hosts[host].connection == connection else { return }
         self.hosts[host].connection = nil
         self.tell(host, .guardLost(isDead: isDead))
+        if isDead {
+            self.hosts[host].deadGuardWitness = self.hosts[host].agentLife
+            self.checkDeadGuard(host, self.hosts[host].agentLife)
+        }
         self.connectSoon(host)
     }
 
@@ -205,6 +237,8 @@ extension World {
             guard self.hosts[host].agentLife == life, self.hosts[host].connection == nil else {
                 return
             }
+            // G8: a new guard has emptied the control groups before its hello.
+            self.reportEmptied(host)
             self.hosts[host].connectionCount += 1
             self.hosts[host].connection = self.hosts[host].connectionCount
             self.hosts[host].guardConnection = self.hosts[host].connectionCount

@@ -187,6 +187,7 @@ package struct World: Sendable {
         case .diskSynced(let host, let life): self.didSync(host, life)
         case .connects(let host, let agentLife, let guardLife):
             self.connect(host, agentLife, guardLife)
+        case .deadGuardChecked(let host, let life): self.checkDeadGuard(host, life)
         case .connectionEnds(let host, let connection, let isDead):
             self.endConnection(host, connection, isDead: isDead)
         case .requestArrives(let host, let request, let connection, let life):

@@ -21,6 +21,7 @@ enum WorldEvent: Sendable {
     case guardLooks(Int, stamp: UInt64)
     case guardContinues(Int, life: UInt64)
     case guardKilledByTimer(Int, life: UInt64, stamp: UInt64)
+    case deadGuardChecked(Int, agentLife: UInt64)
 
     case childEnds(Int, RunName, stamp: UInt64)
     case childFreezes(Int, RunName, stamp: UInt64)
@@ -49,7 +50,7 @@ extension WorldEvent {
             .connects(let host, _, _), .connectionEnds(let host, _, _),
             .requestArrives(let host, _, _, _), .reportArrives(let host, _, _),
             .guardStarts(let host), .guardWakes(let host, _), .guardLooks(let host, _),
-            .guardContinues(let host, _),
+            .guardContinues(let host, _), .deadGuardChecked(let host, _),
             .guardKilledByTimer(let host, _, _), .childEnds(let host, _, _),
             .childFreezes(let host, _, _), .childDies(let host, _), .slewEnds(let host, _),
             .queueEvent(let host, _, _), .poisonStrikes(let host, _),
@@ -67,6 +68,7 @@ extension WorldEvent {
             .connects, .connectionEnds, .requestArrives, .reportArrives, .guardStarts,
             .queueEvent, .poisonStrikes,
             .guardWakes, .guardLooks, .guardContinues, .guardKilledByTimer, .childEnds,
+            .deadGuardChecked,
             .hostResumes, .slewEnds, .linkStops, .lockerActs, .lockerReturns, .tick, .requested:
             false
         }
@@ -94,6 +96,7 @@ extension WorldEvent {
         case .guardContinues(_, let life): .guardContinues(host, life: life)
         case .guardKilledByTimer(_, let life, let stamp):
             .guardKilledByTimer(host, life: life, stamp: stamp)
+        case .deadGuardChecked(_, let life): .deadGuardChecked(host, agentLife: life)
         case .childEnds(_, let name, let stamp): .childEnds(host, name, stamp: stamp)
         case .childFreezes(_, let name, let stamp): .childFreezes(host, name, stamp: stamp)
         case .childDies(_, let name): .childDies(host, name)

@@ -19,8 +19,9 @@ extension RecordSamples {
         let child = SavedGuard.Child(
             slot: 0, generation: 1, cgroup: "a.3.1", cgroupNumber: 1, group: hasGroups ? 20 : nil,
             origin: hasGroups ? "/sys/fs/cgroup/app" : nil, process: 30, stopSignal: 15,
-            hasEnded: false, isKilled: false, awaitsFrozen: false, isPaused: true)
+            hasEnded: false, isKilled: false, awaitsFrozen: false, isPaused: true, tie: [32, 33])
         var attached = child
+        attached.tie = []
         (attached.slot, attached.group, attached.process) = (2, nil, 31)
         (attached.hold, attached.isGroupLeader) = (.processAlone, true)
         // The allowed users are stored with the state machine.

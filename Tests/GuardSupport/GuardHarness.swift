@@ -108,6 +108,27 @@ package final class GuardHarness: Sendable {
         kill(self.processID, number)
     }
 
+    /// The process ID of the sentinel; waits until it has taken its name.
+    package func sentinel() throws -> Int32 {
+        var found: Int32?
+        try self.wait("the sentinel") {
+            found = Processes.named("hf-sentinel").first { number in
+                Processes.parent(of: number) == self.processID
+            }
+            return found != nil
+        }
+        return try #require(found)
+    }
+
+    /// Kills the guard and its sentinel so that neither can react, and waits for the guard's end.
+    package func killWithSentinel() throws {
+        let sentinel = try self.sentinel()
+        self.signal(SIGSTOP)
+        kill(sentinel, SIGKILL)
+        self.signal(SIGKILL)
+        _ = self.waitForEnd()
+    }
+
     /// SIGHUP, and waits until the next image of the program has taken over.
     package func replace() throws {
         let count = self.takeovers

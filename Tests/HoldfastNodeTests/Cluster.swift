@@ -201,6 +201,7 @@ struct Cluster {
         let reports = fresh.hello()
         self.hosts[host]?.guardProcess = fresh
         self.deliver(.guardLost(isDead: true), to: host, after: .milliseconds(1))
+        self.deliver(.deadGuardEmptied, to: host, after: .milliseconds(2))
         for report in reports {
             self.deliver(.guardReported(report), to: host, after: .milliseconds(20))
         }
@@ -210,6 +211,7 @@ struct Cluster {
     mutating func endGuard(_ host: HostName) {
         self.hosts[host]?.guardProcess = nil
         self.deliver(.guardLost(isDead: true), to: host, after: .milliseconds(1))
+        self.deliver(.deadGuardEmptied, to: host, after: .milliseconds(2))
     }
 
     /// The connection to the guard ends, and there is another after a while.

@@ -37,7 +37,8 @@ struct CopyTests {
         later.moment = later.moment.advanced(by: .seconds(60))
         #expect(node.nextWakeUp(after: later) == nil)
         for event in [
-            NodeEvent.woke, .guardLost(isDead: true), .wrote(through: number - 1),
+            NodeEvent.woke, .guardLost(isDead: true), .deadGuardEmptied,
+            .wrote(through: number - 1),
             .guardReported(.retired(epoch: 1)), .diskStalled(true),
         ] {
             #expect(node.receive(event, at: later).isEmpty)

@@ -347,6 +347,10 @@ package enum Mutant: UInt8, Hashable, Sendable, CaseIterable {
     case s10OneSession
     /// A lost connection to the guard counts as its death.
     case s10DeathIsKnown
+    /// The session of a dead guard is given back before its processes have ended.
+    case s10ProofIsAwaited
+    /// Proof about a later guard releases the session of an earlier one.
+    case s10ProofIsForOneGuard
     /// What held without a control group counts as gone with its guard.
     case s10LooseIsUnproven
 
@@ -376,8 +380,6 @@ package enum Mutant: UInt8, Hashable, Sendable, CaseIterable {
     case g4KernelTimer
     /// The kernel's timer is disarmed before everything was read back as quiet.
     case g4QuietBeforeDisarm
-    /// Children outlive their guard.
-    case g4ParentDeath
 
     /// A launch of another or a retired epoch is carried out.
     case g5PresentEpoch
@@ -400,6 +402,10 @@ package enum Mutant: UInt8, Hashable, Sendable, CaseIterable {
 
     /// A starting guard leaves alone what an earlier one left.
     case g8LeftOversEmptied
+    /// The sentinel does not kill the jobs of a dead guard.
+    case g10SentinelKills
+    /// The agent does not kill the jobs of a dead guard.
+    case g10AgentKills
 
     /// A key is taken from a holder whose session is open.
     case c1HolderIsClosed

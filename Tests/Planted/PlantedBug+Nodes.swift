@@ -223,9 +223,21 @@ extension PlantedBug {
                 // Of a guard that has not told who holds, nothing is taken for gone in any case.
                 _ = node.receive(.guardReported(.attachment(.listed)), at: Self.now(1))
                 _ = node.receive(.guardLost(isDead: false), at: Self.now(2))
-                let effects = node.receive(
-                    .guardReported(.hello(Self.hello(nil))), at: Self.now(3))
-                return !effects.contains(.askGuard(.retire(epoch: 1)))
+                return !node.isReleasing
+            },
+            Self.core(
+                .s10ProofIsForOneGuard, "the end of the next guard proves nothing about the first",
+                .closedIsOver
+            ) {
+                var (node, _) = Self.serving()
+                let events: [NodeEvent] = [
+                    .guardReported(.attachment(.listed)), .guardLost(isDead: true),
+                    .guardReported(.hello(Self.hello(nil))), .guardReported(.attachment(.listed)),
+                    .guardLost(isDead: true),
+                ]
+                for event in events { _ = node.receive(event, at: Self.now(1)) }
+                _ = node.receive(.deadGuardEmptied, at: Self.now(2))
+                return !node.isReleasing
             },
             Self.core(
                 .s11OwnNumber, "an answer to another agent of this host renews nothing",

@@ -103,12 +103,26 @@ extension PlantedBug {
                 stage.world.run(for: .seconds(12))
             },
             Self.schedule(
-                .g4ParentDeath, "a guard dies and does not come back soon", breaks: [.closedIsOver]
+                .g10SentinelKills, "a guard dies while its agent is down", breaks: [.closedIsOver]
             ) { stage in
+                stage.world.killAgent(stage.holder)
                 stage.world.killGuard(stage.holder)
-                stage.world.restartGuard(stage.holder, after: .seconds(12))
                 stage.world.run(for: .seconds(13))
             },
+            Self.schedule(
+                .g10AgentKills, "a guard dies with its sentinel", breaks: [.closedIsOver]
+            ) { stage in
+                stage.world.killGuardAndSentinel(stage.holder)
+                stage.world.run(for: .seconds(13))
+            },
+            Self.schedule(
+                .s10ProofIsAwaited, "the job of a dead guard is slow to die",
+                breaks: [.closedIsOver],
+                prepare: { ($0.plan.undying, $0.plan.undyingLength) = (1, .seconds(1)) },
+                { stage in
+                    stage.world.killGuard(stage.holder)
+                    stage.world.run(for: .seconds(3))
+                }),
             Self.schedule(
                 .c1OnlyChosenCounts, "one host alone cannot see the holder",
                 breaks: [.closedIsOver, .onePerKey]

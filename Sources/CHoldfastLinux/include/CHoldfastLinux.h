@@ -145,6 +145,7 @@ struct holdfast_launch {
     int cgroup;                 /* directory to be born in, or -1 */
     int cgroup_procs;           /* open cgroup.procs to move itself through, or -1 */
     uint64_t open_files_soft, open_files_hard;
+    uint64_t limit_mark;        /* becomes the soft RLIMIT_LOCKS; 0 leaves it unchanged */
     /* Nanoseconds of CLOCK_BOOTTIME and CLOCK_MONOTONIC_RAW at which nothing may be executed. */
     int64_t deadline_boot, deadline_raw;
     /* Nanoseconds of CLOCK_BOOTTIME at which the child is killed if it has not executed. */
@@ -421,24 +422,44 @@ int holdfast_held_wait(const struct holdfast_held *held, struct holdfast_exit *e
  */
 pid_t holdfast_held_heir(const struct holdfast_held *held);
 
-/* ---- what ends attachments when this process ends: sentinel.c ----------------------------- */
+/* ---- killing jobs and lock holders when this process dies: sentinel.c --------------------- */
+
+/* A lock holder that the sentinel kills. */
+struct holdfast_holder {
+    uint32_t number;    /* names it for holdfast_sentinel_forget */
+    pid_t root;         /* its process ID if its descendants are killed too, otherwise 0 */
+    pid_t group;        /* a process group that is killed too, or 0 */
+    int pidfd;
+};
 
 /*
- * Starts a child that, when this process ends in whatever way, kills what it was told of.
+ * Forks the sentinel. Call it only in a process with one thread.
  *
- * What this process did not start has no PR_SET_PDEATHSIG that names it. The child learns of the
- * end by the end of a socket, which an exec in place keeps open if it is inherited. Only where
- * there is one thread. Returns the socket, and fills `*number`; fails as socketpair(2), fork(2).
+ * In the parent, returns the socket to the sentinel and sets `*number` to its process ID. Fails as
+ * socketpair(2), pidfd_open(2) and fork(2) do.
+ *
+ * In the sentinel, returns 0 with `*number` set to 0, and only after the parent has died. By then
+ * the cgroup at the path `runs` (empty for none) has been killed. Each holder has been killed, or
+ * stopped if it has a `root`, so that the caller can still find its descendants.
  */
-int holdfast_sentinel_start(pid_t *number);
+int holdfast_sentinel_start(const char *runs, pid_t *number);
+/* In the sentinel: the registered holders. */
+const struct holdfast_holder *holdfast_sentinel_holders(int *count);
 /*
- * Tells it of the process behind a pidfd, or of a cgroup by its directory, under a number.
+ * Registers a holder with the sentinel.
  *
- * Waits up to `timeout` milliseconds for the sentinel to take in what it was told before; 0 never
- * waits. Fails with -EAGAIN or -ETOOMANYREFS when it did not, -EPIPE when it is gone.
+ * Waits up to `timeout` milliseconds for the sentinel to read earlier messages; 0 never waits.
+ * Fails with -EAGAIN or -ETOOMANYREFS when it did not, -EPIPE when it is gone.
  */
-int holdfast_sentinel_watch(int sentinel, uint32_t number, int fd, bool is_group, int timeout);
+int holdfast_sentinel_watch(int sentinel, struct holdfast_holder holder, int timeout);
 int holdfast_sentinel_forget(int sentinel, uint32_t number, int timeout);
+/* Creates a connected pair of sockets for holdfast_tie_arm. Fails as socketpair(2) does. */
+int holdfast_tie_create(int ends[2]);
+/* Makes the kernel send SIGKILL to a process group when the peer of this socket is closed. */
+int holdfast_tie_arm(int end, pid_t group);
+
+/* Closes every descriptor except the standard streams and these two. */
+void holdfast_close_others(int one, int other);
 
 /* Returns only if it failed, as execve(2) fails. The environment is passed on. */
 int holdfast_execute(const char *path, char *const *arguments);
@@ -478,6 +499,7 @@ struct holdfast_process {
      * child stopped it executes nothing, and will not.
      */
     bool waits_for_child;
+    bool is_dying;      /* killed or exiting: it never returns to user space */
     int32_t label;      /* free for the caller; left as it is */
 };
 
@@ -487,6 +509,8 @@ struct holdfast_process {
  * Returns their number; -E2BIG when there are more than `capacity`.
  */
 int holdfast_list_processes(int proc, struct holdfast_process *table, int capacity);
+/* The soft RLIMIT_LOCKS of a process, which any user can read; 0 if unlimited or unknown. */
+uint64_t holdfast_read_limit_mark(int proc, pid_t number);
 /* Fills `*process` for one; `*user` is its real user. -ESRCH for none, and for a thread. */
 int holdfast_read_process(pid_t number, struct holdfast_process *process, uid_t *user);
 /*

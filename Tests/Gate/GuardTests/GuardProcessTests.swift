@@ -561,10 +561,9 @@ struct GuardProcessTests: GuardSuite {
             try agent.send(.launch(order))
             _ = try agent.processID(of: order.name)
             #expect(comesTrue { Processes.matching(mark).count == 3 })
-            harness.signal(SIGKILL)
+            try harness.killWithSentinel()
             #expect(agent.isClosed())
             #expect(agent.connection.guardHasEnded(within: 5000))
-            _ = harness.waitForEnd()
             let next = try GuardHarness(directory: harness.directory, name: harness.name)
             defer { next.end() }
             let newAgent = try next.connect()
@@ -588,8 +587,7 @@ struct GuardProcessTests: GuardSuite {
             try agent.send(.launch(order))
             _ = try agent.output(of: order.name, until: "on")
             let place = try #require(agent.connection.runsPlace)
-            harness.signal(SIGKILL)
-            _ = harness.waitForEnd()
+            try harness.killWithSentinel()
             #expect(!Processes.matching(mark).isEmpty)
             let next = try GuardHarness(
                 ["--contain", "cgroup"], directory: harness.directory,
@@ -620,7 +618,7 @@ struct GuardProcessTests: GuardSuite {
             #expect(comesTrue { Processes.matching(mark).count == 3 })
             #expect(!agent.connection.emptyLeftOvers(within: .seconds(5)))
             #expect(Processes.matching(mark).count == 3)
-            harness.signal(SIGKILL)
+            try harness.killWithSentinel()
             #expect(agent.connection.guardHasEnded(within: 5000))
             #expect(agent.connection.emptyLeftOvers(within: .seconds(20)))
             #expect(Processes.matching(mark).isEmpty)

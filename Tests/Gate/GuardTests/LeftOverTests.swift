@@ -32,8 +32,7 @@ struct LeftOverTests {
             try agent.renew(sequence: 2, hard: .milliseconds(100))
             try agent.wait { report in report == .fenced(epoch: 1) }
         }
-        first.signal(SIGKILL)
-        _ = first.waitForEnd()
+        try first.killWithSentinel()
         let next = try GuardHarness(directory: first.directory, name: first.name)
         defer { next.end() }
         let successor = try next.connect()
@@ -128,8 +127,7 @@ struct LeftOverTests {
         try agent.send(.launch(order))
         _ = try agent.processID(of: order.name)
         let place = try #require(agent.connection.runsPlace)
-        first.signal(SIGKILL)
-        _ = first.waitForEnd()
+        try first.killWithSentinel()
         // Once it is empty, the guard of any other test may remove it.
         #expect(FileManager.default.fileExists(atPath: place))
         #expect(agent.connection.emptyLeftOvers(within: .seconds(20)))

@@ -92,8 +92,7 @@ struct RunawayTests: GuardSuite {
             try agent.send(.launch(order))
             _ = try agent.output(of: order.name, until: "out")
             #expect(comesTrue { Processes.matching("sleep\0\(mark)").count == 1 })
-            harness.signal(SIGKILL)
-            _ = harness.waitForEnd()
+            try harness.killWithSentinel()
             // As systemd does, or any guard that starts beside it.
             if areGroupsGone { GuardHarness.removeGroup(harness.name) }
             #expect(Processes.matching("sleep\0\(mark)").count == 1)

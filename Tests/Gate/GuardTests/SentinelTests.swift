@@ -9,17 +9,8 @@ import Testing
 /// Who stands behind those that hold a lock, when there are many.
 @Suite("Sentinel", .serialized)
 struct SentinelTests {
-    /// Waits for it to have its name, which it takes when it first gets the processor.
-    private static func sentinel(of guardian: GuardHarness) -> Int32? {
-        for _ in 0..<2000 {
-            let found = Processes.named("hf-sentinel").first { number in
-                Processes.parent(of: number) == guardian.processID
-            }
-            if let found { return found }
-            usleep(1000)
-        }
-        return nil
-    }
+    private static let nothing = GuardedProcesses(
+        runsPath: nil, mark: RunMark(name: "hf-test-nothing", incarnation: nil))
 
     private static func hold(_ count: Int, by processID: Int32, _ agent: Agent) throws {
         let started = try #require(ProcessFacts.of(processID)).started
@@ -41,7 +32,7 @@ struct SentinelTests {
         }
     }
 
-    @Test("G4: the sentinel of hundreds is replaced without ending one, and the next knows of all")
+    @Test("G10: the sentinel of hundreds is replaced without ending one, and the next knows of all")
     func many() throws {
         let guardian = try GuardHarness()
         defer { guardian.end() }
@@ -53,7 +44,7 @@ struct SentinelTests {
         try holder.run()
         defer { if holder.isRunning { holder.terminate() } }
         try Self.hold(600, by: holder.processIdentifier, agent)
-        let first = try #require(Self.sentinel(of: guardian))
+        let first = try guardian.sentinel()
         kill(first, SIGKILL)
         try guardian.wait(forLog: "another takes its place")
         // Answered once the next one has been told of all.
@@ -63,14 +54,14 @@ struct SentinelTests {
         usleep(300_000)
         #expect(Processes.exists(holder.processIdentifier))
         #expect(agent.count { if case .attachment(.left) = $0 { true } else { false } } == 0)
-        #expect(!guardian.log.contains("nothing stands behind"), "\(guardian.log)")
-        let next = try #require(Self.sentinel(of: guardian))
+        #expect(!guardian.log.contains("cannot start the sentinel"), "\(guardian.log)")
+        let next = try guardian.sentinel()
         #expect(next != first)
         guardian.signal(SIGKILL)
         #expect(Processes.isGone(holder.processIdentifier))
     }
 
-    @Test("G4: as a subreaper the guard kills nobody's processes, but not its own sentinel")
+    @Test("G10: as a subreaper the guard kills nobody's processes, but not its own sentinel")
     func subreaper() throws {
         let guardian = try GuardHarness(["--contain", "subreaper"])
         defer { guardian.end() }
@@ -83,24 +74,24 @@ struct SentinelTests {
         try holder.run()
         defer { if holder.isRunning { holder.terminate() } }
         try Self.hold(1, by: holder.processIdentifier, agent)
-        let sentinel = try #require(Self.sentinel(of: guardian))
+        let sentinel = try guardian.sentinel()
         try Self.stopRun("a", agent)
-        #expect(Self.sentinel(of: guardian) == sentinel)
+        #expect(try guardian.sentinel() == sentinel)
         #expect(Processes.exists(sentinel))
         try guardian.replace()
         let next = try guardian.connect()
         _ = try next.hello()
         try Self.stopRun("b", next)
-        #expect(Self.sentinel(of: guardian) == sentinel)
+        #expect(try guardian.sentinel() == sentinel)
         #expect(!guardian.log.contains("another takes its place"), "\(guardian.log)")
     }
 
     @Test("G3: a sentinel that does not read is waited for as long as there is time, and no longer")
     func timeout() throws {
-        let sentinel = try Sentinel()
+        let sentinel = try Sentinel(killing: Self.nothing)
         defer { sentinel.end() }
         // Stopped earlier, it would hold on to copies of what other tests wait to see closed.
-        #expect(comesTrue { Processes.descriptors(of: sentinel.processID).count <= 4 })
+        #expect(comesTrue { Processes.descriptors(of: sentinel.processID).count <= 5 })
         kill(sentinel.processID, SIGSTOP)
         let file = OwnedDescriptor(open("/dev/null", O_RDONLY | O_CLOEXEC))
         let number = try #require(file.number)
@@ -108,7 +99,7 @@ struct SentinelTests {
             for _ in 0..<100_000 {
                 let start = Clocks.read()
                 do {
-                    try sentinel.watch(number, 1, isGroup: false, timeout: timeout)
+                    try sentinel.watch(number, 1, timeout: timeout)
                 } catch {
                     return Clocks.read().holderElapsed(since: start)
                 }
@@ -121,24 +112,24 @@ struct SentinelTests {
         }
         #expect(try fill(.milliseconds(200)) >= .milliseconds(200))
         kill(sentinel.processID, SIGCONT)
-        try sentinel.watch(number, 1, isGroup: false, timeout: .seconds(10))
+        try sentinel.watch(number, 1, timeout: .seconds(10))
         try sentinel.forget(1, timeout: .seconds(10))
     }
 
-    @Test("G4: a sentinel that cannot take what it is to watch ends, so that the guard notices")
+    @Test("G10: a sentinel that cannot take what it is to watch ends, so that the guard notices")
     func fullOfDescriptors() throws {
-        let sentinel = try Sentinel()
+        let sentinel = try Sentinel(killing: Self.nothing)
         defer { sentinel.end() }
         let file = OwnedDescriptor(open("/dev/null", O_RDONLY | O_CLOEXEC))
         let number = try #require(file.number)
-        try sentinel.watch(number, 1, isGroup: false, timeout: .seconds(10))
-        #expect(comesTrue { Processes.descriptors(of: sentinel.processID).count == 5 })
+        try sentinel.watch(number, 1, timeout: .seconds(10))
+        #expect(comesTrue { Processes.descriptors(of: sentinel.processID).count == 6 })
         let limiter = try Process.run(
             URL(fileURLWithPath: "/usr/bin/prlimit"),
             arguments: ["--pid", "\(sentinel.processID)", "--nofile=0:0"])
         limiter.waitUntilExit()
         try #require(limiter.terminationStatus == 0)
-        try sentinel.watch(number, 1, isGroup: false, timeout: .seconds(10))
+        try sentinel.watch(number, 1, timeout: .seconds(10))
         #expect(Processes.isGone(sentinel.processID))
     }
 

@@ -406,14 +406,7 @@ extension EndToEndTests {
                 try Instant.wait(5, every: 0.001, until: "the holder to be gone") {
                     !ProcessTable.isAlive(number)
                 }
-                let status = try holder.end()
-                withKnownIssue(
-                    "an unprivileged agent cannot kill a dead guard's processes, and reports no loss"
-                ) {
-                    #expect(status == 74)
-                } when: {
-                    users == .packaged
-                }
+                #expect(try holder.end() == 74)
                 try host.startGuard()
                 #expect(try next.end() == 0)
                 #expect(next.output.hasSuffix("next\n") && !next.output.contains("both"))

@@ -1,0 +1,58 @@
+import Glibc
+import HoldfastAPI
+import TestSupport
+import Testing
+
+@testable import ClusterHarness
+
+extension EndToEndTests {
+    @Suite("A guard dies and is not restarted", .timeLimit(.minutes(3)))
+    struct GuardDeathTests {
+        enum Victims: CaseIterable {
+            case guardAlone, withSentinel, withAgent
+        }
+
+        @Test(
+            "G10, S10: the whole job dies before another host starts it",
+            arguments: Victims.allCases)
+        func failover(_ victims: Victims) throws {
+            try Cluster.runFormed { cluster in
+                // The child leaves the process group and clears its environment.
+                try cluster.apply("  web: {shell: 'env -i setsid sleep 100; echo done'}\n")
+                let first = try cluster.waitUntilRunning("web")
+                let host = try #require(cluster.hosts.first { $0.name == first.host })
+                let other = try #require(cluster.hosts.first { $0.name != first.host })
+                let token = try #require(first.token)
+                let guardID = try #require(host.guardProcess?.processID)
+                let child = try Self.child(of: try #require(first.pid), named: "sleep", cluster)
+                let sentinel = try Self.child(of: guardID, named: "hf-sentinel", cluster)
+                if victims == .withAgent { host.killAgent() }
+                if victims == .withSentinel {
+                    // A stopped guard cannot replace its sentinel.
+                    host.guardProcess?.signal(SIGSTOP)
+                    kill(sentinel, SIGKILL)
+                }
+                let (timeLimit, start) = (TimeLimit(), Instant.now())
+                host.killGuard()
+                let next = try cluster.waitUntilRunning("web", above: token, at: other)
+                let elapsed = Instant.now() - start
+                #expect(!ProcessTable.isAlive(child) && next.host != first.host)
+                guard victims != .withAgent else { return }
+                // Without proof, the others would wait for most of the lease.
+                #expect(elapsed < cluster.term * 0.7)
+                timeLimit.expect(elapsed, below: 0.5, "the failover")
+            }
+        }
+
+        private static func child(
+            of parent: Int32, named name: String, _ cluster: Cluster
+        ) throws -> Int32 {
+            var found: Int32?
+            try Instant.wait(10, until: "\(name) to start") {
+                found = Int32(try cluster.type("pgrep -x -P \(parent) \(name); true").dropLast())
+                return found != nil
+            }
+            return try #require(found)
+        }
+    }
+}

@@ -1,0 +1,36 @@
+import HoldfastCore
+import HoldfastRecords
+import HoldfastSimulation
+import Testing
+
+/// Guards that die and are not restarted, and jobs that are slow to die.
+@Suite struct GuardScenarioTests {
+    @Test(
+        "S10: the key of a dead guard moves within half a second, without a new guard",
+        arguments: [false, true])
+    func fastFailover(withSentinel: Bool) throws {
+        var scenario = Scenario()
+        let holder = try scenario.begin()
+        if withSentinel {
+            scenario.world.killGuardAndSentinel(holder)
+        } else {
+            scenario.world.killGuard(holder)
+        }
+        let moved = scenario.moves(from: holder, within: .milliseconds(500))
+        #expect(moved)
+        scenario.conclude()
+    }
+
+    @Test("S10: the key of a dead guard stays until its job is gone")
+    func slowJobOfDeadGuard() throws {
+        var settings = WorldSettings.calm()
+        (settings.plan.undying, settings.plan.undyingLength) = (1, .seconds(1))
+        var scenario = Scenario(settings)
+        let holder = try scenario.begin()
+        scenario.world.killGuard(holder)
+        let movedEarly = scenario.moves(from: holder, within: .milliseconds(990))
+        let moved = scenario.moves(from: holder, within: .milliseconds(500))
+        #expect(!movedEarly && moved)
+        scenario.conclude()
+    }
+}
