@@ -52,6 +52,8 @@ protocol ChildTree: AnyObject {
     func setFrozen(_ child: Child, _ isFrozen: Bool)
     /// The state of the tree; `nil` if it cannot be read.
     func state(_ child: Child) -> ControlGroup.State?
+    /// Whether no process of a killed tree can execute any more (G11).
+    func isHalted(_ child: Child) -> Bool
     /// How many processes of it live.
     func count(_ child: Child) -> Int
     /// Looks for processes outside of their places, so that `escape` can tell of all runs whose

@@ -345,6 +345,17 @@ final class ControlGroupTree: ChildTree {
 
     func state(_ child: Child) -> ControlGroup.State? { child.cgroup.group?.state }
 
+    func isHalted(_ child: Child) -> Bool {
+        // After a successful write to cgroup.kill, every process in the group has SIGKILL pending.
+        let isKilled =
+            self.state(child)?.contains(.populated) == false
+            || (try? child.cgroup.group?.kill()) != nil
+        guard isKilled else { return false }
+        guard child.attachment != nil else { return self.runaways.isHalted(child) }
+        // A lock holder is no descendant of the guard, and may have left its group.
+        return ProcessFacts.hasEnded(child.process) || ProcessFacts.isQuiet(child.processID)
+    }
+
     func count(_ child: Child) -> Int {
         (child.cgroup.group.map(Self.processes) ?? []).count + self.runaways.count(child)
     }

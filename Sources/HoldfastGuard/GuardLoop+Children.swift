@@ -355,6 +355,30 @@ extension GuardLoop {
         if !self.machine.needsKernelTimer { self.kernelTimer.disarm() }
     }
 
+    /// G11: reports killed runs that have not ended, but cannot execute any more.
+    func verifyKills() {
+        let slots = self.machine.slowToDie
+        guard !slots.isEmpty else { return }
+        self.tree.beginRound()
+        self.entered.beginRound()
+        for slot in slots {
+            guard let child = self.child(slot) else { continue }
+            if child.attachment == nil, self.tree.hasEscaped(child) {
+                self.children[slot]?.hasEscaped = true
+                self.beginPolling()
+            }
+            self.end(child)
+            let isHalted =
+                child.isEnteredAlone
+                ? self.entered.state(child)?.contains(.frozen) == true : self.tree.isHalted(child)
+            guard isHalted else { continue }
+            Notice.write(
+                "a killed job is slow to end; it cannot execute, and its key stays in use",
+                ["key": child.name.key, "pid": "\(child.processID)"])
+            self.perform(self.machine.receive(.halted(slot: slot), at: Clocks.read()))
+        }
+    }
+
     /// A tree whose state cannot be read does not count as empty.
     func isEmpty(_ child: Child) -> Bool {
         self.state(child)?.contains(.populated) == false

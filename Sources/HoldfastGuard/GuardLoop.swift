@@ -123,7 +123,9 @@ final class GuardLoop {
             self.enforce()
             self.poll()
             self.prove()
+            self.verifyKills()
             if self.areEscapesDue { self.endEscaped() }
+            if !self.machine.slowToDie.isEmpty { self.beginPolling() }
             self.retrySentinel()
             self.lookAtHeirs()
         }
@@ -198,7 +200,12 @@ final class GuardLoop {
     ///
     /// The acts themselves allocate nothing (G1, G3).
     func enforce() {
-        let now = Clocks.read()
+        var now = Clocks.read()
+        if self.machine.isFreezeOverdue(at: now) {
+            // G11: a run that has frozen must not be killed because its event is still unread.
+            self.readBack()
+            now = Clocks.read()
+        }
         let hasActed = self.machine.enforce(at: now) { act, slot in
             guard slot < self.children.count, let child = self.children[slot] else { return }
             switch act {
@@ -214,8 +221,9 @@ final class GuardLoop {
         }
         guard hasActed else { return }
         self.pollingPause = Self.leastPollingPause
-        self.readBack()
+        // This comes first, because it extends the kernel's timer.
         self.perform(self.machine.receive(.enforced, at: Clocks.read()))
+        self.readBack()
     }
 
     private func takeSignals() {

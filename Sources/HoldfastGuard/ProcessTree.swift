@@ -197,6 +197,8 @@ final class ProcessTree: ChildTree {
         return state
     }
 
+    func isHalted(_ child: Child) -> Bool { self.state(child)?.contains(.frozen) == true }
+
     func count(_ child: Child) -> Int {
         self.look()
         return (0..<self.table.count).count { index in

@@ -79,6 +79,9 @@ final class Runaways {
         return true
     }
 
+    /// Whether no process of a killed run can execute outside of its group.
+    func isHalted(_ child: Child) -> Bool { self.tree.isHalted(child) }
+
     func beginRound() { self.tree.beginRound() }
 
     func count(_ child: Child) -> Int {

@@ -24,6 +24,8 @@ package enum GuardEvent: Hashable, Sendable {
     /// A process of the run was seen outside of its tree, where a freeze or a kill of the tree does
     /// not reach it: the main process, or one that outlived it.
     case strayed(slot: Int)
+    /// No process of a killed run can execute any more, though some have not ended (G11).
+    case halted(slot: Int)
     /// `enforce` was called. The machine now looks whether everything is quiet, and whether it is
     /// time to end.
     case enforced

@@ -31,17 +31,48 @@ extension GuardMachine {
 
     /// Which deadline has passed just now.
     private mutating func passDeadlines(at now: Moment) -> PassedDeadline {
+        if case .fencing(let since, false)? = self.served?.lease, self.isFreezeOverdue(at: now) {
+            self.served?.lease = .fencing(since: since, isOverdue: true)
+            return .freeze
+        }
         guard case .valid(let deadlines, let isPastSoft)? = self.served?.lease else {
             return .none
         }
         // mutant g3HardDeadline: false
         if now.hasReached(deadlines.hard) {
-            self.served?.lease = .fencing
+            self.served?.lease = .fencing(since: now, isOverdue: false)
             return .hard
         }
         guard !isPastSoft, now.hasReached(deadlines.soft) else { return .none }
         self.served?.lease = .valid(deadlines, isPastSoft: true)
         return .soft(hard: deadlines.hard)
+    }
+
+    /// When runs that have not frozen are killed (G11); `nil` if that is not pending.
+    private var freezeDeadline: Moment? {
+        guard let served = self.served, case .fencing(let since, false) = served.lease else {
+            return nil
+        }
+        return since.advanced(by: served.session.wakeUpDelay)
+    }
+
+    /// Whether `enforce` would now kill the runs that were not reported as frozen (G11).
+    package func isFreezeOverdue(at now: Moment) -> Bool {
+        self.freezeDeadline.map(now.hasReached) ?? false
+    }
+
+    /// The slots of killed runs that keep the kernel's timer armed after the deadline (G11).
+    ///
+    /// The driver reports `halted` for each as soon as it has verified that.
+    package var slowToDie: [Int] {
+        switch self.served?.lease {
+        case .fencing(_, isOverdue: true)?, .fenced?:
+            guard self.isKernelTimerArmed else { return [] }
+            return self.runs.indices.filter { slot in
+                self.runs[slot]?.stop == .killed && self.runs[slot]?.isQuiet == false
+            }
+        case .fencing?, .valid?, .waiting?, nil: return []
+        }
     }
 
     /// How long the driver may wait before it calls `enforce`; `nil`: for ever.
@@ -57,6 +88,7 @@ extension GuardMachine {
         if case .valid(let deadlines, let isPastSoft)? = self.served?.lease {
             consider(isPastSoft ? deadlines.hard : deadlines.soft)
         }
+        consider(self.freezeDeadline)
         if case .awaitingAcknowledgement(let until) = self.ending { consider(until) }
         for slot in self.runs.indices {
             guard let due = self.runs[slot]?.dueAt else { continue }
@@ -89,6 +121,8 @@ enum PassedDeadline: Equatable, Sendable {
     /// With the hard one that follows it.
     case soft(hard: Moment)
     case hard
+    /// The time for freezing, which begins at the hard deadline.
+    case freeze
 }
 
 extension GuardRun {
@@ -102,6 +136,14 @@ extension GuardRun {
         case .soft(let hard):
             if self.stop == .notAsked, self.onDeadline == .stop {
                 return self.passSoft(hard: hard, at: now)
+            }
+        case .freeze:
+            // A freeze does not interrupt a system call, which could complete at any later time.
+            // mutant g11UnfrozenIsKilled: return nil
+            if case .freezing = self.pause {
+                self.blame(.fenced)
+                self.stop = .killed
+                return .kill
             }
         case .none: break
         }

@@ -33,7 +33,7 @@ extension GuardMachine {
         if isEmpty { return self.emptied(slot, at: now) }
         if run.awaitsLeftOvers, run.stop == .notAsked { return [] }
         switch (run.stop, run.pause) {
-        case (.killed, _): return []
+        case (.killed, _), (_, .halted): return []
         case (_, .freezing), (_, .frozen): return self.kill(slot, .itself)
         case (.grace, .none): return [.signal(slot: slot)]
         case (.notAsked, .none): return self.beginStop(slot, .itself, at: now)
@@ -64,10 +64,9 @@ extension GuardMachine {
     mutating func strayed(_ slot: Int, at now: Moment) -> [GuardEffect] {
         guard let run = self.run(in: slot), let since = run.pause.since else { return [] }
         self.runs[slot]?.pause = .freezing(since: since)
-        self.runs[slot]?.hasStrayed = true
         let isCovered = self.isKernelTimerArmed
         let kill = self.kill(slot, .fenced)
-        guard !isCovered else { return self.settleSearch(at: now) + kill }
+        guard !isCovered else { return kill }
         self.isKernelTimerArmed = true
         return [.armKernelTimer(self.searchLimit(at: now))] + kill
     }
@@ -79,6 +78,14 @@ extension GuardMachine {
             run.stop != .killed
         else { return [] }
         self.runs[slot]?.pause = .frozen(since: since)
+        return self.settleState(at: now)
+    }
+
+    /// G11: a halted run no longer needs the kernel's timer, but keeps its key until it is gone.
+    mutating func halted(_ slot: Int, at now: Moment) -> [GuardEffect] {
+        guard self.run(in: slot)?.stop == .killed else { return [] }
+        // mutant g11HaltedIsQuiet: return []
+        self.runs[slot]?.pause = .halted
         return self.settleState(at: now)
     }
 
@@ -126,23 +133,20 @@ extension GuardMachine {
     /// Disarms the kernel's timer once everything was read back as quiet (G4).
     private mutating func settleFence(at now: Moment) -> [GuardEffect] {
         guard let served = self.served else { return [] }
-        guard self.liveCount == 0 || !served.lease.isValid && self.isQuiet else {
-            return self.settleSearch(at: now)
-        }
+        guard self.liveCount == 0 || !served.lease.isValid && self.isQuiet else { return [] }
         let effects = self.disarmKernelTimer()
-        guard served.lease == .fencing else { return effects }
+        guard case .fencing = served.lease else { return effects }
         self.served?.lease = .fenced
         return effects + [.report(.fenced(epoch: served.session.epoch))]
     }
 
-    /// Moves the kernel's timer behind the search, once only strays are left to end (G4).
-    private func settleSearch(at now: Moment) -> [GuardEffect] {
-        // The lease first: under a good one this is asked at each end of one of thousands of runs.
-        guard self.isFenced,
-            self.runs.allSatisfy({ run in run.map { $0.isQuiet || $0.hasStrayed } ?? true }),
-            let limit = self.limitSincePause, !now.hasReached(limit)
-        else { return [] }
-        return [.armKernelTimer(limit)]
+    /// Gives the guard more time once it has asked the kernel to freeze or kill every run (G11).
+    ///
+    /// The guard's death would add nothing to those requests.
+    func extendKernelTimer() -> [GuardEffect] {
+        // mutant g11TimerIsExtended: return []
+        guard case .fencing(let since, _)? = self.served?.lease else { return [] }
+        return [.armKernelTimer(since.advanced(by: self.searchSpan))]
     }
 
     /// Until when the guard may search for processes that no pause reaches, and end them (G4).

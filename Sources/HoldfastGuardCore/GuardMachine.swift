@@ -47,8 +47,10 @@ package struct GuardMachine: Hashable, Sendable {
         case waiting
         /// `isPastSoft`: the acts of the soft deadline are done.
         case valid(GuardDeadlines, isPastSoft: Bool)
-        /// The hard deadline passed; not everything was read back as quiet.
-        case fencing
+        /// The hard deadline was enforced at `since`; not everything was read back as quiet.
+        ///
+        /// `isOverdue`: G has passed since, and the runs that had not frozen are killed (G11).
+        case fencing(since: Moment, isOverdue: Bool)
         case fenced
 
         var isValid: Bool {
@@ -137,7 +139,8 @@ package struct GuardMachine: Hashable, Sendable {
         case .frozen(let slot): self.frozen(slot, at: now)
         case .emptied(let slot): self.emptied(slot, at: now)
         case .strayed(let slot): self.strayed(slot, at: now)
-        case .enforced: self.settleState(at: now)
+        case .halted(let slot): self.halted(slot, at: now)
+        case .enforced: self.settleState(at: now) + self.extendKernelTimer()
         case .clockDisrupted: self.distrustClock(at: now)
         case .machineCopied: self.renounce(at: now)
         case .terminated: self.terminate(at: now)

@@ -16,10 +16,12 @@ struct GuardRun: Hashable, Sendable {
         /// Asked to freeze; not read back yet.
         case freezing(since: Moment)
         case frozen(since: Moment)
+        /// Killed and not gone, but unable to execute again (G11).
+        case halted
 
         var since: Moment? {
             switch self {
-            case .none: nil
+            case .none, .halted: nil
             case .freezing(let since), .frozen(let since): since
             }
         }
@@ -44,10 +46,6 @@ struct GuardRun: Hashable, Sendable {
     var launchedAt: Moment
     var stop = Stop.notAsked
     var pause = Pause.none
-    /// Whether a pause did not reach all of it, so that it is being killed.
-    ///
-    /// That is not saved: the next image of the program searches anew.
-    var hasStrayed = false
     /// How the main process of a launched run has ended; attachments have none.
     var mainEnd: MainEnd?
     /// The first thing that the guard did to end it.
@@ -87,11 +85,12 @@ struct GuardRun: Hashable, Sendable {
         return due
     }
 
-    /// Whether it was read back as frozen, or is an attachment that only waits (G3).
+    /// Whether it was read back as frozen or halted, or is an attachment that only waits (G3).
     var isQuiet: Bool {
-        guard !self.isWaitingAttachment else { return true }
-        guard case .frozen = self.pause else { return false }
-        return true
+        switch self.pause {
+        case .frozen, .halted: true
+        case .none, .freezing: self.isWaitingAttachment
+        }
     }
 
     var hasMainEnded: Bool { self.attachment?.hasEnded ?? (self.mainEnd != nil) }

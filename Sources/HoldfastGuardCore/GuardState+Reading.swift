@@ -26,7 +26,7 @@ extension FrameReader {
             lease = .valid(
                 GuardDeadlines(soft: try self.moment(), hard: try self.moment()),
                 isPastSoft: try self.flag())
-        case 3: lease = .fencing
+        case 3: lease = .fencing(since: try self.moment(), isOverdue: try self.flag())
         case 4: lease = .fenced
         default: throw .invalid(.state)
         }
@@ -54,6 +54,7 @@ extension FrameReader {
         run.processID = processID
         run.stop = try self.stop()
         run.pause = try self.pause()
+        guard run.pause != .halted || run.stop == .killed else { throw .invalid(.action) }
         let end = try self.flag() ? (try self.end(), try self.flag()) : nil
         run.mainEnd = end.map { end, ranOutOfMemory in
             GuardRun.MainEnd(
@@ -88,6 +89,7 @@ extension FrameReader {
         case 1: .none
         case 2: .freezing(since: try self.moment())
         case 3: .frozen(since: try self.moment())
+        case 4: .halted
         default: throw .invalid(.action)
         }
     }

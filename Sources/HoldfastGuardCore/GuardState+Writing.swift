@@ -27,7 +27,10 @@ extension FrameWriter {
             try self.moment(deadlines.soft)
             try self.moment(deadlines.hard)
             self.flag(isPastSoft)
-        case .fencing: self.integer(UInt8(3))
+        case .fencing(let since, let isOverdue):
+            self.integer(UInt8(3))
+            try self.moment(since)
+            self.flag(isOverdue)
         case .fenced: self.integer(UInt8(4))
         }
     }
@@ -87,6 +90,7 @@ extension FrameWriter {
         case .frozen(let since):
             self.integer(UInt8(3))
             try self.moment(since)
+        case .halted: self.integer(UInt8(4))
         }
     }
 

@@ -277,6 +277,12 @@ extension World {
         }
         if acted == true {
             self.step(host, .enforced)
+        } else if let slot = self.hosts[host].guardProcess?.slowToDie.first,
+            let name = self.hosts[host].slots[slot],
+            self.hosts[host].children[name]?.isDoomed != false
+        {
+            self.note(host, "guard", "finds that \(name) is slow to die")
+            self.step(host, .halted(slot: slot))
         } else {
             self.scheduleGuard(host, now)
         }

@@ -51,6 +51,8 @@ struct GuardAttachmentTests {
     @Test("G3: who holds is frozen at the deadline, or signalled before it, as was asked")
     func otherActions() {
         var frozen = Self.held(onDeadline: .freeze)
+        frozen.pass(.seconds(4))
+        frozen.becomeFrozen(0)
         frozen.pass(.seconds(60))
         #expect(frozen.children[0]?.isAskedToFreeze == true)
         #expect(frozen.children[0]?.isKilled == false)

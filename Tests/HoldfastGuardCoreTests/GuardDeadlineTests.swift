@@ -142,7 +142,7 @@ struct GuardDeadlineTests {
         #expect(simulated.kernelTimer == armed)
         simulated.pass(.milliseconds(4000))
         simulated.becomeFrozen(0)
-        #expect(simulated.kernelTimer == armed)
+        #expect(simulated.kernelTimer == simulated.now.advanced(by: .milliseconds(600)))
         simulated.die(1)
         #expect(simulated.kernelTimer == nil)
         #expect(simulated.take().last == .fenced(epoch: 7))
@@ -182,8 +182,7 @@ struct GuardDeadlineTests {
         simulated.sleepThrough(.milliseconds(10))
         simulated.receive(.strayed(slot: 0))
         simulated.becomeFrozen(1)
-        // One run is not known to be frozen.
-        #expect(simulated.kernelTimer == pause.advanced(by: .milliseconds(100)))
+        #expect(simulated.kernelTimer == limit)
         simulated.becomeFrozen(2)
         #expect(simulated.kernelTimer == limit)
         simulated.die(0)
@@ -197,6 +196,41 @@ struct GuardDeadlineTests {
         simulated.sleepThrough(.milliseconds(100))
         simulated.receive(.strayed(slot: 1))
         #expect(simulated.kernelTimer == later)
+    }
+
+    @Test("G11: a run that has not frozen after G is killed, and the others stay frozen")
+    func slowToFreeze() {
+        var simulated = SimulatedGuard.leased()
+        simulated.launch()
+        simulated.launch(Samples.order(RunName(key: "b", token: 1)))
+        simulated.pass(.milliseconds(4000))
+        simulated.becomeFrozen(1)
+        simulated.pass(.milliseconds(199))
+        #expect(simulated.children[0]?.isKilled == false && simulated.machine.slowToDie.isEmpty)
+        simulated.pass(.milliseconds(1))
+        #expect(simulated.children[0]?.isKilled == true && simulated.machine.slowToDie == [0])
+        #expect(simulated.children[1]?.isKilled == false)
+        #expect(simulated.kernelTimer == simulated.now.advanced(by: .milliseconds(400)))
+    }
+
+    @Test("G11: a halted run needs no kernel timer, and keeps its key until it is gone")
+    func slowToDie() throws {
+        var simulated = SimulatedGuard.leased()
+        simulated.launch(Samples.order(onDeadline: .kill))
+        // Only a killed run can be halted.
+        simulated.receive(.halted(slot: 0))
+        simulated.pass(.milliseconds(4000))
+        simulated.pass(.milliseconds(200))
+        _ = simulated.take()
+        #expect(simulated.kernelTimer != nil)
+        simulated.receive(.halted(slot: 0))
+        #expect(simulated.kernelTimer == nil)
+        #expect(try GuardMachine(decoding: simulated.machine.encoded()) == simulated.machine)
+        simulated.receive(.request(.revoke(Samples.name)))
+        simulated.receive(.request(.retire(epoch: 7)))
+        #expect(simulated.take() == [.fenced(epoch: 7)])
+        simulated.die(0)
+        #expect(simulated.take().suffix(2) == [.revoked(Samples.name), .retired(epoch: 7)])
     }
 
     @Test("G4: with the last run the kernel timer goes, with the next it comes back")

@@ -91,7 +91,7 @@ struct GuardStateTests {
         #expect(try GuardMachine(decoding: bytes).encoded() == bytes)
     }
 
-    @Test("a state of any other version is refused", arguments: [UInt8(4), 6])
+    @Test("a state of any other version is refused", arguments: [UInt8(5), 7])
     func otherVersion(_ version: UInt8) throws {
         let bytes = try SimulatedGuard.leased().machine.encoded()
         #expect(throws: GuardFrameError.unknownVersion(version)) {
@@ -108,7 +108,7 @@ struct GuardStateTests {
             [.agentConnected, .enforced] + Samples.requests.map(GuardEvent.request)
             + (0..<12).flatMap { slot -> [GuardEvent] in
                 [
-                    .frozen(slot: slot),
+                    .frozen(slot: slot), .halted(slot: slot),
                     .mainEnded(slot: slot, .exited(code: 1), ranOutOfMemory: false, isEmpty: true),
                 ]
             }

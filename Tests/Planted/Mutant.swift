@@ -406,6 +406,12 @@ package enum Mutant: UInt8, Hashable, Sendable, CaseIterable {
     case g10SentinelKills
     /// The agent does not kill the jobs of a dead guard.
     case g10AgentKills
+    /// The kernel's timer is not extended after every run was told to freeze or die.
+    case g11TimerIsExtended
+    /// A run that does not freeze is left alone.
+    case g11UnfrozenIsKilled
+    /// A killed run keeps the kernel's timer armed until it is gone.
+    case g11HaltedIsQuiet
 
     /// A key is taken from a holder whose session is open.
     case c1HolderIsClosed

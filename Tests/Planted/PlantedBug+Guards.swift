@@ -159,6 +159,20 @@ extension PlantedBug {
                 return !early.contains(.disarmKernelTimer) && late.contains(.disarmKernelTimer)
             },
         ]
+            + [
+                Mutant.g11TimerIsExtended,
+                .g11UnfrozenIsKilled,
+                .g11HaltedIsQuiet,
+            ].map { mutant in
+                Self.schedule(
+                    mutant, "a job takes all of K to freeze or die",
+                    prepare: { ($0.plan.undying, $0.plan.undyingLength) = (1, $0.lease.kill) },
+                    { stage in
+                        stage.world.isolate(stage.holder, for: .seconds(8))
+                        stage.world.run(for: .seconds(8))
+                        stage.require("the guard lives") { $0.figures.guardsKilledByTimer == 0 }
+                    })
+            }
     }
 
     // MARK: Launches

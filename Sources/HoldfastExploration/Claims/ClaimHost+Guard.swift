@@ -40,7 +40,11 @@ extension ClaimHost {
         var acts: [DeadlineAct] = []
         guard self.guardMachine.enforce(at: now, { act, _ in acts.append(act) }) else { return }
         for act in acts { self.carryOut(act) }
+        // The model counts K from the timer. A freeze or kill that was requested takes no longer
+        // because the guard extends the timer afterwards (G11).
+        let timer = self.kernelTimer
         self.carryOut(self.guardMachine.receive(.enforced, at: now))
+        if self.kernelTimer != nil { self.kernelTimer = timer }
     }
 
     private mutating func carryOut(_ act: DeadlineAct) {

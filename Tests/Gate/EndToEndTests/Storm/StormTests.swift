@@ -31,14 +31,7 @@ extension EndToEndTests {
                     ["/bin/sh", "-c", "while kill -0 $PPID; do :; done"], output: "/dev/null")
             }
             defer { for loop in loops { loop.kill() } }
-            try withKnownIssue(
-                "a job that is slow to freeze or die gets its guard killed (G4)",
-                isIntermittent: true
-            ) {
-                try Self.run(hostCount: hostCount, judgesTiming: false)
-            } matching: { issue in
-                (issue.error as? GuardDied)?.end == .signalled(SIGKILL)
-            }
+            try Self.run(hostCount: hostCount, judgesTiming: false)
         }
 
         private static func run(hostCount: Int, judgesTiming: Bool) throws {

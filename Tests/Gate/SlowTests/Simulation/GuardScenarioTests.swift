@@ -33,4 +33,20 @@ import Testing
         #expect(!movedEarly && moved)
         scenario.conclude()
     }
+
+    @Test(
+        "G11: a job that takes all of K to freeze or die does not cost the guard",
+        arguments: [false, true])
+    func slowJob(isKilled: Bool) throws {
+        var settings = WorldSettings.calm()
+        (settings.plan.undying, settings.plan.undyingLength) = (1, settings.lease.kill)
+        var scenario = Scenario(settings)
+        var spec = Scenario.spec
+        spec.onQuorumLoss = isKilled ? .kill : .freeze
+        let holder = try scenario.begin(spec)
+        scenario.world.isolate(holder, for: .seconds(10))
+        let moved = scenario.moves(from: holder, within: .seconds(8))
+        #expect(moved && scenario.world.figures.guardsKilledByTimer == 0)
+        scenario.conclude()
+    }
 }
