@@ -382,7 +382,7 @@ struct OwnSession: Sendable {
             return [.isOver]
         // Its answers would come from voters that are lost.
         case .opening, .releasing:
-            self.phase = .examining
+            self.phase = self.guardLink == nil ? .idle : .examining
             outbox.setTimer(.examine, after: self.retryDelay)
             return []
         case .idle, .examining, .adopting, .retiring, .ended: return []
@@ -463,10 +463,12 @@ struct OwnSession: Sendable {
         guard self.phase == .releasing(epoch, nonce) else { return [] }
         switch outcome {
         case .won, .refused(.session(.already), _), .refused(.session(.wrongEpoch), _):
+            self.orphan = nil
             return self.goOn(&outbox)
         case .refused, .unknown, .notProposed:
             // Without a quorum the session ends later, when the timers of the voters run out.
-            guard let link = self.guardLink, !link.isEnding else { return self.goOn(&outbox) }
+            let isRetried = self.guardLink.map { !$0.isEnding } ?? (self.orphan != nil)
+            guard isRetried else { return self.goOn(&outbox) }
             outbox.setTimer(.examine, after: self.retryDelay)
             return []
         }
@@ -515,7 +517,6 @@ struct OwnSession: Sendable {
     /// a new guard serves none.
     mutating func releaseOrphan() -> [Fact] {
         guard let orphan = self.orphan else { return [] }
-        self.orphan = nil
         return self.release(orphan.epoch, orphan.nonce)
     }
 }
