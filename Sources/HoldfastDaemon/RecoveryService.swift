@@ -70,7 +70,7 @@ package final class RecoveryService: RecoveryBackend {
         return LossDocument.Source(
             host: holder.host.text,
             kind: mark.isComplete ? .replica : mark.version > 0 ? .snapshot : .partial,
-            time: Timestamp.text(mark.time))
+            time: Timestamp.text(mark.time), isSelf: holder.host == self.port.host)
     }
 
     /// How long no job starts after a recovery.

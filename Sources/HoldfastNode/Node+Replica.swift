@@ -74,7 +74,10 @@ extension Node {
     }
 
     private mutating func accept(_ poll: ReplicaPoll, from host: HostName) {
-        guard self.onlyVoter == self.settings.host, self.diskMemory.mayVote else { return }
+        // Updates wait for the disk, and would pile up in memory while it is stalled.
+        guard self.onlyVoter == self.settings.host, self.diskMemory.mayVote,
+            !self.session.isDiskStalled
+        else { return }
         guard self.replicaFeed.accept(poll, from: host, at: self.now.moment, timeout: self.silence)
         else { return self.outbox.send(.replica(.dismiss), to: host) }
         let isIdle =
@@ -171,8 +174,9 @@ extension Node {
         if let scan = update.scan {
             let present = Set(scan.rows.map(\.register))
             let held = self.acceptor.registers(after: replica.poll.cursor, through: scan.last)
-            // mutant r10ScanDropsRows: do { _ = (held, present) }
-            dropped += held.filter { !present.contains($0) }
+            // mutant r10ScanDropsRows: [RegisterID]()
+            let absent = held.filter { !present.contains($0) }
+            dropped += absent
         }
         let rows = (update.rows + (update.scan?.rows ?? [])).filter {
             self.acceptor.acceptedBallot(of: $0.register) != $0.accepted.ballot
@@ -214,11 +218,12 @@ extension Node {
     /// Whether the rows are those that this host last voted with.
     var holdsVotes: Bool { self.acceptor.serving.version > 0 && self.acceptor.count > 0 }
 
+    /// Whether `dataMark` describes the rows that this host last voted with.
+    var hasMarkedVotes: Bool { self.dataMark?.version == self.acceptor.serving.version }
+
     /// Records how recent the rows are when this host stops voting with them.
     mutating func markFormerVotes() -> [DurableWrite] {
-        guard self.holdsVotes, self.dataMark?.version != self.acceptor.serving.version else {
-            return []
-        }
+        guard self.holdsVotes, !self.hasMarkedVotes else { return [] }
         self.dataMark = self.markOfVotes
         return [.dataMark(self.markOfVotes)]
     }

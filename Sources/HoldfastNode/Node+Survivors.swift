@@ -31,7 +31,7 @@ extension Node {
         report.isSource = configuration.isSource(self.ownSeat, serving: serving)
         report.hasForgotten = self.diskMemory.hasForgotten
         report.hasQuorum = self.quorum.isThere
-        if self.holdsVotes, self.dataMark?.version != serving {
+        if self.holdsVotes, !self.hasMarkedVotes {
             report.mark = self.markOfVotes
         } else if self.acceptor.count > 0 {
             report.mark = self.dataMark ?? DataMark(version: 0, floor: 0, time: self.wall)

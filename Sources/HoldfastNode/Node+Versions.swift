@@ -74,13 +74,13 @@ extension Node {
         guard let own = self.configuration, own.cluster == next.cluster,
             next.version > self.membership.newestVersion
         else { return }
+        let mark = self.isVoter(of: next.voters) ? [] : self.markFormerVotes()
         let number = self.acceptor.nextWrite()
         // Replies that wait for the disk must not leave any more.
         self.outbox.forgetReplies()
         // R5: their readers may speak under the next version already, and would not be heard.
         self.snapshots.endAll(onlyFresh: true, &self.outbox)
         self.membership.adopt(next, onceWritten: number)
-        let mark = self.isVoter(of: next.voters) ? [] : self.markFormerVotes()
         // mutant m4SealIsKept: self.write(mark, number: number)
         self.write(mark + [.configuration(next.bytes)], number: number)
     }
@@ -250,10 +250,11 @@ extension Node {
                 beside: self.acceptor)
         else { return }
         if self.handover.succession?.isSource == false { self.copy(copying) }
-        if self.acceptor.hasStaleRows, self.handover.succession?.isSource == false,
-            self.handover.succession?.hasFullCopy == true
+        if self.acceptor.hasStaleRows, let succession = self.handover.succession,
+            !succession.isSource, succession.hasFullCopy
         {
-            self.dropStaleRows(DataMark(version: serving, floor: page.ceiling, time: self.wall))
+            self.dropStaleRows(
+                DataMark(version: succession.version, floor: page.ceiling, time: self.wall))
         }
         self.considerGoingOn()
         guard page.last != nil || copying == .beginsAnew([]) else { return }

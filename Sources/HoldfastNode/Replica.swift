@@ -28,6 +28,7 @@ struct Replica: Sendable {
     /// Advances past an update, and prepares the next poll with the number `attempt`.
     mutating func advance(past update: ReplicaUpdate, attempt: UInt64) {
         // The voter may have had no vote in a skipped version, and its journal lacks deletions then.
+        // mutant r10GapIsNoticed: self.version == 0
         if update.hasGap || update.mark.version > self.version + 1 {
             self.poll.isComplete = false
             (self.hasGap, self.needsScan) = (true, true)

@@ -17,6 +17,7 @@ package struct Violation: Error, Hashable, Sendable, CustomStringConvertible {
         case noOldRun = "I14"
         case nothingRepeats = "I15"
         case backupIsOneInstant = "I16"
+        case replicaIsComplete = "I20"
         /// A job that has ended runs again only if it says so.
         case restsWhenOver = "C3"
         /// Every tick has one fate, and runs only as often as the job allows.

@@ -49,6 +49,7 @@ extension World {
     mutating func persisted(_ batch: SimulatedDisk.Batch, _ host: Int) {
         // A copied machine finishes the writes that were under way, but its disk is no voter's.
         guard !self.hosts[host].isClone else { return }
+        self.checkReplica(batch.writes, of: host)
         guard let vote = self.checker.vote(of: host, with: batch.writes) else { return }
         self.noteRecovery()
         let writes =

@@ -32,6 +32,7 @@ extension World {
             sessionsTakenIn: self.hosts[from].sessionsTakenIn)
         self.checker.said(envelope.message, by: from, to: to, speaker)
         self.checkSilence(envelope.message, of: from)
+        self.notePoll(envelope)
         if case .nack(_, .some) = envelope.message { self.figures.conflicts += 1 }
         switch self.intercept?(envelope, from, to) ?? .pass {
         case .drop:

@@ -67,6 +67,11 @@ extension World {
         switch self.recovery.phase {
         case .normal:
             self.rejoinHosts()
+            if let voter = self.tendOnlyVoter() {
+                self.recovery.lostCluster = self.chosenConfiguration?.cluster
+                self.lose([voter])
+                return self.enter(.recovering(needsAbove: false))
+            }
             guard !self.isQuiet, !self.recovery.backups.isEmpty,
                 self.now - self.recovery.since > Self.restBetweenLosses,
                 self.happens(self.plan.majorityLosses)

@@ -56,6 +56,7 @@ package struct World: Sendable {
     var resource: SimulatedResource
     var steward = Steward()
     var recovery = RecoveryOperator()
+    var replicas = ReplicaWatch()
     var hasJudgedHistories = false
     var specCount = 0
     /// How many reads were asked for at the very end; a host may still join then.

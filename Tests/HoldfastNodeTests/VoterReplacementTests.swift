@@ -118,6 +118,16 @@ struct VoterReplacementTests {
         }
     }
 
+    @Test("a spare whose disk hangs is passed over")
+    func unhealthySpare() throws {
+        var cluster = try self.cluster("abcde")
+        cluster.hangingDisks = [self.d]
+        cluster.crashMachine(self.c)
+        // The change to the first spare is given up after a minute.
+        cluster.run(for: .seconds(80))
+        #expect(cluster.voterNames(at: self.a) == "abe")
+    }
+
     @Test("only a request spreads the votes over zones again")
     func zones() {
         let hosts = zip([self.a, self.b, self.c, self.d], ["x", "x", "y", "z"]).map { host, zone in

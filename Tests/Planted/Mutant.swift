@@ -227,6 +227,8 @@ package enum Mutant: UInt8, Hashable, Sendable, CaseIterable {
     case r5OnlyWhoVotes
     /// A replica keeps rows that the voter no longer has.
     case r10ScanDropsRows
+    /// A replica does not scan again after it has missed changes.
+    case r10GapIsNoticed
     /// A host clears its rows before it has copied those of the voters.
     case r10OldRowsStay
     /// A recovery takes old rows of registers that were deleted and collected since.

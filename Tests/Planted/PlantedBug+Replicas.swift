@@ -28,6 +28,7 @@ extension PlantedBug {
                 host.hear(.replica(.update(update)), from: 1)
                 return !host.holdsValue
             },
+            Self.weather(.members, .r10GapIsNoticed, breaks: [.replicaIsComplete], within: 60),
             Self.core(.r10OldRowsStay, "a copy begins without clearing the disk", .linearizable) {
                 var host = Self.formerVoter()
                 host.hear(.copyAhead(attempt: 1), from: 1)

@@ -69,8 +69,16 @@ package struct LossDocument: Codable, Hashable, Sendable {
         package var host: String
         package var kind: Kind
         package var time: String
+        /// Whether the data is on the host that answers; otherwise the list of holds may be old.
+        package var isSelf: Bool
 
-        package init(host: String, kind: Kind, time: String) {
+        enum CodingKeys: String, CodingKey {
+            case host, kind, time
+            case isSelf = "is_self"
+        }
+
+        package init(host: String, kind: Kind, time: String, isSelf: Bool) {
+            self.isSelf = isSelf
             self.host = host
             self.kind = kind
             self.time = time

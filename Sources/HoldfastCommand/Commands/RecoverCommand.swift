@@ -100,7 +100,13 @@ struct RecoverCommand: ParsableCommand {
             "Every run and lock ends", "Jobs start anew in \(wait)",
             "New fencing tokens are derived from this host's clock, which shows \(loss.clock)",
         ]
-        let source = loss.source.map { [[Self.text($0)]] } ?? []
+        var source = loss.source.map { [[Self.text($0)]] } ?? []
+        if let other = loss.source, !other.isSelf {
+            source.append([
+                "Only this host's data was checked for work to hold",
+                "The recovery also holds such work in the data of \(other.host)",
+            ])
+        }
         let lines = ([sentences] + source + [rest]).map {
             Printable.text($0.joined(separator: ". ")) + "."
         }
