@@ -112,7 +112,11 @@ extension Node {
             update.hasGap = true
         }
         update.mark.isComplete = update.position == self.journal.end
-        if poll.isScanning { update.scan = self.page(of: self.acceptor, after: poll.cursor) }
+        // Two rows of the largest size would not fit into one frame.
+        let hasRoom = update.rows.first?.accepted.value.count ?? 0 <= Self.updateBytes
+        if poll.isScanning, hasRoom {
+            update.scan = self.page(of: self.acceptor, after: poll.cursor)
+        }
         // P4: a row that the only voter has on disk is chosen.
         let newest = self.acceptor.newestWrite
         self.reply(
