@@ -153,7 +153,7 @@ let package = Package(
                 "HoldfastRecords", "HoldfastGuardCore", "HoldfastNode", "HoldfastLinux",
                 "HoldfastSpec", "HoldfastStorage", "HoldfastTransport", "HoldfastAPI",
                 "HoldfastServer", "HoldfastSequences", "HoldfastJSON", "HoldfastTrust",
-                "CHoldfastLinux", logging, nioCore, nioPosix,
+                "CHoldfastLinux", argumentParser, logging, nioCore, nioPosix,
             ]),
 
         // What programs of others are built with.
@@ -175,7 +175,7 @@ let package = Package(
 
         // Executables, thin.
         program("holdfast", ["HoldfastCommand"]),
-        program("holdfastd", ["HoldfastCore", "HoldfastDaemon", argumentParser]),
+        program("holdfastd", ["HoldfastDaemon"]),
         // The guard is linked statically, so it has nothing to load when memory is short.
         program(
             "holdfast-guard", ["HoldfastGuard", "HoldfastLinux"],

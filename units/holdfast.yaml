@@ -1,7 +1,7 @@
 # The Holdfast host of this machine; 'man holdfast.yaml' tells what can stand here.
 # After a change: systemctl restart holdfast-agent (no job notices).
 
-# Its name in the cluster; without it, that of the machine.
+# Its name in the cluster; without it, the hostname at the time of 'holdfast init' or 'join'.
 #name: h1
 
 # For 'hosts: {require: …}' in jobs, and to spread votes over zones.

@@ -23,6 +23,7 @@ package final class Agent: Sendable {
     private let configuration: HostConfiguration
     /// `nil` if this host does not listen for other hosts.
     private let addresses: AddressPlan?
+    private let advice: StartupAdvice
     private let logger: Logger
     /// The loop that renews the lease; nothing that waits for users runs there.
     private let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
@@ -37,7 +38,9 @@ package final class Agent: Sendable {
     /// What lives on the loop, once `start` has made it.
     private let box: NIOLoopBoundBox<HostParts?>
 
-    package init(configuration: HostConfiguration, logger: Logger) {
+    /// Makes the agent for the configuration that was read from `file`.
+    package init(configuration: HostConfiguration, file: String, logger: Logger) {
+        self.advice = StartupAdvice(file: file, configuration: configuration)
         self.configuration = configuration
         self.addresses = AddressPlan(configuration)
         self.logger = logger
@@ -50,14 +53,39 @@ package final class Agent: Sendable {
     ///
     /// - Throws: What could not be opened, for the operator.
     package func start() throws {
+        do {
+            try self.open()
+        } catch let failure as StoreFailure {
+            throw self.advice.explain(failure)
+        }
+    }
+
+    /// Opens the store; a directory that is in no cluster is emptied if it has another name.
+    private func openStore(_ keys: OwnKeys) throws(StoreFailure) -> AcceptorStore {
+        let directory = self.configuration.dataDirectory
+        func open() throws(StoreFailure) -> AcceptorStore {
+            try DepartedDirectory.clear(directory)
+            return try AcceptorStore(
+                directory: directory, host: self.configuration.name,
+                freshIdentity: try keys.present().identity)
+        }
+        do {
+            return try open()
+        } catch {
+            guard case .otherHost = error, StoreSummary(directory: directory)?.isUnused == true
+            else { throw error }
+            // The new name gets a new key, because this machine may be one of many clones.
+            try DepartedDirectory.abandon(directory)
+            return try open()
+        }
+    }
+
+    private func open() throws {
         // The clock is read before the agent draws numbers that a copy must not share (P2, M4).
         let machine = VMClock()
         self.threads.start()
-        try DepartedDirectory.clear(self.configuration.dataDirectory)
         let keys = OwnKeys(directory: self.configuration.dataDirectory)
-        let store = try AcceptorStore(
-            directory: self.configuration.dataDirectory, host: self.configuration.name,
-            freshIdentity: try keys.present().identity)
+        let store = try self.openStore(keys)
         let durable = try store.load()
         let key = try keys.present()
         if durable.configuration == nil, durable.acceptor != key.identity {
@@ -65,6 +93,7 @@ package final class Agent: Sendable {
             try DepartedDirectory.abandon(self.configuration.dataDirectory)
             AgentProcess.beginAnew()
         }
+        StoredName.recordMachine(in: self.configuration.dataDirectory)
         let security = try PeerSecurity(key)
         var hostFacts = HostFacts(
             self.configuration, acceptor: durable.acceptor, security: security)
@@ -255,7 +284,9 @@ package final class Agent: Sendable {
             // The others have learned of a new key that this host did not come to use.
             apiGroup.next().execute { next.takeUpNextKey(if: key) }
         }
-        driver.onHalt = { self.end($0) }
+        driver.onHalt = { failure in
+            self.end(self.advice.explain(failure, members: box.value?.driver.node.members ?? []))
+        }
         let link = GuardChannel(path: configuration.guardSocket, logger: self.logger) { report in
             loop.execute {
                 guard let driver = box.value?.driver else { return }
@@ -280,7 +311,7 @@ package final class Agent: Sendable {
         return MachineImage(boot: boot, generation: generation)
     }
 
-    private static func settings(
+    static func settings(
         _ configuration: HostConfiguration, incarnation: UInt64
     ) -> NodeSettings {
         var settings = NodeSettings(
@@ -300,12 +331,9 @@ package final class Agent: Sendable {
         CrashHistory.recordFailure(
             "\(failure.what): \(failure.why)", socket: self.configuration.socket,
             at: WallClock.read())
-        self.logger.critical(
-            "this agent ends: its jobs stay under the guard until their deadline",
-            metadata: [
-                "what": "\(failure.what)", "why": "\(failure.why)", "next": "\(failure.next)",
-            ])
-        exit(failure.exitStatus.rawValue)
+        self.logger.critical("this agent ends: its jobs stay under the guard until their deadline")
+        // The advice is not a log field, whose quoting would spoil the commands in it.
+        exit(AgentProcess.report(failure))
     }
 }
 

@@ -30,8 +30,9 @@ package enum AgentProcess {
         let logger = Logger(label: "holdfastd")
         do {
             let configuration = try HostConfiguration.read(
-                bytes: try ConfigurationFile.read(path), file: path, machine: OwnAddress.machine)
-            let agent = Agent(configuration: configuration, logger: logger)
+                bytes: try ConfigurationFile.read(path), file: path, machine: OwnAddress.machine,
+                storedName: StoredName.find)
+            let agent = Agent(configuration: configuration, file: path, logger: logger)
             try agent.start()
             var number: Int32 = 0
             sigwait(&signals, &number)
@@ -41,6 +42,19 @@ package enum AgentProcess {
             Readiness.notify("STOPPING=1")
             agent.finishRelease(within: Self.releaseTime)
             unlink(configuration.socket)
+            return ExitStatusCode.success.rawValue
+        } catch {
+            return Self.report(error)
+        }
+    }
+
+    /// Changes the data directory instead of running the agent.
+    ///
+    /// - Returns: The exit status.
+    package static func run(_ command: DataDirectoryCommand, configuration path: String) -> Int32 {
+        signal(SIGPIPE, SIG_IGN)
+        do {
+            print(try command.run(configuration: path))
             return ExitStatusCode.success.rawValue
         } catch {
             return Self.report(error)
@@ -75,7 +89,8 @@ package enum AgentProcess {
         return ProcessNotReplaced(errorNumber: errno)
     }
 
-    private static func report(_ error: any Error) -> Int32 {
+    /// Prints an error for the operator, and returns the exit status.
+    static func report(_ error: any Error) -> Int32 {
         let (text, status): (String, ExitStatusCode) =
             switch error {
             case let failure as InvalidFile: (failure.description, failure.exitStatus)

@@ -251,6 +251,12 @@ package final class HostDriver {
         if case .loss = detail, let alive = self.peerEvents?.refusing.first {
             vitals.objection = .isAlive(alive)
         }
+        // R1: a host that accepts connections is alive, even if it cannot reach this one.
+        if case .loss(let lost) = detail,
+            let alive = lost.first(where: { self.network?.isOneWay(to: $0) == true })
+        {
+            vitals.objection = .isAlive(alive)
+        }
         for (host, why) in self.peerEvents?.complaints ?? [:] {
             guard let index = vitals.status.peers.firstIndex(where: { $0.host == host }) else {
                 continue

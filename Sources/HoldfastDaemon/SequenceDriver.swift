@@ -104,7 +104,10 @@ package final class SequenceDriver {
             "this host has no sequences of numbers",
             metadata: [
                 "file": "\(self.path)", "why": "\(why)",
-                "next": "move the file away, or check the disk, and restart holdfastd",
+                "next": """
+                check the disk and restart holdfastd; if the file is damaged, move it away \
+                together with \(self.path)-wal, after which numbers may be given out again
+                """,
             ])
         self.trouble = .broken(why: why)
         self.host = nil

@@ -44,7 +44,7 @@ extension Member {
     }
 
     /// - Throws: `MalformedBytes.unknown` also for a format of a later release.
-    static func list(bytes: [UInt8]) throws(MalformedBytes) -> [Member] {
+    package static func list(bytes: [UInt8]) throws(MalformedBytes) -> [Member] {
         var input = ByteReader(bytes)
         guard try input.byte() == Self.format else { throw .unknown }
         let members = try input.list(limit: Limits.listedHostCount) { (r) throws(MalformedBytes) in

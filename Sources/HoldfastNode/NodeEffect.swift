@@ -164,19 +164,14 @@ package enum NodeFailure: OperatorFacing, Hashable {
         switch self {
         case .twoValuesAtOneBallot, .twoConfigurations:
             "keep the data directories of all hosts as they are and report this as a defect"
-        case .copiedMachine:
-            "give this machine another name and an empty data directory, and start holdfast-guard "
-                + "and holdfastd anew; the directory that was copied never votes again"
+        case .copiedMachine, .lostWrites:
+            "keep the data directory, and see DATA DIRECTORY in holdfastd(8)"
         case .foreignGuard:
             "give each host a guard of its own; after a replaced directory, stop holdfast-guard, "
                 + "which stops its jobs, then start it and the agent again"
         case .unreadableConfiguration: "start the version that wrote it, or a newer one"
         case .changedConfiguration:
             "put the old value back: membership and lease cannot be changed by a file"
-        case .lostWrites(let lost):
-            "copy the directory away; then go on with what is left: rm '\(lost.witness)', and "
-                + "start again; keys may be missing or old, and fencing tokens may be given out "
-                + "a second time"
         }
     }
 

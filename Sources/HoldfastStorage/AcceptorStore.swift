@@ -33,6 +33,8 @@ package final class AcceptorStore {
     /// The operation on disk; it rises with every commit, in the same transaction (D4).
     package private(set) var operation: UInt64
     private var failure: StoreFailure?
+    /// Whether the next commit makes this copy of the directory the original (M4).
+    private var isAdopting: Bool
     /// Whether so much was dropped that the file may be too large.
     private var isTooLarge = false
 
@@ -45,7 +47,7 @@ package final class AcceptorStore {
     private static let returnedPages = 64
 
     /// The smallest page of SQLite.
-    private static let leastStoreBytes = 512
+    static let leastStoreBytes = 512
 
     /// Opens the store in `directory`, or formats it if there is no directory, if it is empty, or
     /// if formatting was interrupted.
@@ -53,12 +55,14 @@ package final class AcceptorStore {
     /// - Parameters:
     ///   - path: The directory; its parent must exist.
     ///   - host: The host's name; must be the one for which the directory was formatted.
+    ///   - adopting: Accepts a copy, or a store that has lost its latest writes. The first commit
+    ///     then clears every sign of that, and must therefore begin a recovery (R9).
     ///   - freshIdentity: 128 bits that no other directory has; asked for only if this one has no
     ///     identity yet.
     /// - Throws: Why the directory cannot be used; nothing in it was changed, unless it was being
     ///   formatted.
     package init(
-        directory path: String, host: HostName,
+        directory path: String, host: HostName, adopting: Bool = false,
         freshIdentity: @autoclosure () throws(StoreFailure) -> AcceptorID
     ) throws(StoreFailure) {
         let directory = try DataDirectory(path)
@@ -76,16 +80,17 @@ package final class AcceptorStore {
             try database.configure()
             try Self.format(database, in: directory, host: host, acceptor: try freshIdentity())
         } else {
-            guard hadLog else { throw .logMissing(directory: path) }
+            guard hadLog || adopting else { throw .logMissing(directory: path) }
             try database.configure()
         }
         let facts = try Facts(reading: database)
         guard facts.host == host.text else {
             throw .otherHost(directory: path, recorded: facts.host, configured: host)
         }
-        guard try facts.file.isSameFile(as: FileIdentity(of: database.path)) else {
+        guard try facts.file.isSameFile(as: FileIdentity(of: database.path)) || adopting else {
             throw .copied(directory: path)
         }
+        self.isAdopting = adopting
         self.acceptor = facts.acceptor
         self.ceiling = facts.ceiling
         self.operation = facts.operation
@@ -126,6 +131,7 @@ package final class AcceptorStore {
             state.serving = facts.serving
             state.dataMark = facts.dataMark
             state.heard = try Peers.load(from: self.database)
+            guard !self.isAdopting else { return state }
             state.amnesia = facts.amnesia
             state.unvoted = facts.unvoted
             state.machine = facts.machine
@@ -154,6 +160,7 @@ package final class AcceptorStore {
             try self.checkpointIfDue()
             var ceiling = self.ceiling
             try self.begin.run()
+            if self.isAdopting { try self.adoptCopy() }
             for write in writes {
                 switch write {
                 case .accepted(let register, let accepted): try self.save(register, accepted)
@@ -191,10 +198,20 @@ package final class AcceptorStore {
             let operation = max(operation, self.operation)
             try Facts.save(.operation, operation.bigEndianBytes, with: self.saveFact)
             try self.commit.run()
+            self.isAdopting = false
             self.ceiling = ceiling
             self.operation = operation
             // The mark comes last: it must name only what is durable.
             try self.mark.write(operation)
+        }
+    }
+
+    private func adoptCopy() throws(StoreFailure) {
+        try Facts.save(.file, FileIdentity(of: self.database.path).bytes, with: self.saveFact)
+        let delete = try self.database.prepare("DELETE FROM facts WHERE name = ?1")
+        for name in [Facts.Name.copy, .machine, .amnesia, .unvoted] {
+            try delete.bind(1, name.rawValue)
+            try delete.run()
         }
     }
 

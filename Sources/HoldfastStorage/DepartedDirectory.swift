@@ -26,7 +26,7 @@ package enum DepartedDirectory {
 
     /// Empties the directory, if it was abandoned; no agent may use it meanwhile.
     package static func clear(_ path: String) throws(StoreFailure) {
-        guard access("\(path)/\(Self.mark)", F_OK) == 0 else { return }
+        guard Self.isAbandoned(path) else { return }
         for name in Self.files {
             guard unlink("\(path)/\(name)") == 0 || errno == ENOENT else {
                 throw .refused(.createDirectory, path: "\(path)/\(name)", errorNumber: errno)
@@ -35,6 +35,30 @@ package enum DepartedDirectory {
         try Self.sync(path)
         unlink("\(path)/\(Self.mark)")
         try Self.sync(path)
+    }
+
+    static func isAbandoned(_ path: String) -> Bool { access("\(path)/\(Self.mark)", F_OK) == 0 }
+
+    /// Moves the agent's files into a new subdirectory, so that the next agent finds none.
+    ///
+    /// - Returns: The path of the subdirectory.
+    /// - Throws: `.inUse` while an agent runs, or `.refused` if a system call fails.
+    package static func setAside(_ path: String) throws(StoreFailure) -> String {
+        let lock = try DataDirectory(path)
+        var template = Array("\(path)/old-XXXXXX".utf8CString)
+        guard mkdtemp(&template) != nil else {
+            throw .refused(.writeFile, path: path, errorNumber: errno)
+        }
+        let target = String(
+            decoding: template.dropLast().map(UInt8.init(bitPattern:)), as: UTF8.self)
+        for name in Self.files {
+            guard rename("\(path)/\(name)", "\(target)/\(name)") == 0 || errno == ENOENT else {
+                throw .refused(.moveFile, path: "\(path)/\(name)", errorNumber: errno)
+            }
+        }
+        try Self.sync(target)
+        try lock.sync()
+        return target
     }
 
     private static func sync(_ path: String) throws(StoreFailure) {

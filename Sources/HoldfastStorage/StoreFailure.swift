@@ -73,16 +73,15 @@ package enum StoreFailure: OperatorFacing, Hashable {
         switch self {
         case .refused(let step, _, _) where step == .startThread:
             "raise the limit of processes of this user, then start again"
-        case .refused(_, _, let errorNumber) where Self.meansFull(errorNumber):
-            "free some space, then start again"
+        case .refused(_, _, let errorNumber) where Self.meansFull(errorNumber): Self.freeSpace
+        case .refused(_, _, EIO): "check the disk and the kernel log, then start again"
         case .refused: "let the user that runs holdfastd write there, then start again"
-        case .inUse: "stop that process, or give each host a data directory of its own"
-        case .otherHost: "give each host a data directory of its own"
-        case .copied, .logMissing, .damaged:
-            "remove this host from the cluster, move the directory away and let the host join anew"
+        case .inUse: "stop that process, or set another directory as 'data' for a second host"
+        case .otherHost(_, let recorded, _): "set 'name: \(recorded)' in the host's file"
+        case .copied, .logMissing, .damaged, .notAStore:
+            "keep the data directory, and see DATA DIRECTORY in holdfastd(8)"
         case .unknownFormat: "run the version of holdfastd that wrote it"
-        case .notAStore: "name another data directory, or move that file away"
-        case .full: "free some space, then start again"
+        case .full: Self.freeSpace
         case .inputOutput: "check the disk and the kernel log, then start again"
         case .settingIgnored: "install the SQLite library of your distribution"
         }
@@ -105,6 +104,9 @@ package enum StoreFailure: OperatorFacing, Hashable {
         case .settingIgnored: .software
         }
     }
+
+    private static let freeSpace =
+        "free some space without deleting files in the data directory, then start again"
 
     static func meansFull(_ errorNumber: Int32) -> Bool {
         [ENOSPC, EDQUOT, EFBIG].contains(errorNumber)

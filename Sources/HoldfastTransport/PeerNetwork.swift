@@ -231,6 +231,11 @@ package final class PeerNetwork {
     /// Whether frames to this host are sent at present, not dropped.
     package func isUp(_ host: HostName) -> Bool { self.peers[host]?.link.isUp ?? false }
 
+    /// Whether this host has connected to the peer, and the peer has not connected back.
+    package func isOneWay(to host: HostName) -> Bool {
+        self.peers[host].map { $0.link.isUp && $0.isOneWay } ?? false
+    }
+
     /// Frames to this host that were dropped since the start.
     package func droppedFrameCount(to host: HostName) -> UInt64 {
         self.peers[host]?.link.droppedFrameCount ?? 0

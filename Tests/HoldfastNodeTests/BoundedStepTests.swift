@@ -234,7 +234,7 @@ struct BoundedStepTests {
         cluster.start()
         cluster.run(for: .seconds(1))
         #expect(cluster.failures == [.lostWrites(Self.lost())])
-        #expect(cluster.failures.first?.next.contains("rm '/data/store.mark'") == true)
+        #expect(cluster.failures.first?.next.contains("keep the data directory") == true)
     }
 
     @Test("D4: one of several whose disk shows that it has lost writes votes no more, for ever")

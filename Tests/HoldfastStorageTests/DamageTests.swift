@@ -120,6 +120,23 @@ extension StorageTests {
             #expect(try self.scratch.load().registers.count == 1)
         }
 
+        @Test("M4: a copy is refused until a commit has adopted it")
+        func adoption() throws {
+            let machine = MachineImage(boot: Scratch.identity, generation: 1)
+            try self.scratch.open().commit([.accepted("k", 1, [1]), .machine(machine), .copy])
+            let original = self.scratch.path + "/original"
+            try FileManager.default.moveItem(atPath: self.scratch.data, toPath: original)
+            try FileManager.default.copyItem(atPath: original, toPath: self.scratch.data)
+            #expect(StoreSummary(directory: self.scratch.data)?.host == "h1")
+            _ = try self.scratch.open(adopting: true).load()
+            #expect(throws: StoreFailure.copied(directory: self.scratch.data)) {
+                try self.scratch.load()
+            }
+            try self.scratch.open(adopting: true).commit([.ceiling(30)])
+            let state = try self.scratch.load()
+            #expect(state.registers.count == 1 && !state.isCopy && state.machine == nil)
+        }
+
         @Test("D2: a log that ends before what was durable is noticed", arguments: [true, false])
         func shortLog(isFlipped: Bool) throws {
             do {
@@ -144,8 +161,7 @@ extension StorageTests {
                 #expect((1..<20).contains(lost.held))
                 #expect(lost.witness == self.scratch.data + "/store.mark")
             }
-            // Whoever goes on with what is left says so by taking the witness away.
-            try FileManager.default.removeItem(atPath: self.scratch.data + "/store.mark")
+            try self.scratch.open(adopting: true).commit([.ceiling(30)])
             #expect(try self.scratch.load().lost == nil)
             try self.scratch.open().commit([.accepted("k", 30, [1])])
             #expect(try self.scratch.load().lost == nil)

@@ -22,10 +22,10 @@ final class Scratch {
     var log: String { self.data + "/store.db-wal" }
 
     func open(
-        host: String = "h1", identity: AcceptorID = Scratch.identity
+        host: String = "h1", identity: AcceptorID = Scratch.identity, adopting: Bool = false
     ) throws -> sending AcceptorStore {
         try AcceptorStore(
-            directory: self.data, host: HostName(host), freshIdentity: identity)
+            directory: self.data, host: HostName(host), adopting: adopting, freshIdentity: identity)
     }
 
     /// Puts a file system of so many bytes over the directory.

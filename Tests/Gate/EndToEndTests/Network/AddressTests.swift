@@ -64,6 +64,9 @@ extension EndToEndTests.NetworkTests {
                 try cluster.until(
                     "holdfast doctor | grep 'h1 cannot connect to this host'", at: second,
                     within: 20)
+                try cluster.type(
+                    "holdfast recover --lost h1 --name test", at: second, status: 75,
+                    says: "h1 answers")
 
                 try second.configure("advertise", layout.address(of: 2))
                 try second.restartAgent()

@@ -1,16 +1,6 @@
-internal import ArgumentParser
-internal import HoldfastAPI
-internal import HoldfastCore
-
-/// Tells the operator what `recover` or `init --from` will hold, and how to release it (R8).
-enum RecoveryNotice {
-    static let aboveHelp = ArgumentHelp(
-        """
-        The highest fencing token ever issued. New tokens are above it even if a clock is or was \
-        wrong.
-        """, valueName: "token")
-
-    static func lines(_ holds: [HoldDocument]) -> [String] {
+/// Tells the operator what a recovery or a restore will hold, and how to release it (R8).
+package enum RecoveryNotice {
+    package static func lines(_ holds: [HoldDocument]) -> [String] {
         let heading = "The old cluster may have done more than this data shows. To repeat nothing:"
         let unseen =
             "Changes that this data lacks are lost: stopped jobs may run again, and agreed "
@@ -22,7 +12,8 @@ enum RecoveryNotice {
         let (noun, effect, release) = Self.wording(hold.kind)
         let names = hold.names.map(Printable.shellWord) + (hold.more ? ["and more"] : [])
         let list = names.isEmpty ? "" : ": " + names.joined(separator: ", ")
-        return ["- \(Words.count(hold.count, noun)) \(effect)\(list)"] + release.map { "    \($0)" }
+        let count = "\(hold.count) \(noun)\(hold.count == 1 ? "" : "s")"
+        return ["- \(count) \(effect)\(list)"] + release.map { "    \($0)" }
     }
 
     private static func wording(

@@ -1,0 +1,3 @@
+internal import HoldfastDaemon
+
+AgentProgram.main()
