@@ -397,6 +397,7 @@ private final class HostAPI {
                 loop.scheduleTask(in: .milliseconds(100)) { AgentProcess.beginAnew() }
             })
         service.membership.lookForOthers()
+        service.sequences.start()
         JobNumbers(port: port, sequences: service.sequences, logger: logger).start(sequences)
         AlarmService(port: port, jobs: service.jobs, logger: logger).start()
         QueueDriver(port: port).start()

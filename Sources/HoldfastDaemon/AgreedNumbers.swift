@@ -12,13 +12,23 @@ struct AgreedNumbers: Codable, Hashable {
         var write: UInt64?
     }
 
-    /// The highest number that was given; all below it were given, too.
+    /// Free numbers that hosts without a quorum gave under the same name (N12).
+    struct Conflict: Codable, Hashable {
+        /// The highest of them.
+        var through: UInt64
+        /// When that was recorded, in milliseconds since 1970 by the cluster's clock.
+        var at: Int64
+    }
+
+    /// `nil` if the name was never used for free numbers.
+    private(set) var conflict: Conflict?
+    /// The highest number that was given or skipped.
     private(set) var last: UInt64 = 0
     private(set) var owners: [String: Owner] = [:]
 
     init() {}
 
-    /// - Returns: `nil` for a value of a later version.
+    /// - Returns: `nil` for the marker of a free sequence, and for a value of a later version.
     init?(_ record: EntryRecord) {
         guard let value = record.value, let numbers = try? JSON.decode(Self.self, from: value)
         else {
@@ -49,6 +59,13 @@ struct AgreedNumbers: Codable, Hashable {
 
     /// Treats all numbers through `number` as given.
     mutating func skip(through number: UInt64) { self.last = max(self.last, number) }
+
+    /// Records free numbers of the same name, and skips them so that no more duplicates arise.
+    mutating func voidFreeNumbers(through number: UInt64, at time: WallTime) {
+        guard number > self.conflict?.through ?? 0 else { return }
+        self.conflict = Conflict(through: number, at: time.milliseconds)
+        self.skip(through: number)
+    }
 
     mutating func takeOwn(for host: HostName) -> UInt64 {
         if let own = self.own(of: host) { return own }

@@ -30,13 +30,13 @@ final class AgreedSequences {
 
     /// What this host last heard of a sequence (P10); `nil` if nobody has taken a number.
     func known(_ name: SequenceName) -> AgreedNumbers? {
-        guard let entry = Self.entry(name) else { return nil }
+        guard let entry = EntryID(sequence: name) else { return nil }
         return self.port.view.entries[entry].flatMap { AgreedNumbers($0.record) }
     }
 
     /// Whether a recovery holds the sequence, as far as this host knows (R8).
     func isHeld(_ name: SequenceName) -> Bool {
-        Self.entry(name).flatMap { self.port.view.entries[$0]?.record.fence } ?? 0 > 0
+        EntryID(sequence: name).flatMap { self.port.view.entries[$0]?.record.fence } ?? 0 > 0
     }
 
     /// All sequences that this host has heard of, in order.
@@ -51,7 +51,7 @@ final class AgreedSequences {
     /// Calls `body` once this host knows of a sequence what voters do, or can't find out.
     func learn(_ name: SequenceName?, _ body: @escaping () -> Void) {
         guard !self.port.hearsAll else { return body() }
-        guard let entry = name.flatMap(Self.entry) else {
+        guard let entry = name.flatMap(EntryID.init(sequence:)) else {
             return self.answers.lookAtAll { _ in body() }
         }
         self.port.ask(.readEntry(entry, within: nil)) { _ in body() }
@@ -68,11 +68,6 @@ final class AgreedSequences {
         }
         self.wishes[name] = []
         self.begin([wish], of: name)
-    }
-
-    /// The longest name of a sequence is a key.
-    private static func entry(_ name: SequenceName) -> EntryID? {
-        (try? Key(name.text)).map { EntryID(bucket: .sequences, key: $0) }
     }
 
     /// One write of the entry of a sequence.
@@ -92,7 +87,7 @@ final class AgreedSequences {
     }
 
     private func begin(_ wishes: [Wish], of name: SequenceName) {
-        guard let entry = Self.entry(name) else { return }
+        guard let entry = EntryID(sequence: name) else { return }
         let write = Write(
             wishes: wishes, name: name, entry: entry, triesLeft: Self.mostTries)
         self.write(write, over: self.port.view.entries[entry]?.record)
@@ -102,6 +97,9 @@ final class AgreedSequences {
     private func write(_ write: Write, over record: EntryRecord?) {
         var (write, numbers) = (write, AgreedNumbers())
         write.isUnsure = false
+        if record?.sequenceKind == .free {
+            return self.end(write, .failure(SequenceService.otherKind(write.name, isAgreed: true)))
+        }
         if let record, record.value != nil {
             guard let found = AgreedNumbers(record) else {
                 return self.end(write, .failure(Self.unreadable(write.name)))

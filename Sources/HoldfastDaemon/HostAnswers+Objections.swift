@@ -20,7 +20,36 @@ extension HostAnswers {
                     next: "choose another key; nothing was changed", exit: .badData)
             }
         }
-        return self.takenPort(of: jobs)
+        return self.takenPort(of: jobs) ?? self.otherKindOfSequence(in: jobs)
+    }
+
+    /// Refuses a `number` whose sequence is of the other kind, or is used so by another job (N12).
+    private func otherKindOfSequence(in jobs: [(Key, JobSpec)]) -> APIFailure? {
+        let numbered = jobs.compactMap { key, job in job.number.map { (key: key, number: $0) } }
+        guard !numbered.isEmpty else { return nil }
+        let view = self.port.view
+        let others = view.numberedKeys.subtracting(jobs.map(\.0)).sorted().compactMap { key in
+            view.keys[key]?.record.job?.spec.number.map { (key: key, number: $0) }
+        }
+        let first = Dictionary((others + numbered).map { ($0.number.sequence, $0) }) { old, _ in old
+        }
+        for (key, number) in numbered {
+            let (name, other) = (number.sequence, number.isAgreed ? "not agreed" : "agreed")
+            let why: String
+            if let kind = view.kind(ofSequence: name) {
+                guard (kind == .agreed) != number.isAgreed else { continue }
+                why = "the sequence '\(name)' is \(other)"
+            } else if let user = first[name], user.number.isAgreed != number.isAgreed {
+                why = "the job '\(user.key)' uses the sequence '\(name)' as \(other)"
+            } else {
+                continue
+            }
+            return APIFailure(
+                status: 409, what: "cannot declare '\(key)'", why: why,
+                next: "write 'number: {of: \(name), agreed: \(!number.isAgreed)}', or choose "
+                    + "another sequence; nothing was changed", exit: .badData)
+        }
+        return nil
     }
 
     private func takenPort(of jobs: [(Key, JobSpec)]) -> APIFailure? {

@@ -46,15 +46,20 @@ final class RenumberingWatch {
 
     func end() { self.subscriber = nil }
 
+    /// Tells the reader that the watch has started, unless it was told before.
+    func open() {
+        if !exchange(&self.isOpen, with: true) { self.subscriber?(.opened) }
+    }
+
+    /// Ends the watch with an error.
+    func fail(_ failure: APIFailure) { self.subscriber.take()?(.ended(failure)) }
+
     private func take(_ result: SequenceResult) {
         guard let subscriber = self.subscriber else { return }
         guard case .success(.renumberings(let page)) = result else {
-            self.subscriber = nil
-            return subscriber(
-                .ended(SequenceService.failure("watch", self.name, result)))
+            return self.fail(SequenceService.failure("watch", self.name, result))
         }
-        if !self.isOpen { subscriber(.opened) }
-        self.isOpen = true
+        self.open()
         self.last = page.last?.position ?? self.last
         self.page = page[...]
         guard !page.isEmpty else { return self.pageIsRead() }

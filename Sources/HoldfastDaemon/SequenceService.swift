@@ -2,16 +2,21 @@ package import HoldfastAPI
 package import HoldfastCore
 import HoldfastRecords
 import HoldfastSequences
+import NIOCore
 
 /// Sequences of numbers behind the API: those that every partition gives, and those on which a
 /// majority agrees.
 ///
-/// A name is of one kind, as far as this host knows. Two partitions may have begun both; then both
-/// go on.
+/// A name has one kind, which `SequenceKinds` decides (N12).
 ///
 /// Confined to the loop of the API.
 package final class SequenceService: SequenceBackend {
+    private static let reconcileInterval = TimeAmount.seconds(5)
+    /// How long `status` and watchers report that the free numbers of a name are void, in ms.
+    private static let conflictNotice: Int64 = 86_400_000
+
     private let sequences: SequencePort
+    private let kinds: SequenceKinds
     private let agreed: AgreedSequences
     private let answers: HostAnswers
     private var host: HostName { self.answers.facts.host }
@@ -22,6 +27,7 @@ package final class SequenceService: SequenceBackend {
         self.answers = answers
         self.sequences = sequences
         self.agreed = AgreedSequences(answers)
+        self.kinds = SequenceKinds(answers.port)
         sequences.listen(on: answers.port.loop) { [weak self] name in
             for watcher in self?.watchers.values.filter({ $0.name == name }) ?? [] {
                 watcher.goOn()
@@ -31,6 +37,39 @@ package final class SequenceService: SequenceBackend {
 
     func ask(_ request: SequenceRequest, _ answer: @escaping (SequenceResult) -> Void) {
         self.sequences.ask(request, on: self.answers.port.loop, answer)
+    }
+
+    /// Starts to look for free sequences that began without a quorum; the loop keeps this object.
+    func start() {
+        let loop = self.answers.port.loop
+        let bound = NIOLoopBound(self, eventLoop: loop)
+        loop.scheduleRepeatedTask(
+            initialDelay: Self.reconcileInterval, delay: Self.reconcileInterval
+        ) { _ in bound.value.reconcile() }
+    }
+
+    private func reconcile() {
+        self.ask(.info(nil)) { result in
+            guard case .success(.summaries(let summaries)) = result else { return }
+            self.kinds.reconcile(summaries)
+            let conflicts = summaries.compactMap { summary in
+                self.recentConflict(of: summary.name).map { (name: summary.name, conflict: $0) }
+            }
+            self.answers.port.warn(
+                conflicts.map { $0.conflict.text($0.name) }, about: "kinds of sequences")
+            for (name, conflict) in conflicts {
+                for watcher in self.watchers.values where watcher.name == name {
+                    watcher.fail(conflict.failure("watch", name))
+                }
+            }
+        }
+    }
+
+    private func recentConflict(of name: SequenceName) -> AgreedNumbers.Conflict? {
+        guard self.kinds.kind(of: name) == .agreed, let conflict = self.agreed.known(name)?.conflict
+        else { return nil }
+        let now = self.answers.port.view.clusterTime(at: HostDriver.now())
+        return now.milliseconds - conflict.at < Self.conflictNotice ? conflict : nil
     }
 
     // MARK: Taking
@@ -79,26 +118,25 @@ package final class SequenceService: SequenceBackend {
         }
     }
 
-    /// Finds out whether a name is of the other kind only; `answer` gets why it is refused.
+    /// Checks the kind of a name, and decides it at the first free use; `answer` gets the refusal.
+    ///
+    /// The first agreed use needs no extra write: its first number is written only to an empty entry.
     private func check(
         _ name: SequenceName, isAgreed: Bool, _ answer: @escaping (APIFailure?) -> Void
     ) {
-        self.agreed.learn(name) { self.checkKind(name, isAgreed: isAgreed, answer) }
-    }
-
-    private func checkKind(
-        _ name: SequenceName, isAgreed: Bool, _ answer: @escaping (APIFailure?) -> Void
-    ) {
-        let isKnownAsAgreed = self.agreed.known(name) != nil
-        guard isAgreed != isKnownAsAgreed else { return answer(nil) }
+        // Without a quorum, a name that is used for free numbers counts as free.
+        func judge(_ kind: SequenceDocument.Kind?) {
+            answer((kind == .agreed) == isAgreed ? nil : Self.otherKind(name, isAgreed: isAgreed))
+        }
+        if let kind = self.kinds.kind(of: name) { return judge(kind) }
+        guard isAgreed else { return self.kinds.registerFree(name, judge) }
         self.ask(.info(name)) { result in
-            let isKnownAsFree = if case .success = result { true } else { false }
-            guard isAgreed ? isKnownAsFree : !isKnownAsFree else { return answer(nil) }
-            answer(Self.otherKind(name, isAgreed: isAgreed))
+            guard case .success = result else { return answer(nil) }
+            self.kinds.registerFree(name, judge)
         }
     }
 
-    private static func otherKind(_ name: SequenceName, isAgreed: Bool) -> APIFailure {
+    static func otherKind(_ name: SequenceName, isAgreed: Bool) -> APIFailure {
         APIFailure(
             status: 409, what: "cannot take a number of '\(name)'",
             why: isAgreed
@@ -130,7 +168,8 @@ package final class SequenceService: SequenceBackend {
             }
             switch result {
             case .success(.summaries(let summaries)):
-                found += summaries.map(SequenceDocument.init)
+                found += summaries.filter { self.kinds.kind(of: $0.name) != .agreed }
+                    .map(SequenceDocument.init)
             case .success, .failure:
                 guard !found.isEmpty else {
                     return answer(.failure(Self.failure("show", name, result)))
@@ -145,6 +184,9 @@ package final class SequenceService: SequenceBackend {
         _ name: SequenceName, _ number: UInt64, _ answer: @escaping Answer<NumberDocument>
     ) {
         self.agreed.learn(name) {
+            if let conflict = self.agreed.known(name)?.conflict, number <= conflict.through {
+                return answer(.failure(conflict.failure("say what \(number) is in", name)))
+            }
             if let agreed = self.agreed.known(name), 1...max(1, agreed.last) ~= number {
                 return answer(.success(self.document(name, number)))
             }
@@ -173,18 +215,20 @@ package final class SequenceService: SequenceBackend {
         _ name: SequenceName, reader: String,
         _ subscriber: @escaping Subscriber<RenumberingDocument>
     ) -> Cancellation {
-        guard self.agreed.known(name) == nil else {
-            // Nothing ever happens to it.
-            subscriber(.opened)
-            return {}
-        }
         self.lastWatcher += 1
         let id = self.lastWatcher
         let watch = RenumberingWatch(
             of: name, by: SequenceReader(reader), on: self.host, subscriber
         ) { [weak self] request, answer in self?.ask(request, answer) }
         self.watchers[id] = watch
-        watch.goOn()
+        if let conflict = self.recentConflict(of: name) {
+            watch.fail(conflict.failure("watch", name))
+        } else if self.kinds.kind(of: name) == .agreed {
+            // Agreed numbers are never renumbered.
+            watch.open()
+        } else {
+            watch.goOn()
+        }
         return { [weak self] in self?.watchers.removeValue(forKey: id)?.end() }
     }
 

@@ -63,13 +63,38 @@ extension SequenceService {
     }
 }
 
+extension AgreedNumbers.Conflict {
+    private var why: String {
+        "it is agreed, but a host without a quorum also gave numbers up to \(self.through) without "
+            + "--agreed. Those are void and may duplicate agreed numbers"
+    }
+
+    private func advice(_ name: SequenceName) -> String {
+        "replace each of them with 'holdfast seq next \(name) --agreed'"
+    }
+
+    /// The warning for `status`, `events` and `seq info`.
+    func text(_ name: SequenceName) -> String {
+        "sequence '\(name)': \(self.why); \(self.advice(name))"
+    }
+
+    /// The error for a request about the void numbers; `verb` completes "cannot … 'orders'".
+    func failure(_ verb: String, _ name: SequenceName) -> APIFailure {
+        APIFailure(
+            status: 409, what: "cannot \(verb) '\(name)'", why: self.why, next: self.advice(name),
+            exit: .badData)
+    }
+}
+
 extension SequenceDocument {
     init(_ name: SequenceName, _ agreed: AgreedNumbers) {
         self.init(
-            sequence: name.text, kind: .agreed, given: agreed.last, last: agreed.last,
+            sequence: name.text, kind: .agreed,
+            given: agreed.owners.values.reduce(0) { $0 + $1.given }, last: agreed.last,
             owners: agreed.owners.sorted { $0.key < $1.key }.map {
                 Owner(host: $0.key, given: $0.value.given, renumbered: 0)
             })
+        self.warning = agreed.conflict?.text(name)
     }
 
     init(_ summary: SequenceSummary) {

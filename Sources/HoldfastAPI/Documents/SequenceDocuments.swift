@@ -97,6 +97,8 @@ package struct SequenceDocument: Codable, Hashable, Sendable {
     package var held: Bool?
     /// The newest ones of each owner, in order of time.
     package var latest: [RenumberingDocument]
+    /// Present if a host without a quorum gave free numbers under the name of this agreed sequence.
+    package var warning: String?
 
     package init(
         sequence: String, kind: Kind, given: UInt64, last: UInt64, owners: [Owner],

@@ -34,6 +34,7 @@ struct SeqInfoCommand: ParsableCommand {
             return Output.error("there is no sequence yet; 'holdfast seq next NAME' begins one")
         }
         for line in Self.table(list).lines(.ofOutput) { Output.line(line) }
+        for warning in list.sequences.compactMap(\.warning) { Output.error("warning: \(warning)") }
     }
 
     static func table(_ list: SequenceList) -> Table {
@@ -63,6 +64,7 @@ struct SeqInfoCommand: ParsableCommand {
                 "held since a recovery; 'holdfast seq resume \(sequence.sequence) --after NUMBER' "
                     + "releases it")
         }
+        if let warning = sequence.warning { lines.append("warning: \(warning)") }
         var table = Table(
             ["OWNER", "GIVEN", "RENUMBERED"], rightAligned: ["GIVEN", "RENUMBERED"])
         for owner in sequence.owners {

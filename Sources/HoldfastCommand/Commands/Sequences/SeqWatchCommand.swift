@@ -51,6 +51,20 @@ struct SeqWatchCommand: ParsableCommand {
 
     func run() throws {
         let client = try self.connection.client()
+        do {
+            try self.watch(client)
+        } catch {
+            // A stream that is cut short carries no reason.
+            guard let warning = (try? client.sequences(self.name))?.sequences.first?.warning else {
+                throw error
+            }
+            throw CommandFailure(
+                what: "cannot watch any longer", why: warning,
+                next: "agreed numbers never change, so they need no watch", exitStatus: .badData)
+        }
+    }
+
+    private func watch(_ client: APIClient) throws {
         let (name, reader, json) = (self.name, self.reader, self.json)
         let follower = self.command.isEmpty ? nil : RenumberingCommand(self.command)
         try client.followRenumberings(name, reader: reader) { change in

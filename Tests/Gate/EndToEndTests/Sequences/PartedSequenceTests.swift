@@ -107,6 +107,38 @@ extension EndToEndTests.NetworkTests {
             }
         }
 
+        @Test(
+            "If both sides of a partition begin a name, the agreed kind wins with a warning (N12)",
+            .timeLimit(.minutes(5)))
+        func twoKinds() throws {
+            try Cluster.runFormed(All.options()) { cluster in
+                let (both, alone) = (try SequenceName("both"), try SequenceName("alone"))
+                let (minority, majority) = (cluster.hosts[0], cluster.hosts[1])
+                try cluster.network.isolate(["h1"])
+                #expect(try Self.take(5, both, from: minority) == [1, 2, 3, 4, 5])
+                #expect(try Self.take(1, alone, from: minority) == [1])
+                #expect(try majority.api.next(both, count: 2, isAgreed: true).numbers == [1, 2])
+                let watch = try Watch(both, at: minority, cluster.scratch)
+                defer { watch.end() }
+
+                try cluster.network.heal()
+                let advice = "holdfast seq next both --agreed"
+                for host in cluster.hosts {
+                    try cluster.until("holdfast status 2>&1 | grep 'numbers up to 5'", at: host)
+                    try cluster.type("holdfast seq next both", at: host, status: 65)
+                    try cluster.type("holdfast seq next alone --agreed", at: host, status: 65)
+                    #expect(try host.api.sequences(both).sequences.map(\.kind) == [.agreed])
+                }
+                try Instant.wait(10, until: "the watcher to be told") {
+                    watch.text.contains("void")
+                }
+                try cluster.type("holdfast seq map both 2", at: minority, status: 65, says: "void")
+                try cluster.type("holdfast seq info both", says: "2 numbers given", advice)
+                #expect(try cluster.type(advice, at: minority).hasPrefix("6"))
+                #expect(try majority.api.next(alone).numbers == [2])
+            }
+        }
+
         /// `holdfast seq watch` under way.
         private final class Watch {
             private let process: ChildProcess
@@ -119,8 +151,10 @@ extension EndToEndTests.NetworkTests {
                     environment: ["HOLDFAST_SOCKET=\(host.socket)", "HOME=\(scratch.path)"])
             }
 
+            var text: String { TestFile.read(self.output) }
+
             var changes: [(old: UInt64, new: UInt64)] {
-                TestFile.read(self.output).split(separator: "\n").compactMap { line in
+                self.text.split(separator: "\n").compactMap { line in
                     let words = line.split(separator: " ")
                     guard words.count == 3, let old = UInt64(words[0]), let new = UInt64(words[1])
                     else { return nil }

@@ -114,6 +114,32 @@ extension EndToEndTests {
             }
         }
 
+        @Test("A name has one kind, even if both are first requested at the same moment (N12)")
+        func oneKind() throws {
+            try Cluster.runFormed { cluster in
+                let apis = cluster.hosts.map(\.api)
+                for round in 0..<15 {
+                    let name = try SequenceName("s\(round)")
+                    let won = Crowd(2) { side in
+                        (try? apis[side + 1].next(name, isAgreed: side == 0)) != nil
+                    }.join()
+                    #expect(won.count { $0 } == 1, "round \(round)")
+                    let later = [true, false].map { (try? apis[0].next(name, isAgreed: $0)) != nil }
+                    #expect(later == won, "round \(round)")
+                }
+
+                func apply(_ first: String, _ second: String) -> String {
+                    "echo '{version: 1, jobs: {a: {shell: sleep 1000, number: \(first)}, "
+                        + "b: {shell: sleep 1000, number: \(second)}}}' | holdfast apply -"
+                }
+                let (free, agreed) = ("{of: ids, agreed: false}", "{of: ids, agreed: true}")
+                try cluster.type(apply(free, agreed), status: 65, says: "the job 'a' uses", free)
+                try cluster.type(apply(free, free))
+                try cluster.until("holdfast seq info ids")
+                try cluster.type(apply(agreed, agreed), status: 65, says: "'ids' is not agreed")
+            }
+        }
+
         @Test(
             "A damaged file costs a host its numbers, and nothing else; a job that needs one says so",
             .timeLimit(.minutes(5)))
