@@ -120,18 +120,20 @@ extension EndToEndTests {
                 try cluster.type(
                     "holdfast queue add q --key pill -- sh -c 'echo $HOLDFAST_HOST >> runs; test -e fixed || sleep 1000'"
                 )
-                // The task runs as a user who may not signal the guard.
-                for run in 1...2 {
+                // The first run ends with an orderly shutdown, which is not a loss.
+                for run in 1...3 {
                     try cluster.until("[ $(cat runs | wc -l) = \(run) ]")
                     let name = try cluster.type("tail -n 1 runs | tr -d '\\n'")
-                    try cluster.crash(try #require(cluster.hosts.first { $0.name == name }))
+                    let host = try #require(cluster.hosts.first { $0.name == name })
+                    if run == 1 { _ = try host.stop() }
+                    try cluster.crash(host)
                 }
                 let advice = "holdfast queue retry q pill"
                 try cluster.until("grep \"2 runs were lost.*\(advice)\" mail")
                 try cluster.type("holdfast ps --failed", status: 1, says: "'pill' is held", advice)
                 try cluster.type("holdfast queue ls q", says: "held", advice)
                 try cluster.type("holdfast queue show q pill -n 0", status: 1, says: advice)
-                try cluster.type("[ $(wc -l < runs) = 2 ] && touch fixed && \(advice)")
+                try cluster.type("[ $(wc -l < runs) = 3 ] && touch fixed && \(advice)")
                 try cluster.until("holdfast queue show q pill -n 0")
             }
         }
