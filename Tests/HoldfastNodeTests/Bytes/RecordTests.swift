@@ -121,7 +121,7 @@ struct RecordTests {
             KeyRecord().bytes, Samples.configuration.bytes,
         ] {
             var bytes = record
-            bytes[0] = 5
+            bytes[0] = .max
             #expect(throws: MalformedBytes.unknown) { try KeyRecord(bytes: bytes) }
             #expect(throws: MalformedBytes.unknown) { try SessionRecord(bytes: bytes) }
             #expect(throws: MalformedBytes.unknown) { try ClusterConfiguration(bytes: bytes) }
