@@ -48,7 +48,8 @@ final class SequenceKinds {
         func write() {
             let left = Self.patience - HostDriver.now().moment.voterElapsed(since: start)
             guard left > .zero else { return finish(nil) }
-            let put = EntryPut(value: EntryRecord.freeSequenceMarker, condition: .absent, at: WallClock.read())
+            let put = EntryPut(
+                value: EntryRecord.freeSequenceMarker, condition: .absent, at: WallClock.read())
             self.port.ask(.changeEntry(entry, .put(put), within: left)) { response in
                 switch response {
                 case .entry(let record, _): finish(record?.sequenceKind)

@@ -106,7 +106,8 @@ extension Node {
     private func isToBeClaimed(_ record: KeyRecord) -> Bool {
         guard record.isRunWanted, let placement = record.job?.spec.placement else { return false }
         guard record.holder != nil else { return true }
-        return record.task == nil
+        // C12: of two concurrent claims, the second would skip the backoff that the first has set.
+        return record.task == nil && !record.mayBackOffAfterLoss
             && (placement.require.isEmpty
                 || self.presentHosts.contains { Ranking.fits($0, placement) })
     }

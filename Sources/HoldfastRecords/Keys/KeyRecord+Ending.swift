@@ -8,6 +8,9 @@ extension KeyRecord {
     /// A loss is early if the run started less than this duration before it was recorded.
     private static let earlyLossLimit = Duration.seconds(10)
 
+    /// Whether the loss of the present run could delay the next one (C12).
+    package var mayBackOffAfterLoss: Bool { self.losses >= Self.immediateFailoverCount }
+
     /// Ends a holding as its host reports it, and decides what follows (C3).
     mutating func end(_ holder: Holder, _ vacancy: KeyChange.Vacancy) {
         self.holder = nil

@@ -1,4 +1,5 @@
 import HoldfastCore
+import HoldfastNode
 import HoldfastRecords
 import HoldfastSimulation
 import Testing
@@ -15,6 +16,16 @@ struct HostLossScenarioTests {
         spec.restart = RestartPolicy(delay: .seconds(10))
         var host = try scenario.begin(spec)
         let key = scenario.key
+        // A schedule makes the hosts compare their wall clocks, which differ by hours here.
+        var yearly = Scenario.spec
+        yearly.schedule = JobSchedule(.cron("0 0 1 1 *"))
+        yearly.restart = RestartPolicy()
+        scenario.world.request(.change(try Key("yearly"), .declare(yearly)), on: 0)
+        scenario.world.run(for: .seconds(3))
+        // The first run began before the clocks were compared.
+        scenario.world.request(.change(key, .restart), on: 0)
+        scenario.world.run(for: .seconds(2))
+        host = try #require(scenario.world.holder(of: key))
         for loss in 1...11 {
             let (start, token) = (scenario.world.now, scenario.world.chosen(key)?.token ?? 0)
             scenario.world.killGuard(host)
