@@ -59,7 +59,7 @@ final class QueueDriver {
         self.isFirst = self.port.isFirstVoter(at: now)
         guard self.isFirst else { return self.scheduler.standBy() }
         let known = QueueScheduler.Knowledge(
-            tasks: view.tasks, hosts: view.candidates(at: now),
+            tasks: view.tasks, hosts: view.candidates(at: now), configuration: view.configuration,
             entry: { view.entries[$0]?.record }, key: { view.keys[$0]?.record })
         for operation in self.scheduler.operations(known, at: view.clusterTime(at: now)) {
             self.port.ask(operation.request) { self.take($0, for: operation) }

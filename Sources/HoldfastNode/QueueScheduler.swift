@@ -1,4 +1,5 @@
 package import HoldfastCore
+package import HoldfastPaxos
 package import HoldfastRecords
 
 /// Runs one `Dispatcher` per queue and turns its steps into requests to the node (C11).
@@ -13,11 +14,14 @@ package struct QueueScheduler: Sendable {
         var hosts: [Ranking.Candidate]
         var entry: (EntryID) -> EntryRecord?
         var key: (Key) -> KeyRecord?
+        var recoveryBase: Token
 
         package init(
             tasks: [Key: TaskIndex], hosts: [Ranking.Candidate],
+            configuration: ClusterConfiguration?,
             entry: @escaping (EntryID) -> EntryRecord?, key: @escaping (Key) -> KeyRecord?
         ) {
+            self.recoveryBase = configuration?.origin?.base ?? 0
             (self.tasks, self.hosts, self.entry, self.key) = (tasks, hosts, entry, key)
         }
     }
@@ -64,9 +68,10 @@ package struct QueueScheduler: Sendable {
                 }
                 continue
             }
-            let queue = Dispatcher.Knowledge(
+            var queue = Dispatcher.Knowledge(
                 queue: record?.job, index: index, hosts: known.hosts, entry: known.entry,
                 slot: known.key)
+            queue.recoveryBase = known.recoveryBase
             operations += self.dispatchers[name, default: Dispatcher(name)].steps(queue, at: now)
                 .map { Operation(request: Self.request($0, at: now), queue: name, step: $0) }
         }

@@ -206,6 +206,9 @@ extension Checker {
                 time < earliest && ballots[register].map { $0 < ballot } ?? true
             }
             guard let ballot = missing?.keys.min() else { continue }
+            // X1: the tombstone may have been collected.
+            let wasEmpty = self.registers[register]?.wasForgotten(register, since: ballot) == true
+            if wasEmpty, ballots[register] == nil { continue }
             self.fail(
                 .backupIsOneInstant,
                 "a backup is not from before \(earliest), and lacks \(register) at \(ballot)")

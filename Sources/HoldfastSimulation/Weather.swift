@@ -110,7 +110,7 @@ package enum Weather: String, CaseIterable, Sendable {
         settings.plan.majorityLosses = 20
         settings.plan.backups = 60
         settings.plan.memberChanges = seed % 5 == 0 ? 0.3 : 0
-        settings.hostCount = [3, 4, 3, 5, 3, 4, 6][Int(seed % 7)]
+        settings.hostCount = [3, 4, 3, 5, 2, 4, 6][Int(seed % 7)]
         settings.founderCount = settings.hostCount
         settings.hasQueues = seed % 4 != 3
         settings.hasSchedules = settings.hasQueues && seed % 2 == 0

@@ -151,7 +151,7 @@ extension World {
         else { return agent.scheduler.standBy() }
         self.refresh(&agent, from: node.knowledge, chance: isRival ? 0.4 : 1)
         let known = QueueScheduler.Knowledge(
-            tasks: agent.tasks, hosts: node.candidates,
+            tasks: agent.tasks, hosts: node.candidates, configuration: self.configuration(of: host),
             entry: { [entries = agent.entries] in entries[$0] },
             key: { [keys = agent.keys] in keys[$0] })
         for operation in agent.scheduler.operations(known, at: vitals.clusterTime) {

@@ -104,7 +104,8 @@ extension World {
         self.answers[question.id] == nil && self.hosts[question.host].agentLife == question.life
     }
 
-    private func configuration(of host: Int) -> ClusterConfiguration? {
+    /// The configuration on the disk of a host.
+    func configuration(of host: Int) -> ClusterConfiguration? {
         self.hosts[host].disk.durable.configuration.flatMap { try? ClusterConfiguration(bytes: $0) }
     }
 
@@ -123,17 +124,18 @@ extension World {
             configuration.voter(self.names[$0])?.acceptor == self.hosts[$0].disk.durable.acceptor
         }
         guard self.random.chance(0.75) else { return self.beginRestore() }
-        // A cluster that has not grown back yet is left alone.
-        guard voters.count >= 3 else { return }
+        // Most clusters that can grow back to three voters get the time to do so.
+        guard voters.count >= 3 || self.hosts.count < 3 || self.random.chance(0.3) else { return }
         let others = self.hosts.indices.filter { !voters.contains($0) }
-        var minority = (0...self.random.below(voters.count / 2)).map { _ in
+        let survivorCount = voters.count < 3 ? 0 : 1 + self.random.below(voters.count / 2)
+        var minority = (0..<survivorCount).map { _ in
             voters.remove(at: self.random.below(voters.count))
         }
         var doomed = voters
         // A host without a vote is lost, or survives on either side of the partition.
         for host in others {
             switch self.random.below(3) {
-            case 0: doomed.append(host)
+            case 0 where host != others.first || survivorCount > 0: doomed.append(host)
             case 1: minority.append(host)
             default: break
             }

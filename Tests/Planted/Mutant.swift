@@ -251,6 +251,8 @@ package enum Mutant: UInt8, Hashable, Sendable, CaseIterable {
     case r8TasksAreHeld
     /// A slot starts the task that it had taken before a recovery.
     case r8SlotsAreCleared
+    /// A slot gives out turns again that other hosts know from the lost cluster.
+    case r8TurnsRise
     /// A job with `restart: never` starts after a recovery.
     case r8JobsAreHeld
     /// Ticks that were due before a recovery are treated as missed.

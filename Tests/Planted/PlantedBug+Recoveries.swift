@@ -60,6 +60,12 @@ extension PlantedBug {
             Self.core(.r8SlotsAreCleared, "a slot had taken its task", .nothingRepeats) {
                 Self.slot(ticket: 5000, recoveryBase: 0).map(Self.recovered)?.isRunWanted == false
             },
+            Self.core(.r8TurnsRise, "a host knows a turn of the lost cluster", .nothingRepeats) {
+                let turns = [0, 4000].map {
+                    Self.slot(ticket: 5000, recoveryBase: $0)?.task?.assignment.turn
+                }
+                return turns == [1, 4001]
+            },
             Self.core(.r8TakenTicksAreUnknown, "a tick waited for a host", .nothingRepeats) {
                 var record = Self.scheduled
                 record.schedule?.run = TickRun(tick: Self.recoveryTime)
@@ -275,9 +281,10 @@ extension PlantedBug {
             var (dispatcher, index, entry) = (Dispatcher(Self.key), TaskIndex(), EntryRecord())
             index.note(Self.key, before: nil, task)
             (entry.token, entry.value) = (ticket, task.bytes)
-            let known = Dispatcher.Knowledge(
+            var known = Dispatcher.Knowledge(
                 queue: queue, index: index, hosts: [Ranking.Candidate(host: Self.host, labels: [])],
                 entry: { [entry] _ in entry }, slot: { _ in nil })
+            known.recoveryBase = recoveryBase
             return dispatcher.steps(known, at: now).first?.action
         }
         guard case .write(let task?, _, _) = step(for: QueuedTask(command: ["task"], added: now)),

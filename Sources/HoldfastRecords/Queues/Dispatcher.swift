@@ -13,6 +13,8 @@ package struct Dispatcher: Sendable {
         var hosts: [Ranking.Candidate]
         var entry: (EntryID) -> EntryRecord?
         var slot: (Key) -> KeyRecord?
+        /// The base of the latest recovery (R7); 0 if there was none.
+        package var recoveryBase: Token = 0
 
         package init(
             queue: Declaration?, index: TaskIndex, hosts: [Ranking.Candidate],
@@ -84,7 +86,11 @@ package struct Dispatcher: Sendable {
             !begun.contains($0)
         }[...]
         for slot in free {
-            let record = SlotTask.key(of: slot, in: self.name).flatMap(known.slot)
+            // R8: hosts may still know turns that the lost voters gave out. New turns are above them.
+            // mutant r8TurnsRise: UInt64(0)
+            let floor = known.recoveryBase
+            var record = SlotTask.key(of: slot, in: self.name).flatMap(known.slot)
+            if let turn = record?.task?.assignment.turn, turn <= floor { record = nil }
             guard let id = due.first, record?.isKnown != true || record?.isIdleSlot == true else {
                 continue
             }
@@ -93,7 +99,7 @@ package struct Dispatcher: Sendable {
                 add(.read(last.assignment), last.id, slot)
             } else if let entry = self.entry(id, known), var task = entry.task {
                 due.removeFirst()
-                let turn = (record?.task?.assignment.turn ?? 0) + 1
+                let turn = (record?.task?.assignment.turn ?? floor) + 1
                 task.phase = .assigned(
                     .init(slot: slot, turn: turn, ticket: entry.token), isDropped: false)
                 add(.write(task, over: entry.token, keep: nil), id, slot)
