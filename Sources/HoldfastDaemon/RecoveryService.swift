@@ -33,12 +33,9 @@ package final class RecoveryService: RecoveryBackend {
                 return answer(.failure(self.failure(refusal, Self.recovering)))
             }
             let clock = self.view.vitals.at.wall
-            let holds: RecoveryHolds?
             do throws(RecoveryBase.ClockError) {
-                let preview = self.view.vitals.recovery
-                let base = try RecoveryBase.compute(
-                    clock: clock, stored: preview?.storedCounter ?? 0, above: above)
-                holds = preview?.holds(base: base, time: clock)
+                let stored = self.view.vitals.recovery?.storedCounter ?? 0
+                _ = try RecoveryBase.compute(clock: clock, stored: stored, above: above)
             } catch {
                 return answer(.failure(self.failure(.wrongClock(error), Self.recovering)))
             }
@@ -55,10 +52,15 @@ package final class RecoveryService: RecoveryBackend {
                 cluster: self.view.configuration?.name ?? "", lost: lost,
                 left: self.view.hosts.filter { !hosts.contains($0) }.map(\.text),
                 wait: self.wait.inSeconds, clock: Timestamp.text(clock),
-                holds: holds.map(HoldDocument.list) ?? [])
+                holds: self.holds)
             document.source = self.source
             answer(.success(document))
         }
+    }
+
+    /// What a recovery holds of the rows that this host had at the last look at a loss.
+    private var holds: [HoldDocument] {
+        self.view.vitals.recovery.map { HoldDocument.list($0.holds()) } ?? []
     }
 
     /// The newest surviving data, unless a voter has it.
@@ -98,7 +100,7 @@ package final class RecoveryService: RecoveryBackend {
             let left = self.view.hosts.filter { !hosts.contains($0) && $0 != self.port.host }
             self.ask(.recover(lost: hosts, above: above), Self.recovering) { failure in
                 if let failure { return answer(.failure(failure)) }
-                self.port.look {
+                self.port.look(.loss(hosts)) {
                     let wait = DurationText.format(.seconds(Int(self.wait.inSeconds.rounded(.up))))
                     var summary =
                         "\(cluster) goes on without \(Self.list(hosts)). Jobs start in \(wait)"
@@ -111,7 +113,9 @@ package final class RecoveryService: RecoveryBackend {
                             ". This host had been removed, and runs nothing itself: let another one "
                             + "join (holdfast invite)"
                     }
-                    answer(.success(self.answers.membership(summary)))
+                    var document = self.answers.membership(summary)
+                    document.holds = self.holds
+                    answer(.success(document))
                 }
             }
         }

@@ -51,8 +51,8 @@ package struct RecoveryPreview: Sendable {
     package let storedCounter: Token
 
     /// Computes what a recovery would hold; the work grows with the number of rows.
-    package func holds(base: Token, time: WallTime) -> RecoveryHolds {
-        var holds = RecoveryHolds(base: base, time: time)
+    package func holds() -> RecoveryHolds {
+        var holds = RecoveryHolds.preview
         self.acceptor.forEachRow { _ = holds.apply(to: $0.register, value: $0.accepted.value) }
         return holds
     }

@@ -31,7 +31,14 @@ extension TestBackend {
         _ answer: @escaping Answer<MembershipDocument>
     ) {
         let floor = above.map { " above \($0)" } ?? ""
-        self.take("recover \(cluster) without \(hosts.map(\.text))\(floor)", answer)
+        self.take("recover \(cluster) without \(hosts.map(\.text))\(floor)") { result in
+            answer(
+                result.map { document in
+                    var document = document
+                    document.holds = [HoldDocument(kind: .jobs, count: 1, names: ["migrate"])]
+                    return document
+                })
+        }
     }
 
     package func backup(_ subscriber: @escaping Subscriber<[UInt8]>) -> Cancellation {

@@ -137,6 +137,7 @@ struct RecoveryCommandTests {
             let lines = done.output.split(separator: "\n")
             #expect(done.status == 0, "\(done.output)")
             #expect(lines.contains("- 3 unfinished tasks will be held, in: pay, mail"))
+            #expect(lines.contains("- 1 job with 'restart: never' will be held: migrate"))
             #expect(unnamed.output.contains("holdfast queue retry QUEUE TASK"))
             #expect(lines.first?.contains(/^h3 last answered \d\d:\d\d/) == true)
             #expect(lines.first?.contains("h9 never answered since this agent began") == true)

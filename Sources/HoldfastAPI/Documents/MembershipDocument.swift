@@ -14,6 +14,8 @@ package struct MembershipDocument: Codable, Hashable, Sendable {
     package var summary: String
     /// Present if one more host failure would stop the cluster.
     package var warning: String?
+    /// After a recovery: what it holds, judging by the data of all surviving hosts.
+    package var holds: [HoldDocument]?
 
     package init(
         cluster: String, hosts: [String], voters: [String], seats: Int, summary: String
@@ -26,7 +28,7 @@ package struct MembershipDocument: Codable, Hashable, Sendable {
     }
 
     enum CodingKeys: String, CodingKey {
-        case cluster, hosts, voters, seats, summary, warning
+        case cluster, hosts, voters, seats, summary, warning, holds
         case replaceAfter = "replace_after"
     }
 }

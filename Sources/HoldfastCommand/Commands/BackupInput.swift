@@ -24,8 +24,7 @@ final class BackupInput {
                 next: "write it into a file, then name that")
         }
         var reader = BackupReader()
-        // Which records are held depends on neither the base nor the time.
-        var holds = RecoveryHolds(base: Limits.counter, time: Words.now)
+        var holds = RecoveryHolds.preview
         do {
             try self.forEachPiece { bytes, _ in
                 for row in try reader.take(bytes) {

@@ -10,6 +10,11 @@ struct MembershipOptions: ParsableArguments {
 
     @OptionGroup var connection: ConnectionOptions
 
+    /// Prints a text for the operator without mixing it into JSON output.
+    func tell(_ text: String) {
+        if self.json { Output.error(text) } else { Output.line(text) }
+    }
+
     func show(_ document: MembershipDocument) throws {
         if self.json {
             try Output.json(document)
@@ -78,7 +83,7 @@ struct InitCommand: ParsableCommand {
             guard !self.dryRun else {
                 return self.options.json ? try Output.json(backup.holds) : Output.line(notice)
             }
-            if self.options.json { Output.error(notice) } else { Output.line(notice) }
+            self.options.tell(notice)
         }
         let client = try self.options.connection.clientAtBeginning()
         let invitation = try self.accept.map(InvitationInput.read)

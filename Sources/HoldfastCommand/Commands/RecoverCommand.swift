@@ -48,10 +48,15 @@ struct RecoverCommand: ParsableCommand {
 
     func run() throws {
         let client = try self.options.connection.client()
-        let text = Self.text(try client.loss(of: self.hosts, above: self.above))
-        if self.options.json { Output.error(text) } else { Output.line(text) }
+        let loss = try client.loss(of: self.hosts, above: self.above)
+        self.options.tell(Self.text(loss))
         let name = try self.name ?? self.askForName()
-        try self.options.show(client.recover(without: self.hosts, cluster: name, above: self.above))
+        let result = try client.recover(without: self.hosts, cluster: name, above: self.above)
+        if let holds = result.holds, holds != loss.holds {
+            let heading = "Other hosts had newer data. This list replaces the one above."
+            self.options.tell(([heading] + RecoveryNotice.lines(holds)).joined(separator: "\n"))
+        }
+        try self.options.show(result)
     }
 
     private func askForName() throws(CommandFailure) -> String {

@@ -42,6 +42,11 @@ package struct RecoveryHolds: Sendable {
         self.time = time
     }
 
+    /// For counting only: which records are held depends on neither the base nor the time.
+    package static var preview: RecoveryHolds {
+        RecoveryHolds(base: Limits.counter, time: WallTime(milliseconds: 0))
+    }
+
     /// Decides what happens to a row, and counts it in `groups` if it is held.
     ///
     /// A record that this release cannot read is kept: this release does not act on it either.

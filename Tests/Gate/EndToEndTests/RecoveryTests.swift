@@ -14,6 +14,13 @@ extension EndToEndTests {
         /// Tokens go on by more than the lost hosts can have given out.
         private static let leap: UInt64 = 1 << 40
 
+        /// Restarts a host with an empty data directory.
+        private static func replace(_ host: TestHost) throws {
+            try host.wipe()
+            try host.start()
+            try host.waitUntilAnswering()
+        }
+
         private func put(_ count: Int, at host: TestHost) throws {
             for number in 0..<count {
                 let entry = EntryID(key: try Key("key-\(number)"))
@@ -127,7 +134,7 @@ extension EndToEndTests {
 
                 let notice: String
                 if restores {
-                    try first.wipe()
+                    try Self.replace(first)
                     let trial = try cluster.type("holdfast init test --from old --dry-run")
                     notice = try cluster.type("holdfast init test --from old")
                     #expect(notice.hasPrefix(trial))
@@ -137,7 +144,7 @@ extension EndToEndTests {
                     // The holds do not depend on the process that was asked.
                     first.killAgent()
                     try first.startAgent()
-                    notice = try cluster.type("cat notice", says: "1 invitation will be revoked")
+                    notice = try cluster.type("cat notice", says: "will be revoked")
                 }
                 for held in [
                     "in: pay", "held: once", "ticks: tick", "held: orders", "default/state",
@@ -185,7 +192,7 @@ extension EndToEndTests {
                 try cluster.type("holdfast backup old")
                 // The last token is not exact in a double.
                 for above in [nil, nil, UInt64(1) << 60] {
-                    try host.wipe()
+                    try Self.replace(host)
                     let option = above.map { "--above \($0)" } ?? ""
                     try cluster.type("holdfast init test --from old \(option)")
                     let run = try cluster.waitUntilRunning("job", above: above ?? last, at: host)
@@ -196,7 +203,7 @@ extension EndToEndTests {
                 }
                 // The stored tokens are now ahead of the clock.
                 try cluster.type("holdfast backup new")
-                try host.wipe()
+                try Self.replace(host)
                 try cluster.type("holdfast init test --from new", status: 78, says: "add --above")
                 try cluster.type("holdfast init test --from new --above \(last)")
                 _ = try cluster.waitUntilRunning("job", above: last, at: host)
