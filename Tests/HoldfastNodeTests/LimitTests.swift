@@ -63,8 +63,11 @@ struct LimitTests {
         _ = cluster.answer(.change(self.job, .declare(self.service)), at: self.a)
         cluster.run(for: .seconds(1))
         let holder = try #require(cluster.runners(of: self.job).first)
-        cluster.crashMachine(holder)
         try self.restart(&cluster, Self.addFormerHosts)
+        cluster.run(for: .seconds(8))
+        // The first restart repairs rows, which tells the voters of each session again.
+        cluster.crashMachine(holder)
+        try self.restart(&cluster) { _ in }
         let hasMoved = cluster.run(
             until: { !$0.runners(of: self.job).isEmpty }, within: .seconds(15))
         #expect(hasMoved)
