@@ -209,6 +209,7 @@ extension Node {
         // Without a session there are no heartbeats of its own that would show it.
         if self.ownSession == nil { self.noteQuorum() }
         self.surveyData()
+        self.probeUnlessBeating()
         for host in self.hosts where host != self.settings.host {
             guard self.learner.sessions[host]?.record.isOpen == true,
                 let heard = self.voter.lastHeard(host)

@@ -100,6 +100,7 @@ extension Node {
     }
 
     mutating func acknowledged(_ agentNumber: UInt64, _ sequence: UInt64, by host: HostName) {
+        self.recordAnswer(from: host)
         let news = self.session.acknowledged(agentNumber, sequence, by: host, &self.outbox)
         guard news != .none else { return }
         self.noteQuorum()
@@ -107,9 +108,22 @@ extension Node {
     }
 
     mutating func probeAnswered(_ sequence: UInt64, by host: HostName) {
+        self.recordAnswer(from: host)
         guard self.ownSession != nil else { return }
         self.otherHosts.didAnswerProbe(host, at: self.now.moment)
         self.session.probeAnswered(sequence, by: host, self.configuration, &self.outbox)
+    }
+
+    private mutating func recordAnswer(from voter: HostName) {
+        guard let configuration = self.configuration else { return }
+        self.contact.recordAnswer(from: voter, configuration, at: self.now.moment)
+    }
+
+    /// Probes the voters while this voter sends no heartbeats, so that it stays in contact (S13).
+    mutating func probeUnlessBeating() {
+        guard self.hasVote, !self.session.isBeating(at: self.now.moment) else { return }
+        // The probes of a lease are numbered from 1, so no answer to this one renews anything.
+        self.sendToVoters(.probe(sequence: 0))
     }
 
     mutating func noteQuorum() {
@@ -193,14 +207,19 @@ extension Node {
         guard let gone else { return }
         let session = SessionID(host: host, epoch: gone.epoch)
         guard !self.learner.isClosed(session) else { return }
-        let id = self.outbox.nextNumber()
-        self.closingPolls.begin(
-            id, about: host, SessionClosing(session: session, nonce: gone.nonce))
         // The poll is repeated if nothing comes of it. No lease can be kept on a line that takes
         // longer than F to answer, and for so long each poll counts.
         let interval = self.settings.lease.fence / Polls<HostName, SessionClosing>.limit
         self.outbox.setTimer(
             .closing(host), after: interval + self.outbox.randomness.upTo(interval))
+        // S13: the host may have been silent only because the network was down.
+        // mutant s13GraceAfterOutage: true
+        guard self.contact.isStable(at: self.now.moment) else {
+            return self.closingPolls.end(about: host)
+        }
+        let id = self.outbox.nextNumber()
+        self.closingPolls.begin(
+            id, about: host, SessionClosing(session: session, nonce: gone.nonce))
         self.sendToVoters(.wouldClose(attempt: id, session))
     }
 

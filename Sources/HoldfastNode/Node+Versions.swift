@@ -342,6 +342,8 @@ extension Node {
                 // mutant m8LongestTerm: self.settings.lease.term
                 term: max(self.settings.lease.term, configuration.longest))
             self.entryVoter = EntryVoter(started: self.now.moment)
+            // The quarantine takes the place of the grace period (S13).
+            self.contact = QuorumContact(lease: self.settings.lease, now: self.now.moment)
         }
         self.forgetSwept(goingOn.swept)
         // X3: what is known here of records that others have swept is handed on to nobody.

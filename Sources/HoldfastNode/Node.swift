@@ -106,6 +106,7 @@ package struct Node: Sendable {
     // What this host holds and does.
     var session: OwnSession
     var quorumHistory = QuorumHistory()
+    var contact: QuorumContact
     var runs: Runs
     var locks: Locks
     var clock: ClusterClock
@@ -166,6 +167,7 @@ package struct Node: Sendable {
         self.reads = QuorumReads()
         self.session = OwnSession(
             settings: settings, acceptor: durable.acceptor, after: self.outbox.lastNumber)
+        self.contact = QuorumContact(lease: settings.lease, now: now.moment)
         self.runs = Runs()
         self.locks = Locks(settings: settings)
         self.clock = ClusterClock(settings: settings)

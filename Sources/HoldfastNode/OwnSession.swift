@@ -275,6 +275,11 @@ struct OwnSession: Sendable {
         outbox.send(.heartbeat(heartbeat), toVotersOf: configuration)
     }
 
+    /// Whether `beat` sends a heartbeat or a probe.
+    func isBeating(at now: Moment) -> Bool {
+        self.id != nil && !self.isDiskStalled && !self.isGuardSilent(at: now)
+    }
+
     /// Whether the guard has left a renewal unanswered for longer than a heartbeat.
     private func isGuardSilent(at now: Moment) -> Bool {
         guard let since = self.guardLink?.waitingSince else { return false }

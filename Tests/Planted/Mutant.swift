@@ -313,6 +313,10 @@ package enum Mutant: UInt8, Hashable, Sendable, CaseIterable {
 
     /// One host alone has another declared gone.
     case s3MajorityWouldClose
+    /// Sessions are closed as soon as a majority has reconnected after an outage.
+    case s13GraceAfterOutage
+    /// The grace period of a short lease leaves no time to reconnect.
+    case s13ReconnectTime
 
     /// A heartbeat is acknowledged without arming the timer.
     case s4BeatArmsTimer

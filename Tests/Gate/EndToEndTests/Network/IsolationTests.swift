@@ -84,14 +84,23 @@ extension EndToEndTests.NetworkTests {
         }
 
         @Test(
-            "Three hosts that are cut from each other all pause, and all that was declared runs again when they are not",
+            "Frozen jobs and lock holders resume after a network-wide outage, although their host reconnects last (S13)",
             .timeLimit(.minutes(3)))
         func three() throws {
             try Cluster.runFormed(All.options()) { cluster in
                 var jobs = try WitnessedJobs(cluster, ["web", "mail"], on: cluster.hosts[2])
+                var log = cluster.witness("lock").log
+                let holder = try EndToEndTests.LockTests.Locking(
+                    ["k", "--on-lost", "freeze", "--", Programs.witness, log.path],
+                    at: cluster.hosts[2], cluster)
+                try Instant.wait(10, until: "the lock holder to act") {
+                    log.look()
+                    return log.newest != nil
+                }
                 try cluster.network.isolate(cluster.hosts.map(\.name))
-                _ = try All.waitForSummary(
-                    "no quorum: 1 of 3; 2 jobs paused", at: cluster.hosts[2])
+                try Instant.wait(All.recoveryLimit, until: "the jobs to be paused") {
+                    try cluster.hosts[2].api.status().summary.contains("2 jobs paused")
+                }
                 for host in cluster.hosts[..<2] {
                     _ = try All.waitForSummary(
                         "no quorum: 1 of 3; no job runs here", at: host)
@@ -99,17 +108,26 @@ extension EndToEndTests.NetworkTests {
                 Instant.pause(All.term)
                 try jobs.requireSilence(0.5)
                 let before = jobs.newest
+                cluster.network.set { sender, receiver in
+                    [sender, receiver].contains("h3") ? .cut : .good
+                }
+                try Instant.wait(All.recoveryLimit, until: "h1 and h2 to have a quorum") {
+                    try cluster.hosts[0].api.status().quorum.ok
+                }
                 let start = Instant.now()
                 try cluster.network.heal()
                 try jobs.waitUntilActing(within: All.recoveryLimit)
                 Figure.tell("three lonely hosts, healed → both jobs act", Instant.now() - start)
                 try All.waitUntilWhole(cluster)
                 Figure.tell("three lonely hosts, healed → all as before", Instant.now() - start)
-                // Frozen ones go on where their session had not been closed; others are gone.
-                for (old, new) in zip(before, jobs.newest) where old.token != new.token {
-                    try #require(!ProcessTable.isAlive(old.processID))
-                }
                 try jobs.look()
+                #expect(jobs.newest.map(\.token) == before.map(\.token))
+                #expect(jobs.newest.map(\.processID) == before.map(\.processID))
+                try Instant.wait(10, until: "the lock holder to resume: \(holder.output)") {
+                    log.look()
+                    return log.newest.map { $0.last > start } ?? false
+                }
+                #expect(log.runs.count == 1)
             }
         }
 
