@@ -263,6 +263,19 @@ struct HostView {
         return since < silence && since < self.vitals.status.silence
     }
 
+    /// Whether a request to another host is not expected to be answered (P14).
+    func isUnreachable(_ host: HostName, at now: Now) -> Bool {
+        let status = self.vitals.status
+        guard !self.vitals.down.contains(host) else { return true }
+        guard let heard = status.peers.first(where: { $0.host == host })?.heard else {
+            // An agent that has just started has not heard any host yet.
+            return self.sessions[host]?.record.isOpen == false
+        }
+        let silence = heard + now.moment.voterElapsed(since: self.vitals.at.moment)
+        let disconnected = self.disconnections[host].map { now.moment.voterElapsed(since: $0.moment) }
+        return silence >= min(status.silence, disconnected ?? status.silence)
+    }
+
     /// Whether messages of a host arrive, even if it has no session.
     func isHeard(_ host: HostName, at now: Now) -> Bool {
         let status = self.vitals.status

@@ -16,7 +16,9 @@ final class IncomingLog {
     private let send: (RelayFrame) -> Void
     private let subscriber: Subscriber<LogPart>
 
-    /// Whether the other host has answered.
+    /// Whether the other host has confirmed the request.
+    var isAccepted = false
+    /// Whether the other host has sent a part.
     private var isOpen = false
     private var received: UInt64 = 0
     private var taken: UInt64 = 0
@@ -96,6 +98,15 @@ final class IncomingLog {
             self.isForgotten = true
             return false
         }
+        return true
+    }
+
+    /// Ends the reading if the other host has sent nothing at all.
+    ///
+    /// - Returns: Whether it is over.
+    func failUnlessAccepted() -> Bool {
+        guard !self.isAccepted, !self.isOpen else { return false }
+        self.subscriber(.ended(self.failure("does not answer")))
         return true
     }
 

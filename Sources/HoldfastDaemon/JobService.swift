@@ -453,11 +453,10 @@ package final class JobService: JobBackend {
         // Who is away is known from the present state of the host.
         self.port.look {
             guard !isOver else { return }
-            let status = self.port.view.vitals.status
-            let silent = status.peers.filter { $0.isSilent(for: status.silence) }.map(\.host)
             let hosts = question.host.map { [$0] } ?? self.port.view.hosts
-            // A host without a vote doesn't hear the others that have none.
-            let away = self.port.hearsAll ? hosts.filter(silent.contains) : []
+            let away = hosts.filter {
+                $0 != self.port.host && self.port.view.isUnreachable($0, at: HostDriver.now())
+            }
             end = LogMerge(
                 hosts.filter { !away.contains($0) }, away: away, question,
                 above: seesAll ? 0 : record.job?.ownRunsAbove ?? 0, subscriber

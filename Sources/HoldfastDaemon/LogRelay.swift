@@ -23,7 +23,9 @@ package final class LogRelay {
         var id: UInt64
     }
 
-    /// How long another host may take to answer at all.
+    /// How long another host may take to confirm that a request has arrived.
+    private static let acceptTimeout = TimeAmount.seconds(1)
+    /// How long another host may take to send the first part.
     private static let timeout = TimeAmount.seconds(5)
     /// A reader that has been silent for so long is given up.
     private static let expiry = TimeAmount.seconds(30)
@@ -86,6 +88,9 @@ package final class LogRelay {
             send: { [weak self] in self?.send($0, to: source) }, subscriber)
         self.incoming[id] = log
         self.lookSoon(at: id)
+        self.loop.assumeIsolated().scheduleTask(in: Self.acceptTimeout) {
+            if self.incoming[id]?.failUnlessAccepted() == true { self.incoming[id] = nil }
+        }
         return LogReading(
             took: { log.took($0) },
             end: { [weak self] in
@@ -113,6 +118,7 @@ package final class LogRelay {
         case .readLog(let id, let key, let lines, let follow, let filter):
             self.serve(
                 OutgoingID(host: host, id: id), key, LogLookBack(lines), filter, follow: follow)
+        case .accepted(let id): self.incoming(id, host)?.isAccepted = true
         case .part(let id, let offset, let part, let isLast):
             guard let log = self.incoming(id, host) else { return }
             if log.receive(part, at: offset, isLast: isLast) { self.incoming[id] = nil }
@@ -151,6 +157,7 @@ package final class LogRelay {
         let (bound, loop) = (NIOLoopBound(self, eventLoop: self.loop), self.loop)
         let log = OutgoingLog(id: id.id) { [weak self] in self?.send($0, to: id.host) }
         self.outgoing[id] = log
+        self.send(.accepted(id: id.id), to: id.host)
         log.begin(
             self.logs.read(key, lookBack, filter, follow: follow, room: RelayFrame.firstRoom) {
                 part in

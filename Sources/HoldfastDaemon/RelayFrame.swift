@@ -5,6 +5,8 @@ package import HoldfastCore
 /// The reader says how much room it has, and gets no more.
 package enum RelayFrame: Hashable, Sendable {
     case readLog(id: UInt64, Key, lines: UInt32, follow: Bool, filter: LogFilter = LogFilter())
+    /// The request has arrived. Finding the first part may take much longer than this answer.
+    case accepted(id: UInt64)
     /// The log has ended, or nothing is sent under this id.
     case end(id: UInt64)
     /// The reader has gone away.
@@ -36,6 +38,9 @@ package enum RelayFrame: Hashable, Sendable {
             out.write(filter.since) { $0.write($1) }
             out.write(filter.isStamped)
             out.write(filter.awaitsEnd)
+        case .accepted(let id):
+            out.write(UInt8(2))
+            out.write(id)
         case .end(let id):
             out.write(UInt8(3))
             out.write(id)
@@ -72,6 +77,7 @@ package enum RelayFrame: Hashable, Sendable {
             self = .readLog(
                 id: id, key, lines: try input.integer(), follow: try input.bool(),
                 filter: try input.logFilter())
+        case 2: self = .accepted(id: id)
         case 3: self = .end(id: id)
         case 4: self = .cancel(id: id)
         case 5:

@@ -65,7 +65,7 @@ struct Backups: Sendable {
     /// A voter has taken a snapshot under this version.
     mutating func taken(
         _ number: UInt64, for attempt: UInt64, by host: HostName, version: UInt64,
-        _ outbox: inout Outbox
+        unresponsive: [HostName], _ outbox: inout Outbox
     ) {
         guard let id = self.id(of: attempt), var backup = self.backups[id],
             backup.configuration.version == version, backup.configuration.voter(host) != nil,
@@ -75,9 +75,11 @@ struct Backups: Sendable {
         else { return self.dropUnlessUsed(number, at: host, &outbox) }
         backup.sources[host] = number
         self.backups[id] = backup
-        if backup.sources.count == backup.configuration.voters.count {
+        guard backup.hasMajority else { return }
+        let missing = backup.configuration.voters.map(\.host).filter { backup.sources[$0] == nil }
+        if missing.allSatisfy(unresponsive.contains) {
             self.read(id, &outbox)
-        } else if backup.hasMajority {
+        } else {
             outbox.setTimer(.backup(id), within: Self.stragglers)
         }
     }

@@ -75,15 +75,18 @@ struct ClusterClock: Sendable {
 
     private static func uptime(_ now: Now) -> Int64 { now.moment.monotonic / 1_000_000 }
 
-    /// Whether all clocks are known, or after a while those of a majority.
+    /// Whether enough clocks are known to tell the cluster's time.
     ///
-    /// The first answer is not enough: of two clocks that differ, nobody can tell which one is
-    /// wrong.
-    func isKnown(voterCount: Int, at now: Now) -> Bool {
+    /// A majority of clocks that agree is enough. Of two clocks that differ either may be wrong, so
+    /// the remaining voters are then awaited for a while, unless they are down (P14).
+    func isKnown(voterCount: Int, downCount: Int, at now: Now) -> Bool {
         // mutant c7MedianClock: return true
-        let known = self.freshOffsets(at: now).count + 1
-        guard known < voterCount else { return true }
-        guard known > voterCount / 2, let since = self.asked else { return false }
+        let clocks = self.freshOffsets(at: now) + [now.wall.milliseconds - Self.uptime(now)]
+        guard clocks.count > voterCount / 2 else { return false }
+        let median = self.medianOffset(at: now)
+        let agreeing = clocks.count { abs($0 - median) <= Self.tolerance }
+        guard clocks.count + downCount < voterCount, agreeing <= voterCount / 2 else { return true }
+        guard let since = self.asked else { return false }
         return now.moment.monotonic - since >= Self.answerTimeout.wholeNanoseconds
     }
 
@@ -155,10 +158,9 @@ struct ClusterClock: Sendable {
         outbox.setTimer(.clockAnswers, after: Self.answerTimeout)
     }
 
-    /// Requests for which the time is known now, as many as one step takes.
-    mutating func takeRequests(voterCount: Int, _ outbox: inout Outbox) -> [TimedRequest] {
-        guard !self.requests.isEmpty, self.isKnown(voterCount: voterCount, at: outbox.now)
-        else { return [] }
+    /// Removes and returns as many waiting requests as one step takes, once the time is known.
+    mutating func takeRequests(_ outbox: inout Outbox) -> [TimedRequest] {
+        guard !self.requests.isEmpty else { return [] }
         outbox.timers.cancel(.clockAnswers)
         let taken = Array(self.requests.prefix(self.settings.stepLimit))
         self.requests.removeFirst(taken.count)

@@ -18,6 +18,10 @@ package struct HostVitals: Sendable {
     package var forgetful: Set<HostName> = []
     /// Whether this agent has run for long enough to know which hosts are reachable.
     package var hasListened = false
+    /// Voters that are late to answer. Work that any voter can do is not left to them (P14).
+    package var unresponsive: Set<HostName> = []
+    /// Hosts that have owed an answer or a heartbeat for more than half a second (P14).
+    package var down: Set<HostName> = []
     /// Whether this host has learned what is chosen since it started, or came to vote.
     package var knowsMost = true
     /// Why the cluster is not to go on without certain hosts, or to let one in; only where it was asked for.
@@ -54,6 +58,8 @@ extension Node {
         vitals.hasSuccessors = self.hasSuccessors
         vitals.knowsMost = self.knowsMost
         vitals.hasListened = self.hasListened
+        vitals.unresponsive = Set(self.otherVoters.filter { self.isUnresponsive($0, at: now) })
+        vitals.down = Set(self.hosts.filter { self.isDown($0, at: now) })
         vitals.forgetful = Set(
             self.votes.forgetful.filter { self.directory(of: $0.key) == $0.value }.keys)
         switch detail {

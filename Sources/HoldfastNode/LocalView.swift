@@ -15,6 +15,7 @@ struct LocalView {
     let acceptor: Acceptor
     let voter: SessionVoter
     let quorum: QuorumHistory
+    let detector: FailureDetector
 
     /// The newest ballot at which a register is known to be chosen, or was accepted here.
     func newestBallot(of register: RegisterID) -> Ballot? {
@@ -29,10 +30,16 @@ struct LocalView {
 
     /// The voter that puts the changes of a contended key together; safety does not depend on it
     /// (P7).
-    func primary(of register: RegisterID) -> HostName? {
-        self.configuration?.voters.map(\.host).max {
+    func primary(of register: RegisterID, where isAlive: (HostName) -> Bool) -> HostName? {
+        self.configuration?.voters.map(\.host).filter(isAlive).max {
             (StableHash.of(register.key, $0.text), $0) < (StableHash.of(register.key, $1.text), $1)
         }
+    }
+
+    /// How much longer to wait for the voters that have not answered a request (P14).
+    func wait(since began: Int64, at now: Moment, hasAnswered: (HostName) -> Bool) -> Duration {
+        let missing = (self.configuration?.voters ?? []).map(\.host).filter { !hasAnswered($0) }
+        return self.detector.wait(for: missing, since: began, at: now)
     }
 
     /// What is known of the newest request for a register (P9 °).

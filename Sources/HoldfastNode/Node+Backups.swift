@@ -14,7 +14,7 @@ extension Node {
         case .taken(let attempt, let number):
             self.backups.taken(
                 number, for: attempt, by: host, version: self.configuration?.version ?? 0,
-                &self.outbox)
+                unresponsive: self.otherVoters.filter(self.isUnresponsive), &self.outbox)
         case .read(let attempt, let number, let last):
             guard let acceptor = self.snapshots.read(number, for: host, &self.outbox) else {
                 return

@@ -120,7 +120,7 @@ extension Node {
         let order = voters.sorted {
             (StableHash.of(text, $0.text), $0) < (StableHash.of(text, $1.text), $1)
         }
-        return order.firstIndex(of: self.settings.host) ?? order.count
+        return self.rank(among: order)
     }
 
     // MARK: Processes of this host
@@ -210,6 +210,7 @@ extension Node {
         if self.ownSession == nil { self.noteQuorum() }
         self.surveyData()
         self.probeUnlessBeating()
+        self.replaceSourceIfDown()
         for host in self.hosts where host != self.settings.host {
             guard self.learner.sessions[host]?.record.isOpen == true,
                 let heard = self.voter.lastHeard(host)

@@ -21,14 +21,20 @@ extension Node {
 
     /// Voters that were heard lately; all, where none was.
     private var audibleVoters: [HostName] {
-        let voters = (self.configuration?.voters ?? []).map(\.host).filter {
-            $0 != self.settings.host
-        }
-        let heard = voters.filter { self.isHeard($0) }
+        let voters = self.otherVoters
+        let heard = voters.filter { self.isHeard($0) && !self.isDown($0) }
         return heard.isEmpty ? voters : heard
     }
 
     // MARK: Without a vote
+
+    /// Subscribes to another voter if the present source is down.
+    mutating func replaceSourceIfDown() {
+        guard self.subscription.listens(at: self.now), let source = self.subscription.source,
+            !self.audibleVoters.contains(source)
+        else { return }
+        self.learnAnew()
+    }
 
     /// Finds out what is chosen, because this host has just started, or votes no longer.
     mutating func learnAnew() {
@@ -218,10 +224,22 @@ extension Node {
         guard let voters = self.configuration?.voters, self.hasVote,
             self.hosts.count > voters.count
         else { return false }
-        let first = voters.map(\.host).filter { self.isUp($0) }.max {
+        let first = voters.map(\.host).filter { self.isUp($0) && !self.isUnresponsive($0) }.max {
             (StableHash.of(key.text, $0.text), $0) < (StableHash.of(key.text, $1.text), $1)
         }
         return first == self.settings.host
+    }
+
+    /// Whether this voter offers a key in place of the first one, which may have just died (P14).
+    ///
+    /// If it is too early for that, the key is looked at again in time. The other voters stop after
+    /// one interval, because they have noticed a failure by then.
+    mutating func takesOverOffer(_ key: Key, waiting span: Duration) -> Bool {
+        guard self.hasVote, self.hosts.count > self.voterCount else { return false }
+        let early = self.detector.patience * 4 - span
+        guard early > .zero else { return span < Self.offerInterval }
+        self.outbox.setTimer(.reconcile(key), within: early)
+        return false
     }
 
     /// Tells those that were offered a key what has become of it.

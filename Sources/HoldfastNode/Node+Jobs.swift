@@ -62,8 +62,8 @@ extension Node {
         // mutant c3BackOff: .zero
         let delay = isHeld ? .zero : record.delay
         let order = self.order(for: key, record, last: last)
-        if self.mayOffer(key) {
-            let mayBegin = isHeld || record.mayBegin(at: self.wall)
+        let mayBegin = isHeld || record.mayBegin(at: self.wall)
+        if self.mayOffer(key) || mayBegin && self.takesOverOffer(key, waiting: waited - delay) {
             // One that fits only hosts that take no jobs goes on there (C9).
             self.offer(
                 key, to: order.isEmpty ? self.order(for: key, record, self.presentHosts) : order,
@@ -114,7 +114,7 @@ extension Node {
 
     /// How many hosts are to try before this one; `nil`: this host doesn't.
     private func rank(in order: [HostName], _ record: KeyRecord, last: Ending?) -> Int? {
-        if let rank = order.firstIndex(of: self.settings.host) { return rank }
+        if order.contains(self.settings.host) { return self.rank(among: order) }
         return self.goesOnHere(record, last: last) ? Self.rankLimit : nil
     }
 

@@ -106,9 +106,7 @@ extension Node {
         // Besides the hosts that have it or wait for it only voters know of it.
         let voters = self.configuration?.voters.map(\.host) ?? self.hosts
         let others = voters.filter { $0 != next }
-        let rank =
-            next == self.settings.host
-            ? 0 : 1 + (others.firstIndex(of: self.settings.host) ?? others.count)
+        let rank = self.rank(among: [next].compactMap(\.self) + others)
         self.outbox.setTimer(.advanceLock(key), after: Self.advanceDelay * rank)
     }
 

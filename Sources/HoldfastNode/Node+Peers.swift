@@ -50,6 +50,7 @@ extension Node {
         self.otherHosts.didHear(
             host, votes: configuration.voter(host)?.acceptor == envelope.acceptor,
             at: self.now.moment)
+        self.detector.recordMessage(from: host, at: self.now.moment)
         self.diskMemory.heard(envelope.operation, of: envelope.acceptor)
         // D4: what was seen of the directory that had this host's name before is not held against it.
         let isAboutUs = envelope.receiver.map { $0 == self.membership.acceptor } ?? true

@@ -8,7 +8,8 @@ extension Node {
     var localView: LocalView {
         LocalView(
             configuration: self.configuration, hosts: self.hosts, learner: self.learner,
-            acceptor: self.acceptor, voter: self.voter, quorum: self.quorumHistory)
+            acceptor: self.acceptor, voter: self.voter, quorum: self.quorumHistory,
+            detector: self.detector)
     }
 
     /// Tells the other parts what the proposals have found out.
@@ -121,7 +122,9 @@ extension Node {
         _ id: UInt64, _ accepted: Accepted?, isCopy: Bool, by host: HostName
     ) {
         self.compareValues(self.reads.register(of: id), accepted)
-        switch self.reads.reported(id, accepted, isCopy: isCopy, by: host, &self.outbox) {
+        let result = self.reads.reported(
+            id, accepted, isCopy: isCopy, by: host, self.localView, &self.outbox)
+        switch result {
         case nil: break
         case .agreed(let read, let accepted):
             if let accepted {

@@ -103,6 +103,9 @@ extension Node {
         self.recordAnswer(from: host)
         let news = self.session.acknowledged(agentNumber, sequence, by: host, &self.outbox)
         guard news != .none else { return }
+        if case .serving(let lease) = self.session.phase, let sent = lease.renewed {
+            self.detector.recordRoundTrip(self.now.moment.voterElapsed(since: sent))
+        }
         self.noteQuorum()
         if news == .first { self.reconcileAll() }
     }
@@ -199,7 +202,7 @@ extension Node {
         let order = voters.filter { $0 != host }.sorted {
             (StableHash.of(host.text, $0.text), $0) < (StableHash.of(host.text, $1.text), $1)
         }
-        return order.firstIndex(of: self.settings.host) ?? order.count
+        return self.rank(among: order)
     }
 
     mutating func pollClosing(of host: HostName) {

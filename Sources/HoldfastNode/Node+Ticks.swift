@@ -44,7 +44,9 @@ extension Node {
     var wall: WallTime { self.clock.wall(at: self.now) }
 
     var knowsTime: Bool {
-        self.clock.isKnown(voterCount: self.voterCount, at: self.now)
+        self.clock.isKnown(
+            voterCount: self.voterCount, downCount: self.otherVoters.count(where: self.isDown),
+            at: self.now)
     }
 
     /// The cluster's time at some moment, for people.
@@ -87,8 +89,8 @@ extension Node {
     }
 
     private mutating func takeTimedRequests() {
-        let known = self.clock.takeRequests(voterCount: self.voterCount, &self.outbox)
-        for request in known {
+        guard self.knowsTime else { return }
+        for request in self.clock.takeRequests(&self.outbox) {
             switch request.subject {
             case .schedule(let key, let spec): self.submit(.declare(spec), of: key, for: request.id)
             case .time: self.outbox.add(.respond(request.id, .known))
@@ -190,7 +192,8 @@ extension Node {
     private func tickRank(_ key: Key, _ record: KeyRecord) -> Int? {
         let order = Ranking.order(
             self.candidates, for: key, placement: record.job?.spec.placement ?? Placement(),
-            last: record.last)
+            last: record.last
+        ).filter { !self.isDown($0) }
         guard let own = order.firstIndex(of: self.settings.host) else { return nil }
         // mutant c6RankDelay: return 0
         guard let holder = record.holder, !self.isOver(holder.session),

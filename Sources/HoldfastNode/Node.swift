@@ -113,6 +113,7 @@ package struct Node: Sendable {
     var calendars = TickCalendars()
     var boundProcesses = BoundProcesses()
     var otherHosts = OtherHosts()
+    var detector = FailureDetector()
 
     // Which hosts there are, and who votes.
     var entrance = Entrance()
@@ -229,7 +230,11 @@ package struct Node: Sendable {
 
     /// The effects of this step, with each message in its envelope.
     mutating func takeEffects() -> [NodeEffect] {
-        self.outbox.takeItems().map { item in
+        let items = self.outbox.takeItems()
+        for case .message(let message, let host, _) in items where message.expectsAnswer {
+            self.detector.recordRequest(to: host, at: self.now.moment)
+        }
+        return items.map { item in
             switch item {
             case .effect(let effect): effect
             case .message(let message, let host, isUrgent: true):

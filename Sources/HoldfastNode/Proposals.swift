@@ -308,7 +308,15 @@ struct Proposals: Sendable {
         work.attempt = attempt
         self.work[register] = work
         switch step {
-        case nil: return []
+        case nil:
+            // P14: the remaining voters may be down.
+            // mutant p14BallotSkipsSilent: false
+            guard attempt.proposer.isStalled else { return [] }
+            let wait = view.wait(
+                since: attempt.began, at: outbox.now.moment,
+                hasAnswered: attempt.proposer.hasAnswer)
+            outbox.setTimer(.attempt(id), within: wait)
+            return []
         case .decide(let highest, let isChosen):
             return self.promised(register, found: highest, isChosen: isChosen, view, &outbox)
         case .chosen(let accepted): return self.chosen(register, accepted, view, &outbox)
@@ -511,11 +519,16 @@ struct Proposals: Sendable {
     private mutating func beaten(
         _ register: RegisterID, by highest: Ballot?, _ view: LocalView, _ outbox: inout Outbox
     ) {
-        guard var work = self.work[register] else { return }
+        guard var work = self.work[register], let began = work.attempt?.began else { return }
         work.counter = max(work.counter, highest?.counter ?? 0)
         work.failures += 1
         self.endAttempt(register, work, &outbox)
-        if highest != nil { self.considerForwarding(register, view, &outbox) }
+        if let highest, highest.isCeiling {
+            // P5: there is no rival, and the voter refuses this counter for every register.
+            self.forgottenCounter = max(self.forgottenCounter, highest.counter)
+            return outbox.setTimer(.retry(register), after: .zero)
+        }
+        if highest != nil { self.considerForwarding(register, since: began, view, &outbox) }
         self.retryLater(register, view, &outbox)
     }
 
@@ -524,6 +537,9 @@ struct Proposals: Sendable {
         guard let register = self.attempts[id], var work = self.work[register],
             let attempt = work.attempt, attempt.id == id
         else { return }
+        guard !attempt.proposer.isStalled else {
+            return self.beaten(register, by: attempt.proposer.highestNack, view, &outbox)
+        }
         // The messages of a ballot that began without a quorum are lost, and are not sent again.
         guard outbox.hasExpired(attempt.ends) || attempt.began < view.quorum.returned else {
             let left = Duration.nanoseconds(attempt.ends - outbox.now.moment.monotonic)
@@ -559,10 +575,13 @@ struct Proposals: Sendable {
     // MARK: The primary of a key (P7)
 
     private mutating func considerForwarding(
-        _ register: RegisterID, _ view: LocalView, _ outbox: inout Outbox
+        _ register: RegisterID, since began: Int64, _ view: LocalView, _ outbox: inout Outbox
     ) {
-        guard var work = self.work[register], let primary = view.primary(of: register),
-            primary != self.settings.host,
+        let primary = view.primary(of: register) {
+            // mutant p14PrimaryIsHeard: !$0.text.isEmpty
+            $0 == self.settings.host || view.detector.wasHeard($0, around: began)
+        }
+        guard var work = self.work[register], let primary, primary != self.settings.host,
             register.bucket == RegisterID.keyBucket || register.isOfEntries
         else { return }
         let above = self.highestCounter(register, work, view)
@@ -630,4 +649,9 @@ struct Proposals: Sendable {
         self.queue(forward.change, to: forward.register)
         return self.start(forward.register, view, &outbox)
     }
+}
+
+extension Ballot {
+    /// Whether a refusal names the ceiling that a voter started with, and no proposer's ballot (P5).
+    fileprivate var isCeiling: Bool { self.incarnation == .max }
 }

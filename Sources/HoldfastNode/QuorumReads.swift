@@ -8,6 +8,7 @@ struct QuorumReads: Sendable {
         let purpose: Purpose
         /// On the monotonic clock, nanoseconds.
         let expires: Int64
+        fileprivate let began: Int64
         fileprivate var quorum: QuorumRead
     }
 
@@ -29,7 +30,7 @@ struct QuorumReads: Sendable {
         let id = outbox.nextNumber()
         self.reads[id] = Read(
             register: register, purpose: purpose, expires: outbox.deadline(after: limit),
-            quorum: QuorumRead(voterCount: configuration.voters.count))
+            began: outbox.now.moment.monotonic, quorum: QuorumRead(voterCount: configuration.voters.count))
         outbox.setTimer(.read(id), after: Self.timeout)
         outbox.send(.read(attempt: id, register), toVotersOf: configuration)
     }
@@ -48,12 +49,17 @@ struct QuorumReads: Sendable {
 
     /// A voter reports what it has accepted.
     mutating func reported(
-        _ id: UInt64, _ accepted: Accepted?, isCopy: Bool, by host: HostName,
+        _ id: UInt64, _ accepted: Accepted?, isCopy: Bool, by host: HostName, _ view: LocalView,
         _ outbox: inout Outbox
     ) -> Result? {
-        guard let step = self.reads[id]?.quorum.reported(by: host, accepted, isCopy: isCopy),
-            let read = self.end(id, &outbox)
-        else { return nil }
+        let step = self.reads[id]?.quorum.reported(by: host, accepted, isCopy: isCopy)
+        // mutant p14ReadSkipsSilent: false
+        if let read = self.reads[id], read.quorum.isStalled {
+            let wait = view.wait(
+                since: read.began, at: outbox.now.moment, hasAnswered: read.quorum.hasReport)
+            outbox.setTimer(.read(id), within: wait)
+        }
+        guard let step, let read = self.end(id, &outbox) else { return nil }
         switch step {
         case .agreed(let accepted): return .agreed(read, accepted)
         case .disagreed: return .disagreed(read)

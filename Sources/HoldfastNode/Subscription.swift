@@ -12,9 +12,13 @@ struct Subscription: Sendable {
         var place: LearnerPlace?
         /// How often the present page was asked for.
         var tries = 0
+        /// The voters that were asked for the first page. The first one to answer sends the rest.
+        var asked: [HostName] = []
     }
 
     private static let retry = Duration.milliseconds(300)
+    /// The time after which the next voter is asked for the first page, too (P14).
+    private static let hedge = Duration.milliseconds(50)
     /// After the last question of a user this host goes on to listen for so long.
     static let span = Duration.seconds(60)
     private static let memory = Duration.seconds(10)
@@ -88,8 +92,9 @@ struct Subscription: Sendable {
 
     private mutating func ask(_ outbox: inout Outbox) {
         guard let fetch = self.fetch else { return }
-        self.fetch?.tries += 1
-        outbox.setTimer(.subscription, after: Self.retry)
+        let isNewVoter = fetch.place == nil && !fetch.asked.contains(fetch.voter)
+        if isNewVoter { self.fetch?.asked.append(fetch.voter) } else { self.fetch?.tries += 1 }
+        outbox.setTimer(.subscription, after: isNewVoter ? Self.hedge : Self.retry)
         outbox.send(
             .whatIsKnown(attempt: fetch.attempt, ofAll: fetch.ofAll, after: fetch.place),
             to: fetch.voter)
@@ -102,6 +107,10 @@ struct Subscription: Sendable {
         }
         self.requests.removeAll { outbox.hasExpired($0.expires) }
         guard let fetch = self.fetch else { return }
+        if fetch.place == nil, let next = voters.first(where: { !fetch.asked.contains($0) }) {
+            self.fetch?.voter = next
+            return self.ask(&outbox)
+        }
         guard fetch.tries >= 3 || !voters.contains(fetch.voter) else { return self.ask(&outbox) }
         // The order in which voters keep their records is the same, but not what each knows.
         self.begin(ofAll: fetch.ofAll, voters, &outbox)
@@ -112,8 +121,13 @@ struct Subscription: Sendable {
     ///
     /// - Returns: Whether it is one that was asked for.
     mutating func beginPage(_ attempt: UInt64, of host: HostName) -> Bool {
-        self.isCatchingUp = self.fetch.map { $0.attempt == attempt && $0.voter == host } ?? false
-        return self.isCatchingUp
+        guard let fetch = self.fetch, fetch.attempt == attempt,
+            fetch.place == nil ? fetch.asked.contains(host) : fetch.voter == host
+        else { return false }
+        self.fetch?.voter = host
+        if fetch.ofAll { self.source = host }
+        self.isCatchingUp = true
+        return true
     }
 
     /// A page was taken in.

@@ -40,6 +40,17 @@ package struct Proposer: Hashable, Sendable {
     /// Whether any voter refused: then no ballot is cached for the next change (P2).
     package var wasRefused: Bool { !self.refused.isEmpty }
 
+    /// Whether a majority has answered the present phase, but refusals leave it undecided (P14).
+    package var isStalled: Bool {
+        self.phase != .deciding && self.phase != .done
+            && self.answered.count + self.refused.count >= self.majority
+    }
+
+    /// Whether a voter has granted or refused the present phase.
+    package func hasAnswer(from voter: HostName) -> Bool {
+        self.answered[voter] != nil || self.refused.contains(voter)
+    }
+
     /// Begins with phase 1.
     package init(ballot: Ballot, voterCount: Int) {
         self.ballot = ballot

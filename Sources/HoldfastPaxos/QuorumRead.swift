@@ -54,6 +54,11 @@ package struct QuorumRead: Hashable, Sendable {
         return .disagreed
     }
 
+    /// Whether a majority has reported without agreeing (P14).
+    package var isStalled: Bool { !self.isDone && self.reports.count > self.voterCount / 2 }
+
+    package func hasReport(from voter: HostName) -> Bool { self.reports[voter] != nil }
+
     private func count(of vote: Vote) -> Int {
         vote == .copied ? 0 : self.reports.values.count { $0 == vote }
     }

@@ -11,6 +11,8 @@ package struct Violation: Error, Hashable, Sendable, CustomStringConvertible {
         case launchOnlyWhatIsChosen = "I8"
         case oneConfiguration = "I9"
         case liveness = "I12"
+        /// No request waits for a minority that is down.
+        case boundedLatency = "I18"
         /// A value exists as long as what it is bound to, and as long as its time.
         case boundIsKept = "C5"
         case amnesiacIsSilent = "I13"

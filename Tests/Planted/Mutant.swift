@@ -57,6 +57,14 @@ package enum Mutant: UInt8, Hashable, Sendable, CaseIterable {
     case p7ForwardToThisLife
     /// The primary is waited for, for ever.
     case p7HedgesPrimary
+    /// A ballot that one voter refused waits for a voter that is down.
+    case p14BallotSkipsSilent
+    /// A read on which two voters disagree waits for a voter that is down.
+    case p14ReadSkipsSilent
+    /// Changes are forwarded to a primary that is down.
+    case p14PrimaryIsHeard
+    /// A host waits for its turn behind a host that is down.
+    case p14RankSkipsSilent
 
     /// A read believes a majority that does not report the same ballot.
     case p8SameBallot
