@@ -8,8 +8,9 @@ public struct EntryChange: Hashable, Sendable {
         case deleted
         /// What it lasted for has ended; ``EntryChange/reason`` says what.
         case ended
-        /// Changes that were to come next are not kept any more: what is there now follows, as
-        /// ``present``.
+        /// Some changes cannot be reported. This can happen at any point of a watch.
+        ///
+        /// Discard your copy. The existing entries follow as ``present``; all others are deleted.
         case skipped
         /// Not a change: what is there after changes were skipped.
         case present

@@ -34,6 +34,14 @@ final class EntryCatchUp {
         }
     }
 
+    /// Begins at the gap that was just added to the log.
+    init(afterGapIn service: EntryService, _ selection: EntrySelection) {
+        self.service = service
+        self.selection = selection
+        self.since = service.index(service.log.lastNumber - 1)
+        self.why = "this host may have missed changes while it could not reach a voter"
+    }
+
     /// The next event; `nil` when everything up to now has been told.
     func next() -> EntryEventDocument? {
         if let (entry, record) = self.present.popLast() {

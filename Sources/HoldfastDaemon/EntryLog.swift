@@ -27,7 +27,7 @@ final class EntryLog {
     private(set) var lastNumber: UInt64
     /// The lowest number that is kept.
     private(set) var firstNumber: UInt64
-    private var subscribers: [UInt64: (Change) -> Void] = [:]
+    private var subscribers: [UInt64: (Change?) -> Void] = [:]
     private var order: [UInt64] = []
     private var lastSubscriber: UInt64 = 0
 
@@ -41,11 +41,9 @@ final class EntryLog {
 
     /// Adds the change that led to `now`, a record newer than `before`.
     func append(_ entry: EntryID, before: EntryRecord?, now: EntryRecord) {
-        // A record that was written again as it was, or saw a higher fencing token, is no change.
-        var last = before?.version ?? 0
-        // After a sweep the versions begin anew, and tokens don't (X1).
-        if let before, now.token > before.token, now.version <= last { last = 0 }
-        guard now.version > last else { return }
+        guard let missed = Self.missedCount(between: before ?? EntryRecord(), and: now) else {
+            return
+        }
         self.lastNumber += 1
         // This compares wall clocks of two hosts, which is good enough, as only what watchers read
         // depends on it.
@@ -55,11 +53,41 @@ final class EntryLog {
         record.recent = []
         let change = Change(
             number: self.lastNumber, entry: entry, record: record,
-            missed: isOld ? 0 : now.version - last - 1, isOld: isOld)
+            missed: isOld ? 0 : missed, isOld: isOld)
         self.changes.append(change)
         self.bytes += Self.size(now)
         self.trim()
         for subscriber in self.order { self.subscribers[subscriber]?(change) }
+    }
+
+    /// How many changes lie between two records of an entry, as far as they show.
+    ///
+    /// - Returns: `nil` if `now` is no change: it was written again as it was, or only has a higher
+    ///   fencing token.
+    private static func missedCount(between before: EntryRecord, and now: EntryRecord) -> UInt64? {
+        guard now.token != before.token || now.version != before.version,
+            now.version > 0 || before.value != nil
+        else { return nil }
+        // A recovery has lost the newer record (R1).
+        guard now.token >= before.token else { return 1 }
+        if now.version > before.version {
+            let distance = now.version - before.version
+            let ancestor = now.recent.dropFirst(Int(clamping: distance)).first
+            if ancestor == nil || ancestor == before.lastRequest { return distance - 1 }
+        }
+        // The entry was deleted and swept, and its versions began again at 1 (X1).
+        return now.version - 1 + (before.value == nil ? 0 : 1)
+    }
+
+    /// Records that this host may have missed changes (X5).
+    ///
+    /// No watch can continue from an earlier index. Subscribers are called with `nil`.
+    func appendGap() {
+        self.lastNumber += 1
+        self.firstNumber = self.lastNumber + 1
+        self.changes = []
+        self.bytes = 0
+        for subscriber in self.order { self.subscribers[subscriber]?(nil) }
     }
 
     private static func size(_ record: EntryRecord) -> Int { 512 + (record.value?.count ?? 0) }
@@ -86,8 +114,9 @@ final class EntryLog {
         return index < self.changes.count ? self.changes[Int(index)] : nil
     }
 
+    /// - Parameter body: Gets each change, and `nil` for a gap.
     /// - Returns: A function that ends the subscription.
-    func subscribe(_ body: @escaping (Change) -> Void) -> () -> Void {
+    func subscribe(_ body: @escaping (Change?) -> Void) -> () -> Void {
         self.lastSubscriber += 1
         let id = self.lastSubscriber
         self.subscribers[id] = body

@@ -27,6 +27,7 @@ package final class EntryService: EntryBackend {
             guard !entry.bucket.isOwn else { return }
             log.append(entry, before: before, now: now)
         }
+        answers.port.onMissedChanges = log.appendGap
     }
 
     // MARK: Looking
@@ -381,11 +382,8 @@ package final class EntryService: EntryBackend {
         _ selection: EntrySelection, since: String?,
         _ subscriber: @escaping Subscriber<EntryEventDocument>
     ) -> Cancellation {
-        guard let since else {
-            subscriber(.opened)
-            return self.follow(selection, subscriber)
-        }
-        guard let place = WatchPlace(since) else {
+        let place = since.flatMap(WatchPlace.init)
+        if let since, place == nil {
             subscriber(
                 .ended(
                     .badRequest(
@@ -394,35 +392,19 @@ package final class EntryService: EntryBackend {
             return {}
         }
         subscriber(.opened)
-        let catchUp = EntryCatchUp(self, selection, since: place)
-        var end: Cancellation?
-        subscriber(
-            .backlog {
-                guard end == nil else { return nil }
-                if let event = catchUp.next() { return event }
-                end = self.follow(selection, subscriber)
-                return nil
-            })
-        return {
-            end?()
-            // This also keeps the backlog from fetching more, or following.
-            end = {}
+        let watch = EntryWatch(self, selection, subscriber)
+        if let place {
+            watch.catchUp(EntryCatchUp(self, selection, since: place))
+        } else {
+            watch.follow()
         }
-    }
-
-    private func follow(
-        _ selection: EntrySelection, _ subscriber: @escaping Subscriber<EntryEventDocument>
-    ) -> Cancellation {
-        self.log.subscribe { change in
-            guard selection.contains(change.entry) else { return }
-            subscriber(.element(self.event(change)))
-        }
+        return watch.cancel
     }
 
     func index(_ number: UInt64) -> String { "\(self.facts.host):\(number)" }
 
     func event(_ change: EntryLog.Change) -> EntryEventDocument {
-        let isDeleted = change.record.end == .deleted
+        let isDeleted = change.record.end ?? .deleted == .deleted
         let kind: EntryEventDocument.Kind =
             switch (change.record.value != nil, change.isOld) {
             case (true, true): .present

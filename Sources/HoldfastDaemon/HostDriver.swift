@@ -306,6 +306,7 @@ package final class HostDriver {
             if case .host(let host, _, let now) = news { self.note(now.record, of: host) }
             self.tellSoon(.learned(news))
         case .forgotten(let registers): self.tellSoon(.forgotten(registers))
+        case .missedChanges: self.tellSoon(.missedChanges)
         case .scheduled(let key, let calendar): self.tellSoon(.scheduled(key, calendar))
         case .observed(let event): self.news.post(.observed(event, at: now.wall))
         case .readZone(let name): self.news.post(.readZone(name))

@@ -44,6 +44,8 @@ package enum HostNews: Sendable {
     case learned(Learner.News)
     /// Nobody keeps the records of these any more.
     case forgotten([RegisterID])
+    /// Some changes may never be reported by `learned` (X5).
+    case missedChanges
     case scheduled(Key, TickCalendar?)
     case vitals(HostVitals)
     case answered(RequestID, NodeResponse)

@@ -38,6 +38,8 @@ package final class HostPort {
     var onWatchProcess: ((ProcessMark) -> Void)?
     /// Gets each newer record of an entry, after the one before it.
     var onEntryChange: [(EntryID, EntryRecord?, EntryRecord) -> Void] = []
+    /// Is called when some changes may never be passed to `onEntryChange` (X5).
+    var onMissedChanges: (() -> Void)?
     /// Gets what becomes of a request for a lock.
     var onLock: ((LockID, LockNews) -> Void)?
 
@@ -153,16 +155,23 @@ package final class HostPort {
     }
 
     /// Keeps `view` up to date about everything, also on a host without a vote, until this is called.
-    func listen() -> () -> Void { self.ask(.learnAll, every: .seconds(20)) }
+    func listen() -> () -> Void {
+        // A voter asks too, so that it continues to listen if it loses its vote.
+        self.repeating(every: .seconds(20)) { $0.ask(.learnAll) { _ in } }
+    }
 
     /// Keeps `view` up to date about one key, also on a host without a vote, until this is called.
-    func follow(_ key: Key) -> () -> Void { self.ask(.read(key), every: .milliseconds(500)) }
-
-    private func ask(_ request: NodeRequest, every interval: TimeAmount) -> () -> Void {
-        let bound = NIOLoopBound(self, eventLoop: self.loop)
+    func follow(_ key: Key) -> () -> Void {
         // Whether this host votes may change meanwhile.
+        self.repeating(every: .milliseconds(500)) { if !$0.hearsAll { $0.ask(.read(key)) { _ in } } }
+    }
+
+    private func repeating(
+        every interval: TimeAmount, _ body: @escaping @Sendable (HostPort) -> Void
+    ) -> () -> Void {
+        let bound = NIOLoopBound(self, eventLoop: self.loop)
         let task = self.loop.scheduleRepeatedTask(initialDelay: .zero, delay: interval) { _ in
-            if !bound.value.hearsAll { bound.value.ask(request) { _ in } }
+            body(bound.value)
         }
         return { task.cancel() }
     }
@@ -233,6 +242,7 @@ package final class HostPort {
             case .session, .host, .successor: break
             }
         case .forgotten(let registers): self.view.forget(registers)
+        case .missedChanges: self.onMissedChanges?()
         case .scheduled(let key, let calendar): self.view.schedule(key, calendar)
         case .vitals(let vitals): self.view.vitals = vitals
         case .answered(let id, let response): self.responders.removeValue(forKey: id)?(response)

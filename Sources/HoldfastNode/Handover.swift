@@ -13,8 +13,6 @@ struct Handover: Sendable {
         /// The sessions that were taken over, where all voters are those of before (M8).
         let sessions: [HostName: SessionRecord]?
         let swept: [RegisterID]
-        /// Registers that others have swept while this voter was away.
-        var dropped: [RegisterID] = []
         /// Since when this voter has answered nothing; `nil`: since it is on disk.
         var began: Moment?
     }

@@ -117,6 +117,26 @@ package struct Learner: Sendable {
         return true
     }
 
+    /// The news of a deletion whose tombstone was swept before this host saw it (X4).
+    ///
+    /// - Returns: `nil` if the register is not cached, or is known to be deleted already.
+    func deletion(of register: RegisterID, at now: Now) -> News? {
+        guard !self.empty.contains(register) else { return nil }
+        if let entry = EntryID(register) {
+            guard let known = self.entries[entry] else { return nil }
+            let tombstone = known.record.tombstone(at: now.wall)
+            return .entry(
+                entry, before: known.record,
+                now: Known(record: tombstone, ballot: known.ballot, learned: now.moment))
+        }
+        guard let key = try? Key(register.key), let known = self.keys[key] else { return nil }
+        var tombstone = KeyRecord()
+        tombstone.token = known.record.token
+        return .key(
+            key, before: known.record,
+            now: Known(record: tombstone, ballot: known.ballot, learned: now.moment))
+    }
+
     /// How many registers are known.
     var count: Int { self.accepted.reduce(0) { $0 + $1.count } }
 
@@ -254,6 +274,25 @@ package struct Learner: Sendable {
         return (rows, nil)
     }
 
+    /// The ballots of the records between two places; `nil` is the beginning, or the end.
+    func ballots(after first: LearnerPlace?, through last: LearnerPlace?) -> [KnownBallot] {
+        var found: [KnownBallot] = []
+        let (first, last) = (
+            first ?? LearnerPlace(part: 0), last ?? LearnerPlace(part: UInt8(Self.bucketCount))
+        )
+        for part in self.accepted.indices where part >= first.part && part <= last.part {
+            self.accepted[part].walk(after: part == first.part ? first.last : nil) {
+                register, accepted in
+                guard part < last.part || last.last.map({ register <= $0 }) ?? false else {
+                    return false
+                }
+                found.append(KnownBallot(register: register, ballot: accepted.ballot))
+                return true
+            }
+        }
+        return found
+    }
+
     /// The keys and entries of a host's sessions, in order.
     func registers(concerning host: HostName, after last: RegisterID? = nil) -> [RegisterID] {
         let keys = self.interests.keysOfHosts[host]?.keys(after: nil, limit: .max) ?? []
@@ -306,5 +345,17 @@ extension Learner.Known where Record == KeyRecord {
     fileprivate func isWaited(onBy newer: KeyRecord) -> Bool {
         newer.delay > .zero && newer.delay == self.record.delay && newer.last == self.record.last
             && newer.schedule?.run == self.record.schedule?.run
+    }
+}
+
+extension EntryRecord {
+    /// A local substitute for the swept tombstone of this record, with the token of the last value.
+    fileprivate func tombstone(at time: WallTime) -> EntryRecord {
+        var tombstone = EntryRecord()
+        tombstone.token = self.token
+        tombstone.version = self.version + 1
+        tombstone.at = time
+        tombstone.end = .deleted
+        return tombstone
     }
 }

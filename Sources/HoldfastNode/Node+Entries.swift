@@ -211,6 +211,8 @@ extension Node {
         self.surveyData()
         self.probeUnlessBeating()
         self.replaceSourceIfDown()
+        self.noteInterruption()
+        self.reportMissedChanges()
         for host in self.hosts where host != self.settings.host {
             guard self.learner.sessions[host]?.record.isOpen == true,
                 let heard = self.voter.lastHeard(host)

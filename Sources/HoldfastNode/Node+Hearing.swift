@@ -44,12 +44,14 @@ extension Node {
 
     /// Answers a user once everything is known here that a voter knows.
     mutating func learnAll(_ id: RequestID) {
+        self.noteCoverage()
         guard !self.hasVote else {
             self.subscription.extend(self.outbox)
             guard !self.knowsMost else { return self.outbox.add(.respond(id, .known)) }
             return self.hearing.putOff(id, &self.outbox)
         }
         self.subscription.take(id, within: self.timeout, self.audibleVoters, &self.outbox)
+        self.continueAudit()
     }
 
     mutating func subscribeAgain() {
@@ -61,9 +63,11 @@ extension Node {
     mutating func take(
         _ rows: [Row], before next: LearnerPlace?, for attempt: UInt64, of host: HostName
     ) {
-        guard self.subscription.beginPage(attempt, of: host) else { return }
+        guard let fetch = self.subscription.beginPage(attempt, of: host) else { return }
         for row in rows { self.hear(row.register, row.accepted) }
+        if fetch.ofAll { self.verifyCache(against: rows, after: fetch.place, before: next) }
         self.subscription.took(pageBefore: next, &self.outbox)
+        self.continueAudit()
     }
 
     /// Names what is known here of keys, so that a voter tells what is newer.
@@ -99,21 +103,8 @@ extension Node {
 
     /// Forgets those of these records that don't concern this host.
     mutating func forgetForeign(_ keys: [Key], _ entries: [EntryID]) {
-        if !self.keepsAll { self.dropForeign(keys, entries) }
-    }
-
-    /// Forgets what a voter says was deleted and swept, though this host never heard of the deletion
-    /// (X3).
-    ///
-    /// What was learned lately is not foreign: it may have been written since the voter spoke.
-    mutating func forgetUnheardOf(_ registers: [RegisterID]) {
-        guard !self.hasVote else { return }
-        let keys = registers.filter { $0.bucket == RegisterID.keyBucket }
-        self.dropForeign(
-            keys.compactMap { try? Key($0.key) }, registers.compactMap { EntryID($0) })
-    }
-
-    private mutating func dropForeign(_ keys: [Key], _ entries: [EntryID]) {
+        self.noteCoverage()
+        guard !self.keepsAll else { return }
         let foreign =
             keys.filter(self.isForeign(_:)).map { RegisterID.key($0) }
             + entries.filter(self.isForeign(_:)).map(\.register)
@@ -152,6 +143,8 @@ extension Node {
 
     /// Whether this voter knows what is chosen: one that has just started, or come to vote, doesn't.
     var knowsMost: Bool {
+        // X4: the cache may still have deleted records.
+        if self.audit.isRunning, self.quorum.isThere { return false }
         guard self.stock.isTaking else { return true }
         // Without a quorum no stocktaking ends.
         let needed = self.quorum.isThere ? 0.9 : 0.5

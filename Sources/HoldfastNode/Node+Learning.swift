@@ -208,6 +208,12 @@ extension Node {
             count += 1
             bytes += accepted.value.count
             guard count <= Self.recordsPerExchange, bytes <= Self.bytesPerExchange else { break }
+            // X4: a record that a voter lacks may have been swept.
+            if theirs[entry.register] == nil, entry.register.concernsFew,
+                !self.hasVote || self.isSwept(entry.register)
+            {
+                self.readSoon(entry.register)
+            }
             self.outbox.send(.chosen(entry.register, accepted), to: host)
         }
         guard isBehind, !isAnswer else { return }

@@ -203,7 +203,9 @@ extension Node {
         case .forget(let registers):
             // What this host holds as a voter is forgotten with the next sweep.
             self.forget(registers.filter { self.acceptor.acceptedBallot(of: $0) == nil })
-            self.forgetUnheardOf(registers)
+            for register in registers where !self.mayVote || self.isSwept(register) {
+                self.verify(register)
+            }
         case .configuration: break
         }
     }

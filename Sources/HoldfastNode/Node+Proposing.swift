@@ -115,7 +115,7 @@ extension Node {
         guard let configuration = self.configuration else {
             return self.finish(purpose, .notProposed)
         }
-        self.reads.begin(register, for: purpose, within: limit, configuration, &self.outbox)
+        self.reads.begin(register, for: purpose, cached: self.learner.ballot(of: register), within: limit, configuration, &self.outbox)
     }
 
     mutating func reported(
@@ -127,10 +127,11 @@ extension Node {
         switch result {
         case nil: break
         case .agreed(let read, let accepted):
+            self.compareCache(with: accepted, of: read)
             if let accepted {
                 self.learn(read.register, accepted)
             } else {
-                self.noteNothing(at: read.register)
+                self.noteNothing(at: read.register, wasCached: read.cached != nil)
             }
             self.finish(read.purpose, accepted.map { .won($0) } ?? .refused(.identity, nil))
         case .disagreed(let read): self.readByChange(read)

@@ -119,6 +119,7 @@ extension Node {
 
     private mutating func recordAnswer(from voter: HostName) {
         guard let configuration = self.configuration else { return }
+        if self.contact.isLost(at: self.now.moment) { self.noteInterruption() }
         self.contact.recordAnswer(from: voter, configuration, at: self.now.moment)
     }
 

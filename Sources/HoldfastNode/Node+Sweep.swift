@@ -68,13 +68,21 @@ extension Node {
     /// A majority has nothing for a register that somebody has named.
     ///
     /// A voter that slept through a sweep, or knew too little then, has such registers left.
-    mutating func noteNothing(at register: RegisterID) {
+    mutating func noteNothing(at register: RegisterID, wasCached: Bool) {
+        // A record that was learned during the read may have to be verified again.
+        if !register.concernsFew || self.learner.ballot(of: register) == nil {
+            self.stock.cancelRead(of: register)
+        }
         guard self.mayVote else { return }
-        self.stock.cancelRead(of: register)
         self.sweeping.noteGone(register)
         guard let own = self.acceptor.read(register).accepted, self.acceptor.isCopy(own),
             Self.isEmpty(register, own.value)
         else { return }
+        if self.learner.ballot(of: register) == nil, !wasCached {
+            // X4: this voter copied the tombstone without ever learning of the deletion.
+            self.learn(register, own)
+            self.forget([register])
+        }
         self.acceptor.forget(register)
         self.write([.dropped(register)], number: self.acceptor.nextWrite())
     }
@@ -83,6 +91,11 @@ extension Node {
         if register.isOfEntries { return (try? EntryRecord(bytes: value))?.isEmpty ?? false }
         guard register.bucket == RegisterID.keyBucket else { return false }
         return (try? KeyRecord(bytes: value))?.isEmpty ?? false
+    }
+
+    /// Whether the cached record of a register is older than this voter's version, which lacks it.
+    func isSwept(_ register: RegisterID) -> Bool {
+        self.learner.ballot(of: register).map { self.isForgotten(register, $0) } ?? false
     }
 
     /// Whether a chosen record is one that this voter has forgotten (X3 °).

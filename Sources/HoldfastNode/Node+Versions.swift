@@ -30,7 +30,7 @@ extension Node {
     }
 
     /// Whether this host has a vote, though it may not have gone on to it yet.
-    var hasVote: Bool { self.isVoter(of: self.configuration?.voters ?? []) }
+    package var hasVote: Bool { self.isVoter(of: self.configuration?.voters ?? []) }
 
     /// Whether a majority is known to vote under the newest version.
     ///
@@ -94,6 +94,8 @@ extension Node {
             .votersChanged, host: self.settings.host, self.describeVoters(of: configuration))
         // mutant m8CountsFromGoingOn: do { self.rescue.beginWait(at: self.now.moment) }
         self.handover.didSeal()
+        self.noteInterruption()
+        if self.membership.mayHaveSwept { self.audit.recordSweep(at: self.now.moment) }
         self.closingPolls = Polls()
         self.expiryPolls = Polls()
         self.stock.abandon()
@@ -311,8 +313,7 @@ extension Node {
         self.outbox.timers.cancel(.succession)
         self.handover.goOn(
             with: Handover.GoingOn(
-                write: number, sessions: isSame ? Self.sessions(in: rows) : nil, swept: swept,
-                dropped: dropped))
+                write: number, sessions: isSame ? Self.sessions(in: rows) : nil, swept: swept))
         self.write(writes, number: number)
     }
 
@@ -347,23 +348,20 @@ extension Node {
         }
         self.forgetSwept(goingOn.swept)
         // X3: what is known here of records that others have swept is handed on to nobody.
-        self.forget(
-            self.learner.empty.all.filter { register in
-                self.learner.ballot(of: register).map { self.isForgotten(register, $0) } ?? false
-            })
-        // It may not even have heard that they were deleted.
-        self.dropKnown(
-            goingOn.dropped.filter { register in
-                (register.isOfEntries || register.bucket == RegisterID.keyBucket)
-                    && self.learner.ballot(of: register).map { self.isForgotten(register, $0) }
-                        == true
-            })
+        self.forget(self.learner.empty.all.filter(self.isSwept))
+        if goingOn.sessions == nil {
+            // X4: this voter may not have heard of the deletions.
+            self.beginAudit()
+        } else {
+            self.audit.recordAllTombstones()
+        }
         for host in self.hosts {
             self.outbox.send(self.goneOn, to: host)
         }
-        self.subscription.end(&self.outbox)
+        let waiting = self.subscription.end()
         // The next sweep comes within seconds, and has it begin anew.
         self.takeStock(pause: Self.stockPause * (self.sweeping.isUnfinished ? 25 : 1))
+        for id in waiting { self.learnAll(id) }
         self.checkVoters()
         self.removeLostHosts()
         self.considerReplica()

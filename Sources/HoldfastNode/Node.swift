@@ -57,6 +57,7 @@ package struct Node: Sendable {
         case votes
         case voteChange
         case sweep
+        case audit
         case recovery
         /// The replica repeats its poll.
         case replicaPoll
@@ -122,6 +123,7 @@ package struct Node: Sendable {
     var handover: Handover
     /// What was deleted, and is being forgotten.
     var sweeping = Sweeping()
+    var audit = CacheAudit()
     /// The way on after too many hosts were lost.
     var rescue = Rescue()
     /// Set while this host keeps the replica of the only voter.
@@ -315,6 +317,7 @@ package struct Node: Sendable {
         case .votes: self.considerVotes()
         case .voteChange: self.pushVoteChange()
         case .sweep: self.dropSwept()
+        case .audit: self.continueAudit()
         case .recovery: self.goOnRecovering()
         case .replicaPoll: self.pollVoter()
         case .replicaUpdate: self.updateReplica()

@@ -25,8 +25,12 @@ package enum NodeEffect: Equatable, Sendable {
     case watchProcess(ProcessMark)
     /// What is known here to be chosen has changed (P10).
     case learned(Learner.News)
-    /// Nobody keeps the records of these any more: they were empty (X1).
+    /// These records were removed from the cache: they were swept (X1), or do not concern this host.
+    ///
+    /// This is no deletion. A deletion is always reported by `learned` first (X4).
     case forgotten([RegisterID])
+    /// Some changes may never be reported by `learned` (X5).
+    case missedChanges
     /// How the ticks of a key are computed from now on; `nil`: not at all.
     case scheduled(Key, TickCalendar?)
     /// The hosts of the cluster are others than before, or listen elsewhere.

@@ -6,6 +6,8 @@ struct QuorumReads: Sendable {
     struct Read: Equatable, Sendable {
         let register: RegisterID
         let purpose: Purpose
+        /// The ballot of the record that was cached when the read began (X4).
+        let cached: Ballot?
         /// On the monotonic clock, nanoseconds.
         let expires: Int64
         fileprivate let began: Int64
@@ -24,12 +26,12 @@ struct QuorumReads: Sendable {
     private var reads: [UInt64: Read] = [:]
 
     mutating func begin(
-        _ register: RegisterID, for purpose: Purpose, within limit: Duration,
+        _ register: RegisterID, for purpose: Purpose, cached: Ballot?, within limit: Duration,
         _ configuration: ClusterConfiguration, _ outbox: inout Outbox
     ) {
         let id = outbox.nextNumber()
         self.reads[id] = Read(
-            register: register, purpose: purpose, expires: outbox.deadline(after: limit),
+            register: register, purpose: purpose, cached: cached, expires: outbox.deadline(after: limit),
             began: outbox.now.moment.monotonic, quorum: QuorumRead(voterCount: configuration.voters.count))
         outbox.setTimer(.read(id), after: Self.timeout)
         outbox.send(.read(attempt: id, register), toVotersOf: configuration)
@@ -40,7 +42,7 @@ struct QuorumReads: Sendable {
         for id in self.reads.keys.sorted() {
             guard let read = self.end(id, &outbox) else { continue }
             let left = Duration.nanoseconds(read.expires - outbox.now.moment.monotonic)
-            self.begin(read.register, for: read.purpose, within: left, configuration, &outbox)
+            self.begin(read.register, for: read.purpose, cached: read.cached, within: left, configuration, &outbox)
         }
     }
 

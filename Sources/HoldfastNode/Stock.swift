@@ -119,6 +119,8 @@ struct Stock: Sendable {
         self.unlearned.set(register, due: due)
     }
 
+    func isToBeRead(_ register: RegisterID) -> Bool { self.unlearned.due(register) != nil }
+
     mutating func cancelRead(of register: RegisterID) { self.unlearned.cancel(register) }
 
     /// The next register whose read is due; it is due once more at `again`, unless it is learned.

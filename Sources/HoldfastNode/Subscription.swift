@@ -5,7 +5,7 @@ import HoldfastPaxos
 /// as long as its users look at lists (P10).
 struct Subscription: Sendable {
     /// Records that are being fetched, a page after another.
-    private struct Fetch: Sendable {
+    struct Fetch: Sendable {
         let ofAll: Bool
         var attempt: UInt64
         var voter: HostName
@@ -42,6 +42,8 @@ struct Subscription: Sendable {
         self.source != nil && self.expires > now.moment.monotonic
     }
 
+    var isFetching: Bool { self.fetch != nil }
+
     /// Goes on to listen, or does so as soon as this host has no vote any more.
     mutating func extend(_ outbox: Outbox) { self.expires = outbox.deadline(after: Self.span) }
 
@@ -65,7 +67,7 @@ struct Subscription: Sendable {
         self.begin(ofAll: ofAll, voters, &outbox)
     }
 
-    /// Has everything learned that voters know, and answers then.
+    /// Has everything learned that voters know; `answerIfWhole` answers the request.
     mutating func take(
         _ id: RequestID, within timeout: Duration, _ voters: [HostName], _ outbox: inout Outbox
     ) {
@@ -73,9 +75,17 @@ struct Subscription: Sendable {
             self.isWhole && self.listens(at: outbox.now)
             && self.source.map(voters.contains) ?? false
         self.expires = outbox.deadline(after: Self.span)
-        if isCurrent { return outbox.add(.respond(id, .known)) }
         self.requests.append((id, outbox.deadline(after: timeout)))
+        guard !isCurrent else { return }
+        self.isWhole = false
         if self.fetch?.ofAll != true { self.begin(ofAll: true, voters, &outbox) }
+    }
+
+    /// Answers the waiting users if all records have arrived.
+    mutating func answerIfWhole(_ outbox: inout Outbox) {
+        guard self.isWhole else { return }
+        for request in self.requests { outbox.add(.respond(request.id, .known)) }
+        self.requests = []
     }
 
     private mutating func begin(ofAll: Bool, _ voters: [HostName], _ outbox: inout Outbox) {
@@ -119,15 +129,15 @@ struct Subscription: Sendable {
 
     /// Begins to take a page in.
     ///
-    /// - Returns: Whether it is one that was asked for.
-    mutating func beginPage(_ attempt: UInt64, of host: HostName) -> Bool {
+    /// - Returns: The fetch that it continues; `nil` if the page was not asked for.
+    mutating func beginPage(_ attempt: UInt64, of host: HostName) -> Fetch? {
         guard let fetch = self.fetch, fetch.attempt == attempt,
             fetch.place == nil ? fetch.asked.contains(host) : fetch.voter == host
-        else { return false }
+        else { return nil }
         self.fetch?.voter = host
         if fetch.ofAll { self.source = host }
         self.isCatchingUp = true
-        return true
+        return fetch
     }
 
     /// A page was taken in.
@@ -137,10 +147,7 @@ struct Subscription: Sendable {
         guard let next else {
             self.fetch = nil
             outbox.timers.cancel(.subscription)
-            guard fetch.ofAll else { return }
-            self.isWhole = true
-            for request in self.requests { outbox.add(.respond(request.id, .known)) }
-            self.requests = []
+            self.isWhole = fetch.ofAll
             return
         }
         fetch.attempt = outbox.nextNumber()
@@ -151,9 +158,13 @@ struct Subscription: Sendable {
     }
 
     /// Forgets everything that was begun: this host votes now.
-    mutating func end(_ outbox: inout Outbox) {
-        for request in self.requests { outbox.add(.respond(request.id, .known)) }
-        outbox.timers.cancel(.subscription)
+    ///
+    /// - Returns: The requests of users who still wait.
+    mutating func end() -> [RequestID] {
+        let (requests, expires) = (self.requests, self.expires)
         self = Subscription()
+        // Watchers need all records again if this host loses its vote.
+        self.expires = expires
+        return requests.map(\.id)
     }
 }

@@ -26,6 +26,7 @@ struct SimulatedHost: Sendable {
     var wakeStamp: UInt64 = 0
     var wakesAt: VirtualTime?
     var isStallReported = false
+    var watcher = SimulatedWatcher()
 
     /// `nil`: the guard's process is not running.
     var guardProcess: GuardMachine?

@@ -13,6 +13,8 @@ package struct Violation: Error, Hashable, Sendable, CustomStringConvertible {
         case liveness = "I12"
         /// No request waits for a minority that is down.
         case boundedLatency = "I18"
+        /// Hosts and their watchers learn of every deletion.
+        case deletionsAreSeen = "I19"
         /// A value exists as long as what it is bound to, and as long as its time.
         case boundIsKept = "C5"
         case amnesiacIsSilent = "I13"

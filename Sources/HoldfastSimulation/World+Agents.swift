@@ -22,6 +22,7 @@ extension World {
             words: self.random.next(), self.random.next(), self.random.next(), 1)
         self.hosts[host].agentLife += 1
         self.hosts[host].isStallReported = false
+        self.hosts[host].watcher = SimulatedWatcher()
         self.hosts[host].sessionsTakenIn = self.hosts[host].disk.durable.registers.filter {
             $0.key.bucket == RegisterID.sessionBucket
         }
@@ -147,8 +148,12 @@ extension World {
                 "\(event.kind.rawValue) \(event.key?.text ?? "") \(event.text)")
         case .readZone(let name): self.readZone(name, on: host)
         case .watchProcess(let mark): self.watchProcess(mark, host)
-        case .learned: self.lookAtQueuesSoon(host)
-        case .scheduled, .members, .forgotten: break
+        case .learned(let news):
+            self.watch(news, on: host)
+            self.lookAtQueuesSoon(host)
+        case .missedChanges: self.watchGap(on: host)
+        case .forgotten(let registers): self.watchEviction(of: registers, on: host)
+        case .scheduled, .members: break
         case .relayed(let bytes, _):
             self.note(host, "api", "is handed \(bytes.count) bytes")
         case .released:

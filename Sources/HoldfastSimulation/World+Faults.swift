@@ -15,6 +15,7 @@ extension World {
         }
         self.drawRequests()
         self.drawLockers()
+        self.drawListeners()
         self.writeToResource()
         for host in self.hosts.indices where !self.hosts[host].isAsleep {
             self.drawFaults(of: host)

@@ -149,6 +149,7 @@ package struct World: Sendable {
             self.run(for: .seconds(11))
             self.requireAnswers()
             self.judgeAllHistories()
+            self.requireDeletionsSeen()
             self.requireLatency()
         }
         self.finish()

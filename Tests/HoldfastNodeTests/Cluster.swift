@@ -436,7 +436,7 @@ struct Cluster {
                 .zoneRead(name, rules, failure: rules == nil ? "no such zone" : nil), to: host,
                 after: .milliseconds(1))
         case .watchProcess(let mark): self.watched.append((host, mark))
-        case .relayed, .learned, .scheduled, .members, .forgotten: break
+        case .relayed, .learned, .scheduled, .members, .forgotten, .missedChanges: break
         }
     }
 

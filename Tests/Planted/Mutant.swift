@@ -208,6 +208,16 @@ package enum Mutant: UInt8, Hashable, Sendable, CaseIterable {
     case x2LastTickIsKept
     /// A voter believes an old record that it has no row for.
     case x3ForgottenStaysSo
+    /// A read that finds nothing deletes a record that was learned after the read began.
+    case x4CachedBeforeRead
+    /// A swept record is dropped from the cache without an event.
+    case x4DeletionIsReported
+    /// A voter that missed a sweep does not compare its cache with its rows.
+    case x4VoterAudits
+    /// A host without a vote does not compare its cache with a voter's pages.
+    case x4PagesAreCompared
+    /// A host that was partitioned during a sweep reports no gap.
+    case x5GapIsReported
 
     /// A voter goes on alone while one that was named lost answers.
     case r1LostAreSilent

@@ -95,6 +95,7 @@ struct PlantedBug: Sendable {
         (Self.inWeather + Self.inSchedules + Self.inCores + Self.aboutAmnesia
         + Self.aboutClocks + Self.aboutEntries + Self.aboutTicks + Self.aboutLocks
         + Self.aboutQueues + Self.aboutSequences + Self.aboutMembers + Self.aboutSuccessions
-        + Self.aboutVersions + Self.aboutSweeps + Self.aboutRecoveries)
+        + Self.aboutVersions + Self.aboutSweeps + Self.aboutRecoveries
+        + Self.aboutAvailability)
         .sorted { $0.mutant.rawValue < $1.mutant.rawValue }
 }

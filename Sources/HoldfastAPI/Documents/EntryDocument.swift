@@ -248,7 +248,7 @@ package struct EntryEventDocument: Codable, Hashable, Sendable {
         case put, deleted
         /// A binding has ended; `why` says which.
         case ended
-        /// Changes since the index asked for are not kept any more.
+        /// Changes since the index asked for are not kept any more, or this host missed some.
         ///
         /// The present entries follow, as `present`.
         case skipped
