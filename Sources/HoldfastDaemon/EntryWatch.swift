@@ -34,7 +34,7 @@ final class EntryWatch {
             })
     }
 
-    /// Sends each new change. After a gap it sends `skipped` and the present entries (X5).
+    /// Sends each new change, and after a gap `skipped` and the present entries (X5).
     func follow() {
         self.unsubscribe = self.service.log.subscribe { change in
             guard let change else { return self.skip() }

@@ -163,7 +163,9 @@ package final class HostPort {
     /// Keeps `view` up to date about one key, also on a host without a vote, until this is called.
     func follow(_ key: Key) -> () -> Void {
         // Whether this host votes may change meanwhile.
-        self.repeating(every: .milliseconds(500)) { if !$0.hearsAll { $0.ask(.read(key)) { _ in } } }
+        self.repeating(every: .milliseconds(500)) {
+            if !$0.hearsAll { $0.ask(.read(key)) { _ in } }
+        }
     }
 
     private func repeating(

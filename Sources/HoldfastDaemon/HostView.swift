@@ -272,7 +272,9 @@ struct HostView {
             return self.sessions[host]?.record.isOpen == false
         }
         let silence = heard + now.moment.voterElapsed(since: self.vitals.at.moment)
-        let disconnected = self.disconnections[host].map { now.moment.voterElapsed(since: $0.moment) }
+        let disconnected = self.disconnections[host].map {
+            now.moment.voterElapsed(since: $0.moment)
+        }
         return silence >= min(status.silence, disconnected ?? status.silence)
     }
 

@@ -50,7 +50,9 @@ struct CacheAudit: Sendable {
     /// Returns `true` once for a sweep that came within `window` of an interruption.
     mutating func takeGap(window: Duration, at now: Moment) -> Bool {
         guard let sweep = self.sweep else { return false }
-        let isGap = self.interruption.map { sweep.monotonic - $0.monotonic < window.wholeNanoseconds }
+        let isGap = self.interruption.map {
+            sweep.monotonic - $0.monotonic < window.wholeNanoseconds
+        }
         if isGap == true || now.voterElapsed(since: sweep) > window { self.sweep = nil }
         return isGap == true
     }

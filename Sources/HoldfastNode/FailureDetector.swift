@@ -11,7 +11,7 @@ struct FailureDetector: Sendable {
     private var unanswered: [HostName: Int64] = [:]
     /// When each host was last heard, on the monotonic clock.
     private var heard: [HostName: Int64] = [:]
-    /// The recent round-trip time to a majority. It rises at once and falls gradually.
+    /// The recent round-trip time to a majority, which rises at once and falls gradually.
     private var roundTrip = Duration.zero
 
     /// The time within which a working voter is expected to answer.

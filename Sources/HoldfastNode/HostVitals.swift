@@ -18,7 +18,7 @@ package struct HostVitals: Sendable {
     package var forgetful: Set<HostName> = []
     /// Whether this agent has run for long enough to know which hosts are reachable.
     package var hasListened = false
-    /// Voters that are late to answer. Work that any voter can do is not left to them (P14).
+    /// Voters that are late to answer, and are therefore given no shared work (P14).
     package var unresponsive: Set<HostName> = []
     /// Hosts that have owed an answer or a heartbeat for more than half a second (P14).
     package var down: Set<HostName> = []
@@ -94,7 +94,7 @@ extension HostVitals {
             return false
         }
         let voters = self.status.configuration?.voters.map(\.host).sorted()
-        return voters?.first { $0 == host || isUp($0) } == host
+        return voters?.first { $0 == host || isUp($0) && !self.unresponsive.contains($0) } == host
     }
 
     /// Whether this host was removed from the cluster, as others say.

@@ -21,7 +21,9 @@ extension Node {
         // A record that was learned since then may be newer than the result.
         // mutant x4CachedBeforeRead: self.learner.ballot(of: read.register)
         let cached = read.cached
-        guard read.register.concernsFew, let cached, cached == self.learner.ballot(of: read.register) else { return }
+        guard read.register.concernsFew, let cached,
+            cached == self.learner.ballot(of: read.register)
+        else { return }
         guard let accepted else { return self.learnDeletion(of: read.register) }
         // The cached record was lost in a recovery. A higher ballot replaces it on every host.
         guard accepted.ballot < cached, !self.proposals.isQueued(.learn, at: read.register) else {
@@ -86,7 +88,9 @@ extension Node {
 
     /// Notes whether messages of a voter are missing at present.
     mutating func noteInterruption() {
-        guard self.contact.isLost(at: self.now.moment) || self.otherVoters.contains(where: self.isDown)
+        guard
+            self.contact.isLost(at: self.now.moment)
+                || self.otherVoters.contains(where: self.isDown)
         else { return }
         self.audit.recordInterruption(at: self.now.moment)
     }

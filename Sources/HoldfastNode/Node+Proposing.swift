@@ -115,7 +115,9 @@ extension Node {
         guard let configuration = self.configuration else {
             return self.finish(purpose, .notProposed)
         }
-        self.reads.begin(register, for: purpose, cached: self.learner.ballot(of: register), within: limit, configuration, &self.outbox)
+        self.reads.begin(
+            register, for: purpose, cached: self.learner.ballot(of: register), within: limit,
+            configuration, &self.outbox)
     }
 
     mutating func reported(

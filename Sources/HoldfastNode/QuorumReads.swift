@@ -31,8 +31,10 @@ struct QuorumReads: Sendable {
     ) {
         let id = outbox.nextNumber()
         self.reads[id] = Read(
-            register: register, purpose: purpose, cached: cached, expires: outbox.deadline(after: limit),
-            began: outbox.now.moment.monotonic, quorum: QuorumRead(voterCount: configuration.voters.count))
+            register: register, purpose: purpose, cached: cached,
+            expires: outbox.deadline(after: limit),
+            began: outbox.now.moment.monotonic,
+            quorum: QuorumRead(voterCount: configuration.voters.count))
         outbox.setTimer(.read(id), after: Self.timeout)
         outbox.send(.read(attempt: id, register), toVotersOf: configuration)
     }
@@ -42,7 +44,9 @@ struct QuorumReads: Sendable {
         for id in self.reads.keys.sorted() {
             guard let read = self.end(id, &outbox) else { continue }
             let left = Duration.nanoseconds(read.expires - outbox.now.moment.monotonic)
-            self.begin(read.register, for: read.purpose, cached: read.cached, within: left, configuration, &outbox)
+            self.begin(
+                read.register, for: read.purpose, cached: read.cached, within: left, configuration,
+                &outbox)
         }
     }
 

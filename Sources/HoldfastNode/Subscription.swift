@@ -12,7 +12,7 @@ struct Subscription: Sendable {
         var place: LearnerPlace?
         /// How often the present page was asked for.
         var tries = 0
-        /// The voters that were asked for the first page. The first one to answer sends the rest.
+        /// The voters that were asked for the first page; the first to answer sends the rest.
         var asked: [HostName] = []
     }
 

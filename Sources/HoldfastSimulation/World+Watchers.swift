@@ -46,7 +46,8 @@ extension World {
             self.chosenEntry(entry)?.value != nil
         else { return }
         self.checker.fail(
-            .deletionsAreSeen, "\(self.names[host]) reports that \(entry) was deleted, but it exists")
+            .deletionsAreSeen,
+            "\(self.names[host]) reports that \(entry) was deleted, but it exists")
     }
 
     mutating func watchGap(on host: Int) {

@@ -29,6 +29,28 @@ struct EntryLogTests {
         #expect(log.changes.map(\.isOld) == [true, false])
     }
 
+    @Test(
+        "a deletion that was swept counts as missed when the entry exists again", arguments: 1...3)
+    func recreated(version: Int) throws {
+        let log = EntryLog(startedAt: 0)
+        var (old, new) = (self.record(2), self.record(UInt64(version)))
+        (old.token, new.token) = (7, 2000)
+        old.recent = [2, 1].map { Nonce(high: 1, low: $0) }
+        new.recent = (0..<new.version).map { Nonce(high: 2, low: $0) }
+        log.append(try self.entry(), before: old, now: new)
+        #expect(log.changes.map(\.missed) == [UInt64(version)])
+    }
+
+    @Test("an older record that a recovery brings back is a change")
+    func rolledBack() throws {
+        let log = EntryLog(startedAt: 0)
+        var (lost, deleted) = (self.record(3), self.record(2))
+        (lost.token, deleted.token, deleted.value) = (9, 7, nil)
+        log.append(try self.entry(), before: lost, now: deleted)
+        #expect(log.changes.map(\.record.value) == [nil])
+        #expect(log.changes.map(\.missed) == [1])
+    }
+
     @Test("a value that is put after a sweep is a change, though its versions begin anew")
     func afterSweep() throws {
         let log = EntryLog(startedAt: 0)

@@ -80,6 +80,40 @@ struct EntryWatchTests {
         #expect(events.allSatisfy { $0.kind == .put })
     }
 
+    @Test("after a gap, running and resumed watches get `skipped` and the present entries (X5)")
+    func gap() throws {
+        let host = try LoneHost()
+        let keys = try ["kept", "later"].map { EntryID(key: try Key($0)) }
+        let kinds: [[EntryEventDocument.Kind]] = try host.run { port, promise in
+            let entries = LoneHost.service(of: port).entries
+            var seen: [[EntryEventDocument]] = [[], []]
+            func watch(_ number: Int, since: String?, then body: @escaping () -> Void) {
+                _ = entries.watchEntries(.all, since: since) { signal in
+                    switch signal {
+                    case .opened: port.loop.assumeIsolated().execute(body)
+                    case .element(let event): seen[number].append(event)
+                    case .backlog(let next): while let event = next() { seen[number].append(event) }
+                    case .ended: promise.succeed([])
+                    }
+                }
+            }
+            func put(_ entry: EntryID, then body: @escaping () -> Void) {
+                let put = EntryPut(value: [1], at: WallClock.read())
+                port.ask(.changeEntry(entry, .put(put), within: nil)) { _ in body() }
+            }
+            watch(0, since: nil) {
+                put(keys[0]) {
+                    port.receive(.missedChanges)
+                    watch(1, since: seen[0].first?.index) {
+                        put(keys[1]) { promise.succeed(seen.map { $0.map(\.kind) }) }
+                    }
+                }
+            }
+        }
+        try host.end()
+        #expect(kinds == [[.put, .skipped, .present, .put], [.skipped, .present, .put]])
+    }
+
     @Test("after a skip the new index comes with the last of what is present, and no earlier")
     func skipped() throws {
         let events = try Self.watch([[1], [2], [3]], since: "other:7", 4)
