@@ -6,7 +6,9 @@ struct CacheAudit: Sendable {
     /// How often the pending reads are looked at.
     static let interval = Duration.milliseconds(10)
     /// Pending reads are no longer awaited if none has finished for this duration.
-    private static let timeout = Duration.seconds(2)
+    ///
+    /// It is long enough for a failed read to be repeated once.
+    private static let timeout = Duration.seconds(4)
 
     /// Where a voter continues to compare its cache with its rows; `nil` if it has finished.
     var place: LearnerPlace?

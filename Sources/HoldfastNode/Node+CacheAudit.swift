@@ -17,19 +17,18 @@ extension Node {
     }
 
     /// Compares the result of a quorum read with the record that was cached when it began.
-    mutating func compareCache(with accepted: Accepted?, of read: QuorumReads.Read) {
-        // A record that was learned since then may be newer than the result.
-        // mutant x4CachedBeforeRead: self.learner.ballot(of: read.register)
-        let cached = read.cached
-        guard read.register.concernsFew, let cached,
-            cached == self.learner.ballot(of: read.register)
-        else { return }
-        guard let accepted else { return self.learnDeletion(of: read.register) }
+    mutating func compareCache(of register: RegisterID, _ cached: Ballot?, with accepted: Accepted?)
+    {
+        guard register.concernsFew, let known = self.learner.ballot(of: register) else { return }
+        // X4 °: a record that was learned since then may be newer than the result.
+        // mutant x4CachedBeforeRead: true
+        guard known == cached else { return }
+        guard let accepted else { return self.learnDeletion(of: register) }
         // The cached record was lost in a recovery. A higher ballot replaces it on every host.
-        guard accepted.ballot < cached, !self.proposals.isQueued(.learn, at: read.register) else {
+        guard accepted.ballot < known, !self.proposals.isQueued(.learn, at: register) else {
             return
         }
-        self.submit(.rewrite, to: read.register, for: .learn, within: .seconds(2))
+        self.submit(.rewrite, to: register, for: .learn, within: .seconds(2))
     }
 
     /// Reports the deletion of a record that no longer exists, and removes it from the cache.

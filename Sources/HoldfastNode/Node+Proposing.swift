@@ -129,14 +129,24 @@ extension Node {
         switch result {
         case nil: break
         case .agreed(let read, let accepted):
-            self.compareCache(with: accepted, of: read)
-            if let accepted {
-                self.learn(read.register, accepted)
-            } else {
-                self.noteNothing(at: read.register, wasCached: read.cached != nil)
-            }
+            self.didRead(read.register, accepted, cached: read.cached)
             self.finish(read.purpose, accepted.map { .won($0) } ?? .refused(.identity, nil))
         case .disagreed(let read): self.readByChange(read)
+        }
+    }
+
+    /// Takes the result of a read.
+    ///
+    /// - Parameters:
+    ///   - register: The register that was read.
+    ///   - accepted: The chosen record; `nil` if a majority has none.
+    ///   - cached: The ballot of the record that was cached when the read began.
+    mutating func didRead(_ register: RegisterID, _ accepted: Accepted?, cached: Ballot?) {
+        self.compareCache(of: register, cached, with: accepted)
+        if let accepted {
+            self.learn(register, accepted)
+        } else {
+            self.noteNothing(at: register, wasCached: cached != nil)
         }
     }
 
@@ -147,6 +157,8 @@ extension Node {
     /// Reads by an identity change, because no majority agreed or none answered (P8).
     private mutating func readByChange(_ read: QuorumReads.Read) {
         let left = Duration.nanoseconds(read.expires - self.now.moment.monotonic)
-        self.submit(.identity, to: read.register, for: read.purpose, within: left)
+        let isRefresh = read.purpose == .learn && read.register.concernsFew
+        let purpose = isRefresh ? .refresh(read.register, cached: read.cached) : read.purpose
+        self.submit(.identity, to: read.register, for: purpose, within: left)
     }
 }

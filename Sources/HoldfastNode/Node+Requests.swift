@@ -95,6 +95,12 @@ extension Node {
         case .lock(let key, let nonce, let step):
             self.didChangeLock(key, nonce, step, outcome)
         case .closeSession, .learn, .move: break
+        case .refresh(let register, let cached):
+            switch outcome {
+            case .won(let accepted): self.didRead(register, accepted, cached: cached)
+            case .refused(.identity, nil): self.didRead(register, nil, cached: cached)
+            case .refused, .unknown, .notProposed: break
+            }
         case .forOther(let host, let attempt): self.answerForward(outcome, host, attempt)
         case .entryRequest(let id):
             self.outbox.add(.respond(id, Self.entryResponse(to: outcome)))

@@ -67,6 +67,8 @@ enum Purpose: Equatable, Sendable {
     case healSession(Epoch, Nonce)
     case examineSession
     case learn
+    /// A read for the cache that needed a ballot; `cached` is as in `QuorumReads.Read` (X4).
+    case refresh(RegisterID, cached: Ballot?)
     case lock(Key, Nonce, LockStep)
     case forOther(HostName, attempt: UInt64)
     case entryRequest(RequestID)

@@ -120,6 +120,40 @@ struct HearingTests {
         #expect(cluster.hosts[self.e]?.node?.knowledge.keys.count == 0)
     }
 
+    @Test("values that a recovery lost disappear from a listening host (X4)")
+    func lostInRecovery() throws {
+        var cluster = try self.grown()
+        let (deleted, new) = (EntryID(key: key("deleted")), EntryID(key: key("new")))
+        let put = RequestedEntryChange.put(EntryPut(value: [1], at: cluster.moment.wall))
+        _ = cluster.answer(.learnAll, at: self.e)
+        _ = cluster.answer(.changeEntry(deleted, put, within: nil), at: self.a)
+        let deletion = EntryDeletion(at: cluster.moment.wall)
+        _ = cluster.answer(.changeEntry(deleted, .delete(deletion), within: nil), at: self.a)
+        // The surviving voter never hears of the following puts.
+        cluster.passes = { envelope, _, to in
+            switch envelope.message {
+            case .accept, .chosen, .forwardEntry: to != self.a
+            default: true
+            }
+        }
+        for entry in [deleted, new] {
+            _ = cluster.answer(.changeEntry(entry, put, within: nil), at: self.e)
+        }
+        func valueCount(_ cluster: Cluster) -> Int? {
+            cluster.hosts[self.e]?.node?.knowledge.entries.count { $0.value.record.value != nil }
+        }
+        try #require(valueCount(cluster) == 2)
+        let lost = [name("b"), name("c"), self.d]
+        for host in lost { cluster.crashMachine(host) }
+        cluster.run(for: .seconds(4))
+        _ = cluster.answer(.recover(lost: lost), at: self.a)
+        cluster.passes = { envelope, from, _ in
+            if case .chosen = envelope.message { from == self.a } else { true }
+        }
+        let isGone = cluster.run(until: { valueCount($0) == 0 }, within: .seconds(20))
+        #expect(isGone)
+    }
+
     @Test("without any voter the question for everything is refused")
     func noVoter() throws {
         var cluster = try self.grown()

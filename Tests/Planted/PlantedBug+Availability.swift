@@ -21,11 +21,12 @@ extension PlantedBug {
     }
 
     private static func outage(_ stage: inout Stage) {
-        let (key, run) = (stage.key, stage.world.run(executing: stage.key))
         stage.world.cutAllLinks(for: .seconds(10))
         stage.world.isolate(stage.holder, for: .milliseconds(11_500))
         stage.world.run(for: .seconds(15))
-        stage.require("the frozen run has resumed") { $0.run(executing: key) == run }
+        stage.require("no session has expired") {
+            !$0.observed.contains { $0.event.kind == .hostGone }
+        }
     }
 
     private static var withOneDown: [PlantedBug] {

@@ -62,8 +62,11 @@ struct OutageScenarioTests {
         scenario.world.cutAllLinks(for: .seconds(outage), stagger: .milliseconds(1400))
         scenario.world.run(for: .seconds(outage))
         #expect(scenario.executingTokens.allSatisfy { $0 == nil })
-        scenario.world.run(for: .seconds(20))
-        #expect(scenario.executingTokens == before)
+        scenario.world.run(for: .seconds(15))
+        #expect(!scenario.world.observed.contains { $0.event.kind == .hostGone })
+        // The simulator makes one freeze in ten so slow that the job is killed instead (G4).
+        let killed = zip(before, scenario.executingTokens).count { $0 != $1 }
+        #expect(killed <= scenario.world.figures.guardsKilledByTimer && killed < shape.hosts)
         #expect(scenario.world.violation == nil)
     }
 
@@ -277,26 +280,16 @@ struct MissedDeletionScenarioTests {
         #expect(scenario.world.watcher(on: 3).gapCount == 1)
     }
 
-    @Test("values that a recovery lost disappear from a host without a vote")
-    func recovery() throws {
+    @Test("the deletion is found even if every quorum read times out")
+    func slowReads() throws {
         var scenario = try Self.watched()
-        let (revived, lost) = (scenario.world.entry(0), scenario.world.entry(1))
-        scenario.world.delete(revived, on: 0)
-        scenario.world.run(for: .milliseconds(20))
-        for host in 0..<3 where host != 0 {
-            scenario.world.cut(host, 0, for: .seconds(60))
+        scenario.world.isolate(3, for: .seconds(60))
+        Self.deleteAndSweep(&scenario, on: 0)
+        scenario.world.intercept = { envelope, _, to in
+            if case .report = envelope.message, to == 3 { .drop } else { .pass }
         }
-        scenario.world.cut(3, 0, for: .seconds(1))
-        for entry in [revived, lost] { scenario.world.put(entry, on: 3) }
-        scenario.world.run(for: .milliseconds(100))
-        try #require(scenario.world.watcher(on: 3).present == [revived, lost])
-        for host in 1..<3 { scenario.world.cutPower(host) }
-        scenario.world.intercept = { envelope, from, _ in
-            if case .chosen = envelope.message, from == 3 { .drop } else { .pass }
-        }
-        scenario.world.run(for: .seconds(4))
-        scenario.world.request(.recover(lost: Array(scenario.world.names[1..<3])), on: 0)
-        let isEmpty = scenario.world.run(within: .seconds(20)) { $0.watcher(on: 3).present.isEmpty }
-        #expect(isEmpty, "\(String(describing: scenario.world.violation))")
+        scenario.world.healNetwork()
+        scenario.world.run(for: .seconds(2))
+        Self.expectDeletionSeen(scenario, on: 3)
     }
 }
