@@ -57,7 +57,7 @@ extension World {
             let put = EntryPut(value: Array("timed \(index)".utf8), condition: .any, at: time)
             return NodeRequest.changeEntry(entry, .put(put), within: nil)
         }
-        return self.entries.map { .readEntry($0, within: nil) } + puts + [.listKeys]
+        return self.entries.map { .readEntry($0, within: nil) } + puts
     }
 
     /// Makes a request and runs until it is answered.
