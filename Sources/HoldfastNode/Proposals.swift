@@ -37,6 +37,8 @@ struct Proposals: Sendable {
     /// Retries wait a random span below this, doubled with every failure, up to `backOffLimit`.
     private static let backOff = Duration.milliseconds(5)
     private static let backOffLimit = Duration.milliseconds(500)
+    /// Failures no longer lengthen the pause after a register was idle for this duration.
+    private static let failureMemory = Duration.seconds(5)
 
     private let settings: NodeSettings
     private(set) var work: [RegisterID: RegisterWork] = [:]
@@ -121,6 +123,9 @@ struct Proposals: Sendable {
                 "cannot change '\(register.key)': its ballot counter has reached the limit of 2^62")
             outbox.setTimer(.retry(register), after: Self.backOffLimit)
             return []
+        }
+        if outbox.hasExpired(work.lastEnd + Self.failureMemory.wholeNanoseconds) {
+            work.failures = 0
         }
         let id = outbox.nextNumber()
         let size = configuration.voters.count
@@ -510,6 +515,7 @@ struct Proposals: Sendable {
         if let attempt = work.attempt {
             if let last = work.lastAttempt { self.attempts[last] = nil }
             work.lastAttempt = attempt.id
+            work.lastEnd = outbox.now.moment.monotonic
             outbox.timers.cancel(.attempt(attempt.id))
         }
         work.attempt = nil

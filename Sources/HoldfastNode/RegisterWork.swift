@@ -182,6 +182,8 @@ struct RegisterWork: Equatable, Sendable {
     /// The highest counter seen for this register (P7).
     var counter: UInt64 = 0
     var failures = 0
+    /// When the last attempt ended, on the monotonic clock.
+    var lastEnd: Int64 = 0
 
     init(counter: UInt64 = 0) { self.counter = counter }
 
