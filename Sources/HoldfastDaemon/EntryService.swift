@@ -392,7 +392,7 @@ package final class EntryService: EntryBackend {
             return {}
         }
         subscriber(.opened)
-        let watch = EntryWatch(self, selection, subscriber)
+        let watch = EntryWatcher(self, selection, subscriber)
         if let place {
             watch.catchUp(EntryCatchUp(self, selection, since: place))
         } else {

@@ -5,7 +5,7 @@ import HoldfastRecords
 /// One client's watch: it alternates between catching up and following new changes.
 ///
 /// Confined to the loop of the API.
-final class EntryWatch {
+final class EntryWatcher {
     private let service: EntryService
     private let selection: EntrySelection
     private let subscriber: Subscriber<EntryEventDocument>
