@@ -111,7 +111,7 @@ extension Node {
             ceiling: base)
         self.handover.goOn(
             with: Handover.GoingOn(
-                write: number, sessions: nil, swept: [], dropped: changes.dropped, began: began))
+                write: number, sessions: nil, swept: [], began: began))
         self.write(writes, number: number)
     }
 
