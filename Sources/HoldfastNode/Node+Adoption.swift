@@ -27,7 +27,7 @@ extension Node {
         let time = self.now.wall
         let base = try RecoveryBase.compute(clock: time, stored: self.storedCounter, above: above)
         let preview = RecoveryPreview(acceptor: self.acceptor, storedCounter: self.storedCounter)
-        var adoption = Adoption(holds: preview.holds(base: base, time: time))
+        var adoption = Adoption(holds: preview.holds())
         let lost = self.members.filter { $0.host != self.settings.host }.map {
             ClusterConfiguration.Voter(host: $0.host, acceptor: $0.acceptor)
         }
