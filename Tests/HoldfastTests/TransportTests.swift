@@ -46,6 +46,15 @@ struct TransportTests {
         timeLimit.expect(ContinuousClock.now - start, below: .seconds(25), "the two calls")
     }
 
+    @Test("An agent that dies during a request is reported in plain words")
+    func connectionReset() async throws {
+        let server = try SilentServer()
+        let exchange = try await Exchange.begin(Request("GET", "status"), at: server.path)
+        server.stop()
+        let failure = await #expect(throws: TransportFailure.self) { try await exchange.status() }
+        #expect(failure.map { "\($0)" } == "the agent closed the connection")
+    }
+
     @Test("who is refused before the request was heard is told why")
     func refusedAtOnce() async throws {
         let server = try SilentServer()

@@ -1,3 +1,4 @@
+internal import Glibc
 internal import HoldfastCore
 internal import NIOCore
 internal import NIOHTTP1
@@ -119,6 +120,10 @@ final class AnswerHandler: ChannelInboundHandler {
         switch error {
         case HTTPParserError.invalidEOFState: self.over(.cutShort)
         case is HTTPParserError: self.end(.garbled("it is not HTTP"))
+        case let error as IOError where [ECONNRESET, EPIPE].contains(error.errnoCode):
+            self.over(.broken("the agent closed the connection"))
+        case let error as IOError:
+            self.over(.broken(Clause.of(String(cString: strerror(error.errnoCode)))))
         default: self.over(.broken("\(error)"))
         }
     }
