@@ -62,6 +62,8 @@ struct Storm {
     /// - Returns: Whether a host votes no more.
     private func round(_ plan: StormPlan, _ report: inout StormReport) throws -> Bool {
         var undoings: [StormFault.Undoing] = []
+        let losesData = plan.blows.contains { $0.fault.cost == .data }
+        if losesData { for witness in self.witnesses { witness.dataLossBegins() } }
         for blow in plan.blows {
             Instant.pause(blow.delay)
             let place = StormPlace(
@@ -76,6 +78,7 @@ struct Storm {
         }
         // The last one first: what was done to a disk that stands still now waits for it.
         for undo in undoings.reversed() { try undo() }
+        if losesData { for witness in self.witnesses { witness.dataLossEnded() } }
         let timing = TimeLimit()
         let back = try self.waitUntilBack(mayCostVotes: plan.mayCostVotes)
         let isCalm = plan.isHarmless && self.settings.judgesTiming
@@ -103,7 +106,7 @@ struct Storm {
         for witness in self.witnesses { witness.beginAnew() }
         var missed: String?
         while true {
-            try self.startWhatEnded()
+            try self.cluster.restartEndedProcesses()
             var votes = true
             let absence = try self.absence(mayCostVotes: mayCostVotes, &votes)
             let seconds = Instant.now() - start
@@ -117,20 +120,6 @@ struct Storm {
                         + self.cluster.hosts.map(self.tell).joined(separator: "\n"))
             }
             Instant.pause(0.05)
-        }
-    }
-
-    /// As a service manager does; what ended by a defect is none of its business.
-    private func startWhatEnded() throws {
-        for host in self.cluster.hosts {
-            for (name, process) in [("agent", host.agent), ("guard", host.guardProcess)] {
-                guard let process, !process.isAlive, let end = process.end else { continue }
-                let crashes = [SIGILL, SIGTRAP, SIGABRT, SIGBUS, SIGFPE, SIGSEGV]
-                if end == .exited(70) || crashes.contains(where: { end == .signalled($0) }) {
-                    throw Trouble("the \(name) of \(host.name) crashed: \(end)")
-                }
-            }
-            try host.start()
         }
     }
 

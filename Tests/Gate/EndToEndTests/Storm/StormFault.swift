@@ -25,6 +25,8 @@ struct StormFault: Sendable {
         case quorum
         /// The same, and it may have to say that it has forgotten something, and votes no more.
         case vote
+        /// The cluster may lose acknowledged writes.
+        case data
 
         static func < (left: Cost, right: Cost) -> Bool { left.rawValue < right.rawValue }
     }
@@ -55,4 +57,5 @@ struct StormFault: Sendable {
 
     static let all: [StormFault] =
         Self.ofProcesses + Self.ofNetworks + Self.ofDisks + Self.ofClocks + Self.ofClients
+        + Self.ofMembership
 }

@@ -7,7 +7,7 @@ extension StormFault {
     static let ofProcesses = [
         Self.killChild, .freezeChildren, .killAgent, .freezeAgent, .killGuard, .freezeGuard,
         .killAllAgents, .killHost, .freezeHost, .stopHost, .killGuardOverFrozenChildren,
-        .upgradeAgent, .upgradeGuard, .upgradeStartingGuard,
+        .upgradeAgent, .upgradeGuard, .upgradeStartingGuard, .guardStaysDead,
     ]
 
     private static let killChild = StormFault("kill child", costs: .processes) { place in
@@ -31,6 +31,15 @@ extension StormFault {
 
     private static let killGuard = StormFault("kill guard", costs: .processes) { place in
         place.host.guardProcess?.signal(SIGKILL)
+        return {}
+    }
+
+    /// No service manager starts the guard again before other hosts have taken over its jobs.
+    private static let guardStaysDead = StormFault("guard stays dead", costs: .processes) { place in
+        var chance = place.chance
+        if Bool.random(using: &chance) { place.host.agent?.signal(SIGKILL) }
+        place.host.guardProcess?.signal(SIGKILL)
+        Instant.pause(place.cluster.term * 1.5)
         return {}
     }
 

@@ -6,7 +6,9 @@ import HoldfastAPI
 ///
 /// Never two of a key at once, tokens rise, and what nobody struck stays the same process.
 final class StormJobs: StormWitness {
-    private static let actions = ["freeze", "kill", "stop"]
+    private static let actions = ["freeze", "kill", "stop", StormJobs.tree]
+    /// A job whose witness is a child of the main process, in a session of its own.
+    private static let tree = "tree"
 
     private let cluster: Cluster
     private var logs: [String: WitnessLog] = [:]
@@ -20,12 +22,14 @@ final class StormJobs: StormWitness {
             let (command, log) = cluster.witness(action, "--every 20")
             self.logs[action] = log
             let home = cluster.hosts[index % cluster.hosts.count].name
+            let isTree = action == Self.tree
+            let script = "setsid \(Programs.witness) \(log.path) --every 20 & wait"
             try cluster.apply(
                 """
                   \(action):
-                    command: \(command)
+                    command: \(isTree ? "[sh, -c, '\(script)']" : command)
                     hosts: {prefer: {host: \(home)}}
-                    on_quorum_loss: \(action)
+                    on_quorum_loss: \(isTree ? "kill" : action)
                     restart: {delay: 20ms, max_delay: 100ms}
                     stop: {grace: 300ms}
                 """)
@@ -43,7 +47,7 @@ final class StormJobs: StormWitness {
             guard let document = try? self.cluster.whereis(action, at: self.cluster.hosts[0]),
                 document.state == .running, document.token == newest.token
             else { return "job '\(action)' acts, and is not said to run" }
-            guard document.pid == newest.processID else {
+            guard action == Self.tree || document.pid == newest.processID else {
                 throw Trouble("'\(action)' runs as \(document.pid ?? 0), which is not \(newest)")
             }
         }

@@ -12,6 +12,9 @@ final class StormValues: StormWitness {
         var wanted = 0.0
         var trouble: Trouble?
         var puts = 0
+        /// The number of data losses that have begun.
+        var generation = 0
+        var isPaused = false
         var isOver = false
     }
 
@@ -29,6 +32,14 @@ final class StormValues: StormWitness {
             var user = ValueUser(clients, seed: seed)
             do throws(Trouble) {
                 while !shared.state.withLock(\.isOver) {
+                    let (generation, isPaused) = shared.state.withLock {
+                        ($0.generation, $0.isPaused)
+                    }
+                    guard !isPaused else {
+                        Instant.pause(0.03)
+                        continue
+                    }
+                    user.use(generation: generation)
                     let now = Instant.now()
                     let (wanted, complete) = shared.state.withLock { ($0.wanted, $0.complete) }
                     if complete < wanted, try user.readAll() {
@@ -56,6 +67,15 @@ final class StormValues: StormWitness {
     }
 
     func judge(isCalm: Bool) throws { _ = try self.absence() }
+
+    func dataLossBegins() {
+        self.shared.state.withLock {
+            $0.generation += 1
+            $0.isPaused = true
+        }
+    }
+
+    func dataLossEnded() { self.shared.state.withLock { $0.isPaused = false } }
 
     var summary: String { "\(self.shared.state.withLock(\.puts)) values acknowledged" }
 

@@ -16,6 +16,10 @@ protocol StormWitness: AnyObject {
     /// - Throws: `Trouble` for a broken promise.
     func judge(isCalm: Bool) throws
 
+    /// Acknowledged writes may be lost from now until `dataLossEnded`.
+    func dataLossBegins()
+    func dataLossEnded()
+
     /// A line for the end of the storm.
     var summary: String { get }
 
@@ -24,5 +28,7 @@ protocol StormWitness: AnyObject {
 }
 
 extension StormWitness {
+    func dataLossBegins() {}
+    func dataLossEnded() {}
     func end() {}
 }

@@ -23,6 +23,7 @@ struct ValueUser {
     private let clients: [APIClient]
     private var chance: Chance
     private var entries = [Known](repeating: Known(), count: Self.entryCount)
+    private var generation = 0
     private var written = 0
     /// Acknowledged.
     private(set) var count = 0
@@ -30,6 +31,13 @@ struct ValueUser {
     init(_ clients: [APIClient], seed: UInt64) {
         self.clients = clients
         self.chance = Chance(seed: seed)
+    }
+
+    /// Switches to new entries after a data loss, which may have changed the old ones.
+    mutating func use(generation: Int) {
+        guard generation != self.generation else { return }
+        self.generation = generation
+        self.entries = [Known](repeating: Known(), count: Self.entryCount)
     }
 
     mutating func putOne() throws(Trouble) {
@@ -103,8 +111,10 @@ struct ValueUser {
     private func ask(
         _ client: Int, _ method: String, _ index: Int, body: [UInt8]? = nil
     ) throws(APIFailure) -> [UInt8] {
-        var request = Request(method, "kv", "storm", "entry-\(index)", limit: .seconds(3))
-            .with("timeout", 2)
+        var request = Request(
+            method, "kv", "storm", "entry-\(self.generation)-\(index)", limit: .seconds(3)
+        )
+        .with("timeout", 2)
         if let body { request = request.with(body: body) }
         return try self.clients[client].send(request)
     }
