@@ -97,7 +97,7 @@ package struct RecoveryHolds: Sendable {
         } else if record.isRunWanted, record.job?.spec.restart.condition == .never {
             self.count(.jobs, key)
             if let holder = record.holder { next.lose(holder, at: self.time) }
-            // mutant r8JobsAreHeld: ()
+            // mutant r8JobsAreHeld: record.rest
             next.rest = .held
         }
         return next
@@ -122,12 +122,12 @@ package struct RecoveryHolds: Sendable {
                 return record
             }
             self.count(.sequences, entry.key.text)
-            // mutant r8SequencesAreHeld: ()
+            // mutant r8SequencesAreHeld: record.fence
             next.fence = self.base
         } else if record.fence > 0 {
             self.count(.fences, entry.description)
             // A fence above the base is a number of the user's own, with no known upper bound.
-            // mutant r8FencesAreRaised: ()
+            // mutant r8FencesAreRaised: record.fence
             next.fence = record.fence < self.base ? self.base : .max
         }
         return next
@@ -167,7 +167,7 @@ extension KeyRecord {
         state.forget(beyond: policy.keep)
         // mutant r8TakenTicksAreUnknown: if let old = self.schedule { state = old }
         self.delay = .zero
-        // mutant r8DueTicksAreUnknown: ()
+        // mutant r8DueTicksAreUnknown: state.unknownThrough
         state.unknownThrough = max(time, state.unknownThrough ?? time)
         self.schedule = state
         if let holder = self.holder { self.lose(holder, at: time) }
