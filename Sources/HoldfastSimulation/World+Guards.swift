@@ -277,13 +277,15 @@ extension World {
         }
         if acted == true {
             self.step(host, .enforced)
-        } else if let slot = self.hosts[host].guardProcess?.slowToDie.first,
-            let name = self.hosts[host].slots[slot],
-            self.hosts[host].children[name]?.isDoomed != false
-        {
-            self.note(host, "guard", "finds that \(name) is slow to die")
-            self.step(host, .halted(slot: slot))
         } else {
+            for slot in self.hosts[host].guardProcess?.slowToDie ?? [] {
+                guard let name = self.hosts[host].slots[slot],
+                    self.hosts[host].children[name]?.isDoomed != false
+                else { continue }
+                self.note(host, "guard", "finds that \(name) is slow to die")
+                let effects = self.hosts[host].guardProcess?.receive(.halted(slot: slot), at: now)
+                for effect in effects ?? [] { self.carryOut(effect, host) }
+            }
             self.scheduleGuard(host, now)
         }
     }
