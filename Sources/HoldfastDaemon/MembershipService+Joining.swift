@@ -440,15 +440,8 @@ extension MembershipService {
             answer(JoinAnswer(self.failure(refusal, "cannot join")))
         }
         let key = admission.acceptor
-        let wasRemoved = self.view.hostRecords.values.contains {
-            !$0.isMember && ($0.acceptor == key || $0.key == key)
-        }
-        // Of a directory whose name another one has taken since, no record is left.
-        let wasReplaced = self.view.hostRecords[admission.host].map { present in
-            present.acceptor != key
-                && record.guests.contains { $0.key == key && $0.at < present.since }
-        }
-        guard !wasRemoved, wasReplaced != true else { return refuse(.wasRemoved(admission.host)) }
+        let wasRemoved = self.view.hostRecords.values.contains { $0.hasRetired(key) }
+        guard !wasRemoved else { return refuse(.wasRemoved(admission.host)) }
         let guest = InvitationRecord.Guest(
             key: key, host: admission.host, at: self.view.clusterTime(at: HostDriver.now()))
         var trial = record

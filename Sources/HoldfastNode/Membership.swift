@@ -83,7 +83,10 @@ struct Membership: Sendable {
         let before = Dictionary(uniqueKeysWithValues: self.members.map { ($0.host, $0) })
         // What is known of a host until its record is.
         func key(of voter: ClusterConfiguration.Voter) -> Identifier128? {
-            before[voter.host].flatMap { $0.acceptor == voter.acceptor ? $0.key : nil }
+            if let record = self.records[voter.host], record.acceptor == voter.acceptor {
+                return record.key
+            }
+            return before[voter.host].flatMap { $0.acceptor == voter.acceptor ? $0.key : nil }
         }
         // Until its record is known, who belonged to the cluster before still does.
         var members = before.filter { self.records[$0.key] == nil }

@@ -173,6 +173,8 @@ extension Node {
             return others < Limits.hostCount ? nil : .tooManyHosts
         }
         guard self.hosts.contains(replaced) else { return .unknownHost(replaced) }
+        // A joiner whose welcome was lost asks again. The old directory may be back by then.
+        guard self.membership.acceptor(of: replaced) != admission.acceptor else { return nil }
         guard self.hasListened else { return .hasJustStarted }
         // Also one without a session may have a vote that nobody else has.
         guard !self.isUp(replaced), !self.isHeard(replaced), replaced != self.settings.host
@@ -184,11 +186,12 @@ extension Node {
     mutating func admit(_ admission: Admission, _ id: RequestID) {
         if let refusal = self.objection(to: admission) { return self.refuse(id, refusal) }
         self.entrance.keep(admission, for: id)
+        let isReplacement = admission.replaces == admission.host
         self.submit(
             .host(
                 .admit(
                     admission.acceptor, address: admission.address,
-                    replaces: admission.replaces == admission.host,
+                    replaces: isReplacement ? self.membership.acceptor(of: admission.host) : nil,
                     request: self.outbox.randomness.nextIdentifier(), at: self.wall)),
             to: .host(admission.host), for: .hostRequest(id), within: self.timeout)
     }

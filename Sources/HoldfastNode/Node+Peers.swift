@@ -58,7 +58,16 @@ extension Node {
         self.compareMemory(seen)
         switch envelope.message {
         case .recall: self.diskMemory.askers[host] = envelope.acceptor
-        case .recalled: guard isAboutUs else { return }
+        // M16: two directories may answer to one name, and only one of them is meant.
+        case .recalled:
+            // mutant m16WitnessIsTheVoter: true
+            let isVoter = configuration.voter(host)?.acceptor == envelope.acceptor
+            guard isAboutUs, isVoter else { return }
+        case .isAhead:
+            // mutant m16AheadIsTheNextVoter: true
+            let isNextVoter = self.votes.next?.voter(host)?.acceptor == envelope.acceptor
+            guard isNextVoter else { return }
+        case .forgetful: return self.votes.noteForgetful(envelope.acceptor, of: host)
         default: break
         }
         self.dispatch(envelope.message, from: host, seen: seen)
@@ -168,7 +177,8 @@ extension Node {
         case .relay(let bytes): self.outbox.add(.relayed(bytes, from: host))
         case .recall(let attempt): self.diskMemory.answer(attempt, to: host, &self.outbox)
         case .recalled(let attempt): self.peerAnswered(attempt, host)
-        case .forgetful: self.votes.noteForgetful(self.directory(of: host), of: host)
+        // `receive` handles this message for other hosts.
+        case .forgetful: self.votes.noteForgetful(self.membership.acceptor, of: host)
         case .clock(let wall, let zones, let wantsAnswer):
             self.hear(wall, zones, wantsAnswer: wantsAnswer, from: host)
         case .whichKeys(let attempt, let last):

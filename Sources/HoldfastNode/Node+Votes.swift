@@ -189,7 +189,7 @@ extension Node {
             self.submit(
                 .host(
                     .admit(
-                        voter.acceptor, address: address, replaces: false,
+                        voter.acceptor, address: address, replaces: nil,
                         request: self.outbox.randomness.nextIdentifier(), at: self.wall)),
                 to: register, for: .learn, within: .seconds(2))
         }

@@ -74,7 +74,7 @@ struct Votes: Sendable {
     /// Gives whoever could not take a seat another chance.
     mutating func forgive() { self.unfit = [:] }
 
-    mutating func noteForgetful(_ directory: AcceptorID?, of host: HostName) {
+    mutating func noteForgetful(_ directory: AcceptorID, of host: HostName) {
         self.forgetful[host] = directory
     }
 

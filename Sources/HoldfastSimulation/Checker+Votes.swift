@@ -135,13 +135,18 @@ extension Checker {
         self.votes.successors[next.version] = next
     }
 
-    /// Checks that a directory that was removed never speaks for a host again (M4).
+    /// Checks that a directory that was removed or replaced is never a member again (M15).
     mutating func chose(
         _ register: RegisterID, _ record: HostRecord, after: RegisterHistory.Version?
     ) throws(MalformedBytes) {
-        guard let after else { return }
+        guard let after, record.isMember else { return }
         let before = try HostRecord(bytes: after.value)
-        guard record.isMember, !before.isMember, record.acceptor == before.acceptor else { return }
-        self.fail(.oneConfiguration, "\(register) was removed, and belongs to the cluster again")
+        guard !before.isMember || before.acceptor != record.acceptor else { return }
+        for version in self.registers[register]?.versions ?? [] where version.ballot <= after.ballot
+        {
+            guard try HostRecord(bytes: version.value).acceptor == record.acceptor else { continue }
+            return self.fail(
+                .oneConfiguration, "\(register): a removed or replaced directory is a member again")
+        }
     }
 }

@@ -1,5 +1,5 @@
 package import HoldfastCore
-import HoldfastNode
+package import HoldfastNode
 package import HoldfastPaxos
 package import HoldfastRecords
 
@@ -204,6 +204,20 @@ extension World {
             self.steward.joiners[host] == nil
         else { return }
         self.steward.joiners[host] = Steward.Joiner(replaces: replaced)
+    }
+
+    /// Asks `member` to admit a data directory as `host`; the directory does not enter the cluster.
+    ///
+    /// - Returns: The number of the request; `nil` if no agent listens.
+    @discardableResult
+    package mutating func admit(
+        _ directory: AcceptorID, as host: Int, isReplacement: Bool, on member: Int
+    ) -> RequestID? {
+        let name = self.names[host]
+        let admission = Admission(
+            host: name, acceptor: directory, address: "\(name):7000",
+            replaces: isReplacement ? name : nil)
+        return self.request(.admit(admission), on: member)
     }
 
     /// Has another number of hosts vote, or others; now and then one that doesn't belong here.

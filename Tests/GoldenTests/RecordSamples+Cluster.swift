@@ -30,6 +30,7 @@ extension RecordSamples {
         drained.drain = HostRecord.Drain(until: nil)
         drainedUntil.drain = HostRecord.Drain(until: self.time(60))
         removed.standing = .removed
+        removed.former = [Identifier128(high: 7, low: 8)]
         return [
             ("member", member), ("rekeyed", rekeyed), ("drained", drained),
             ("drained-until", drainedUntil), ("removed", removed),

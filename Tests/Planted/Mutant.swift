@@ -109,6 +109,14 @@ package enum Mutant: UInt8, Hashable, Sendable, CaseIterable {
     case m1FirstSuccessorStays
     /// A successor is told to others as soon as one voter has accepted it.
     case m1ToldOnceChosen
+    /// A data directory is admitted again after another one has had its name.
+    case m15FormerStaysOut
+    /// A replacement evicts whichever directory has the name by then.
+    case m15ReplacesOnlyThatOne
+    /// A replaced directory reports for its successor that it has copied ahead.
+    case m16AheadIsTheNextVoter
+    /// The directory that replaced a voter counts as a witness of what that voter has seen.
+    case m16WitnessIsTheVoter
     /// A voter may speak with another data directory.
     case m4KnownDirectory
     /// An agent goes on though its machine has become a copy of another.

@@ -176,6 +176,22 @@ extension PlantedBug {
             ) {
                 Self.answersOnlyFriends(Self.envelope(Self.prepare, from: 2))
             },
+            Self.core(
+                .m16WitnessIsTheVoter, "the replacement of a voter is no witness", .amnesiacIsSilent
+            ) {
+                var node = Self.node()
+                let attempt = Self.recall(in: node.receive(.started, at: Self.now(0)))
+                let record = HostRecord(
+                    acceptor: Self.acceptor(7), standing: .member, address: "",
+                    since: WallTime(milliseconds: 0), lastRequest: Self.nonce(1))
+                _ = node.receive(
+                    Self.chosen(5, record.bytes, .host(Self.names[2])), at: Self.now(0))
+                for (host, directory) in [(1, 1), (2, 7)] {
+                    let answer = Self.envelope(.recalled(attempt: attempt), from: directory)
+                    _ = node.receive(.received(answer, from: Self.names[host]), at: Self.now(0))
+                }
+                return node.status(at: Self.now(0)).vote != .voting
+            },
         ]
     }
 

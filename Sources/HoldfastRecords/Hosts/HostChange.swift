@@ -4,8 +4,8 @@ package import HoldfastCore
 package enum HostChange: Hashable, Sendable {
     /// The data directory speaks for this host from now on.
     ///
-    /// - Parameter replaces: Also in place of another directory that does so now.
-    case admit(AcceptorID, address: String, replaces: Bool, request: Nonce, at: WallTime)
+    /// - Parameter replaces: The member directory whose place it may take, and no other (M15).
+    case admit(AcceptorID, address: String, replaces: AcceptorID?, request: Nonce, at: WallTime)
     case remove(AcceptorID, request: Nonce, at: WallTime)
     /// Takes no jobs any more, or takes jobs again.
     case drain(AcceptorID, HostRecord.Drain?, request: Nonce, at: WallTime)
@@ -42,14 +42,19 @@ package enum HostChange: Hashable, Sendable {
         switch self {
         case .admit(let acceptor, let address, let replaces, let request, let now):
             if let record {
-                let isSame = record.acceptor == acceptor
-                if isSame { return .keep(record.isMember ? .already : .wasRemoved) }
-                guard !record.isMember || replaces else { return .keep(.nameTaken) }
+                guard !record.hasRetired(acceptor) else { return .keep(.wasRemoved) }
+                guard record.acceptor != acceptor else { return .keep(.already) }
+                // mutant m15ReplacesOnlyThatOne: replaces != nil
+                let isReplaced = replaces == record.acceptor
+                guard !record.isMember || isReplaced else { return .keep(.nameTaken) }
             }
-            return .write(
-                HostRecord(
-                    acceptor: acceptor, standing: .member, address: address, since: now,
-                    lastRequest: request))
+            var next = HostRecord(
+                acceptor: acceptor, standing: .member, address: address, since: now,
+                lastRequest: request)
+            // The host that created the cluster may have no record.
+            let former = record.map { $0.former + [$0.acceptor] } ?? replaces.map { [$0] } ?? []
+            next.former = former.filter { $0 != acceptor }.suffix(HostRecord.formerLimit)
+            return .write(next)
         case .remove(let acceptor, let request, let now):
             var next = record ?? Self.voter(acceptor, request, now)
             guard next.acceptor == acceptor else { return .keep(.unknownHost) }

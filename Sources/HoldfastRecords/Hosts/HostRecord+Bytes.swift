@@ -14,6 +14,7 @@ extension HostRecord {
         out.write(self.drain) { $0.write($1.until) { $0.write($1) } }
         out.write(self.lastRequest)
         out.write(self.key) { $0.write($1) }
+        out.write(list: self.former) { $0.write($1) }
         return out.bytes
     }
 
@@ -29,6 +30,9 @@ extension HostRecord {
             },
             lastRequest: try input.identifier())
         self.key = try input.optional { (r) throws(MalformedBytes) in try r.identifier() }
+        self.former = try input.list(limit: Self.formerLimit) { (r) throws(MalformedBytes) in
+            try r.identifier()
+        }
         try input.finish()
     }
 }

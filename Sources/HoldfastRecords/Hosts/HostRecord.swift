@@ -31,6 +31,13 @@ package struct HostRecord: Hashable, Sendable {
     package var drain: Drain?
     /// The newest change, which tells a retry that it had won (P9).
     package var lastRequest: Nonce
+    /// The data directories that had this name before, oldest first; none is admitted again (M15).
+    package var former: [AcceptorID] = []
+
+    /// The number of former directories that a record keeps.
+    ///
+    /// An older one can join again, but only with a valid invitation.
+    package static let formerLimit = 256
 
     package init(
         acceptor: AcceptorID, standing: Standing, key: Identifier128? = nil, address: String,
@@ -46,6 +53,12 @@ package struct HostRecord: Hashable, Sendable {
     }
 
     package var isMember: Bool { self.standing == .member }
+
+    /// Whether `directory` was removed or replaced.
+    package func hasRetired(_ directory: AcceptorID) -> Bool {
+        // mutant m15FormerStaysOut: self.acceptor == directory && !self.isMember
+        self.acceptor == directory ? !self.isMember : self.former.contains(directory)
+    }
 
     /// Whether the host takes no jobs at this time of the cluster.
     package func isDrained(at now: WallTime) -> Bool {

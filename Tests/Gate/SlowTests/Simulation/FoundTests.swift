@@ -73,18 +73,6 @@ import Testing
         #expect(world.violation == nil, "holdfast-simulate --weather members --seed \(seed)")
     }
 
-    // 498045350: a replaced host returns with its old disk, and the voters shrink to that host's
-    // name. The change never completes, and the cluster answers no more reads (I12).
-    // 100458: a removed host becomes a member again (I9).
-    @Test("open membership faults", arguments: [498_045_350, 100_458] as [UInt64])
-    func openMembershipFaults(seed: UInt64) {
-        var world = World(Weather.members.settings(seed: seed))
-        world.runToEnd()
-        withKnownIssue("holdfast-simulate --weather members --seed \(seed)") {
-            #expect(world.violation == nil)
-        }
-    }
-
     // While the cluster was being formed a host had told others of eight operations; its directory
     // stepped back to none, and its next life wrote as many before they answered. Nothing is told
     // of before a vote now: `AmnesiaTests` goes straight to it.

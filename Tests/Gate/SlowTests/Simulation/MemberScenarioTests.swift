@@ -34,6 +34,60 @@ import Testing
         #expect(world.names.dropFirst().allSatisfy { world.chosenHost($0)?.isMember == true })
     }
 
+    /// Three voters, and a fourth machine that has not joined.
+    private func formed() throws -> Scenario {
+        var settings = WorldSettings.calm(hostCount: 4)
+        settings.founderCount = 3
+        settings.quietPhase = .seconds(20)
+        var scenario = Scenario(settings)
+        _ = try scenario.begin()
+        return scenario
+    }
+
+    private static func directory(_ number: UInt64) -> AcceptorID {
+        AcceptorID(high: 5, low: number)
+    }
+
+    @Test("M15: a removed directory stays out when another one has had its name since")
+    func removedDirectory() throws {
+        var scenario = try self.formed()
+        let name = scenario.world.names[3]
+        for number in [UInt64(1), 2] {
+            scenario.world.admit(Self.directory(number), as: 3, isReplacement: false, on: 0)
+            scenario.world.run(for: .seconds(1))
+            scenario.world.request(.remove(name), on: 0)
+            scenario.world.run(for: .seconds(1))
+        }
+        let request = scenario.world.admit(Self.directory(1), as: 3, isReplacement: false, on: 0)
+        scenario.world.run(for: .seconds(1))
+        let answer = request.flatMap { scenario.world.answers[$0] }
+        #expect(answer == .membership(.refused(.wasRemoved(name))))
+        scenario.conclude()
+    }
+
+    @Test("M16: a replaced voter that returns does not get its absent successor elected")
+    func replacedVoterReturns() throws {
+        var scenario = try self.formed()
+        scenario.world.loseDisk(0)
+        scenario.world.run(for: .seconds(8))
+        let successor = scenario.world.disk(of: 0).acceptor
+        scenario.world.admit(successor, as: 0, isReplacement: true, on: 1)
+        scenario.world.run(for: .seconds(1))
+        scenario.world.findDisk()
+        scenario.world.run(for: .seconds(2))
+        let before = scenario.world.chosenConfiguration
+        scenario.world.request(.seats(1, [scenario.world.names[0]]), on: 2)
+        // Without h1, h2 needs the vote of the old h0, and sends all messages for h0 to it.
+        scenario.world.killAgent(1)
+        scenario.world.run(for: .seconds(10))
+        #expect(scenario.world.chosenConfiguration == before)
+
+        // The successor repeats its `join`, which succeeds although the old h0 is heard.
+        scenario.world.join(0, replacing: scenario.world.names[0])
+        scenario.conclude()
+        #expect(scenario.world.disk(of: 0).configuration != nil)
+    }
+
     @Test("one host founds a cluster, and the third brings the votes from one to three")
     func growing() throws {
         var scenario = try self.grown()
