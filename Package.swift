@@ -301,7 +301,7 @@ if Context.environment["HOLDFAST_GATE"] != nil {
             [
                 "HoldfastCore", "HoldfastJSON", "HoldfastHistory", "HoldfastRecords",
                 "HoldfastLinux", "HoldfastSpec", "HoldfastAPI", "Holdfast", "HoldfastCommand",
-                "ClusterHarness",
+                "HoldfastTrust", "ClusterHarness",
             ], path: "Tests/Gate/EndToEndTests"),
         tests(
             "GuardGateTests",

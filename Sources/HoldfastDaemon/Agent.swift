@@ -279,11 +279,6 @@ package final class Agent: Sendable {
         peers.onQuestion = { question, answer in
             box.value?.driver.take(question: question, answer)
         }
-        let next = OwnRestart(directory: configuration.dataDirectory) { AgentProcess.beginAnew() }
-        peers.onWrongKey = { [apiGroup = self.apiGroup] key in
-            // The others have learned of a new key that this host did not come to use.
-            apiGroup.next().execute { next.takeUpNextKey(if: key) }
-        }
         driver.onHalt = { failure in
             self.end(self.advice.explain(failure, members: box.value?.driver.node.members ?? []))
         }

@@ -4,6 +4,7 @@ import HoldfastNode
 import HoldfastPaxos
 import HoldfastRecords
 import HoldfastSessions
+import HoldfastTrust
 
 /// Answers the API's questions about hosts, the cluster's status and events.
 ///
@@ -182,17 +183,33 @@ package final class ClusterService: ClusterBackend {
         }
     }
 
+    /// Reports a key that the cluster does not expect, or a rotation that is not complete (M17).
+    private var keyWarning: String? {
+        let view = self.port.view
+        guard let key = self.facts.security?.key,
+            let own = view.members.first(where: { $0.host == self.facts.host })
+        else { return nil }
+        let recorded = own.key ?? own.acceptor
+        if key.replaces(recorded) {
+            return "the old key of this host still works; the agent revokes it as soon as there is "
+                + "a quorum"
+        }
+        guard recorded == key.identity else {
+            return "this host's key is not the one that the other hosts expect; if this persists, "
+                + "run 'holdfast leave' and join again"
+        }
+        let behind = view.vitals.keysKnownToPeers.filter { $0.value != recorded }.keys.sorted()
+        guard !behind.isEmpty else { return nil }
+        return "the old key of this host may still work at these hosts until they reconnect: "
+            + behind.map(\.text).joined(separator: ", ")
+    }
+
     private func warnings(_ status: NodeStatus) -> [String] {
         var warnings =
             self.facts.warnings + self.port.view.vitals.warnings
             + self.port.warnings.values.joined().sorted()
         if let warning = self.port.faultToleranceWarning() { warnings.append(warning) }
-        let own = self.port.view.members.first { $0.host == self.facts.host }
-        if let key = self.facts.security?.identity, let own, (own.key ?? own.acceptor) != key {
-            warnings.append(
-                "this host's key is not the one that the other hosts expect; if this persists, run "
-                    + "'holdfast leave' and join again")
-        }
+        if let warning = self.keyWarning { warnings.append(warning) }
         if case .asking(let answers, let need) = status.vote, answers < need {
             warnings.append(
                 "this host does not vote until \(need - answers) more of the other voters confirm "

@@ -170,7 +170,7 @@ package enum DataDirectoryCommand: Sendable {
         }
         for (address, answer) in answers {
             guard let key = try? answer.wait().key,
-                let member = others.first(where: { ($0.key ?? $0.acceptor) == key })
+                let member = others.first(where: { key.authenticates($0.key ?? $0.acceptor) })
             else { continue }
             return (member.host, address)
         }

@@ -56,6 +56,8 @@ package final class HostPort {
     var onRoute: ((HostName, PeerRoute?) -> Void)?
     /// Knows the addresses of this host and its peers; `nil` if this host does not listen.
     var addresses: AddressService?
+    /// Is called after the list of members has changed.
+    var onMembers: (() -> Void)?
     /// Is called once nothing of this host runs any more, as `giveBack` wants it.
     private var onGivenBack: (() -> Void)?
 
@@ -259,7 +261,9 @@ package final class HostPort {
         case .relayed(let bytes, let host): self.onRelay?(bytes, host)
         case .disconnected(let host, let now): self.view.disconnections[host] = now
         case .route(let host, let route): self.onRoute?(host, route)
-        case .members(let members): self.view.members = members
+        case .members(let members):
+            self.view.members = members
+            self.onMembers?()
         case .asked(let number, let question):
             self.onQuestion?(question) { self.orders.post(.answer(number, $0)) }
         case .gaveBack:

@@ -136,7 +136,7 @@ extension MembershipService {
         var answer: JoinAnswer
         /// The address that was dialled, and the key of the host there.
         var address: PeerAddress
-        var key: Identifier128
+        var key: PresentedKey
         /// The address of this machine from which the connection was made.
         var local: PeerAddress?
     }
@@ -150,7 +150,7 @@ extension MembershipService {
         _ answer: @escaping (Result<Reply, APIFailure>) -> Void
     ) {
         guard let address = addresses.first else { return }
-        let own = self.facts.acceptor
+        let own = security.identity
         Inquiry.ask(at: address, with: security, on: self.port.loop) { key in
             guard let invitation else { return question.bytes }
             return SealedMessage(
@@ -161,11 +161,11 @@ extension MembershipService {
             var checked: Result<Reply, APIFailure>
             switch result {
             case .success(let said):
-                checked = self.check(said, from: address, by: invitation).map {
+                checked = self.check(said, from: address, as: own, by: invitation).map {
                     Reply(answer: $0, address: address, key: said.key, local: said.local)
                 }
                 // The host that made an invitation may use it, too. That changes nothing.
-                if said.key == security.identity, invitation == nil || (try? checked.get()) == nil {
+                if said.key.identity == own, invitation == nil || (try? checked.get()) == nil {
                     checked = .failure(
                         Self.refusal(
                             "\(address) leads to this host itself", next: Self.otherAddress,
@@ -208,7 +208,8 @@ extension MembershipService {
     /// Believes only who has the right to answer: whoever knows the invitation, or a host of this
     /// one's cluster.
     private func check(
-        _ said: Inquiry.Answer, from address: PeerAddress, by invitation: Invitation?
+        _ said: Inquiry.Answer, from address: PeerAddress, as own: Identifier128,
+        by invitation: Invitation?
     ) -> Result<JoinAnswer, APIFailure> {
         var content = said.bytes
         if let invitation {
@@ -222,8 +223,8 @@ extension MembershipService {
             }
             guard let sealed = try? SealedMessage(bytes: said.bytes),
                 sealed.isProven(
-                    by: InvitationVerifier(of: invitation), .member, joiner: self.facts.acceptor,
-                    member: said.key)
+                    by: InvitationVerifier(of: invitation), .member, joiner: own,
+                    member: said.key.identity)
             else {
                 return .failure(
                     Self.refusal(
@@ -232,7 +233,8 @@ extension MembershipService {
             }
             content = sealed.content
         } else {
-            guard self.view.members.contains(where: { ($0.key ?? $0.acceptor) == said.key }) else {
+            guard said.key.match(among: self.view.members.map({ $0.key ?? $0.acceptor })) != nil
+            else {
                 return .failure(
                     Self.refusal(
                         "who answers at \(address) is no host of \(self.clusterName)",
@@ -264,7 +266,9 @@ extension MembershipService {
     ) {
         self.ask(.enter(welcome), "cannot join") { result in
             if case .failure(let failure) = result { return answer(.failure(failure)) }
-            if let member = welcome.members.first(where: { ($0.key ?? $0.acceptor) == reply.key }) {
+            if let member = welcome.members.first(where: {
+                reply.key.authenticates($0.key ?? $0.acceptor)
+            }) {
                 self.port.suppose(member.host, at: reply.address)
             }
             // The host that was replaced may be listed until this one has learned the records of hosts.
@@ -302,7 +306,8 @@ extension MembershipService {
         // Until a second host has joined, nothing has shown that the advertised address works.
         let isAlone = self.view.hosts.count == 1
         func note(_ reply: JoinAnswer) {
-            if case .welcome = reply, isAlone, question.key != self.facts.security?.identity,
+            if case .welcome = reply, isAlone,
+                question.key.identity != self.facts.security?.identity,
                 let interface = question.address.flatMap({ OwnAddress.source(to: $0.host) })
             {
                 self.port.addresses?.didJoin(over: interface)
@@ -316,7 +321,7 @@ extension MembershipService {
                 answer(self.withWorkingAddresses(reply).bytes)
             }
         }
-        let key = question.key
+        let key = question.key.identity
         guard let own = self.facts.security?.identity,
             let sealed = try? SealedMessage(bytes: question.bytes)
         else { return answer(Self.ignorance.bytes) }
@@ -328,7 +333,7 @@ extension MembershipService {
                 note(Self.ignorance)
                 return answer(Self.ignorance.bytes)
             }
-            self.take(sealed.content, key, guestOf: (sealed.invitation, record)) { reply in
+            self.take(sealed.content, question.key, guestOf: (sealed.invitation, record)) { reply in
                 note(reply)
                 answer(
                     SealedMessage(
@@ -368,7 +373,7 @@ extension MembershipService {
     ///   - invitation: The one that it has proved to know.
     ///   - answer: Gets what it is told.
     private func take(
-        _ question: [UInt8], _ key: Identifier128,
+        _ question: [UInt8], _ key: PresentedKey,
         guestOf invitation: (number: UInt64, record: InvitationRecord)?,
         _ answer: @escaping (JoinAnswer) -> Void
     ) {
@@ -391,7 +396,7 @@ extension MembershipService {
             // this host find the other one again, which takes no quorum.
             let isMember = self.view.members.contains {
                 $0.host == admission.host && $0.acceptor == admission.acceptor && !$0.isLeaving
-                    && ($0.key ?? $0.acceptor) == key
+                    && key.authenticates($0.key ?? $0.acceptor)
             }
             if isMember {
                 return answer(
@@ -416,7 +421,7 @@ extension MembershipService {
                     next: "write 'lease: {term: \(term)}' into its file and start holdfastd again",
                     .configuration)
             }
-            guard key == admission.acceptor else {
+            guard key.identity == admission.acceptor else {
                 return refuse(
                     "the key of this host is not the one of its data directory",
                     next: "holdfast leave, then join", .notPermitted)

@@ -14,7 +14,7 @@ import NIOCore
 /// Confined to the loop of the API.
 package final class MembershipService: MembershipBackend {
     private let answers: HostAnswers
-    private let restart: OwnRestart
+    let restart: OwnRestart
     let invitations: Invitations
     var port: HostPort { self.answers.port }
     var facts: HostFacts { self.answers.facts }
@@ -23,6 +23,8 @@ package final class MembershipService: MembershipBackend {
     /// Whether a host of the cluster has said that this one was removed: it hears that from nobody if
     /// all that it knew are gone.
     var isToldRemoved = false
+    /// Whether `recordKey` is waiting for an answer or for its next attempt.
+    var isRecordingKey = false
 
     /// How long an answer waits for what follows by itself: a session, or votes.
     private static let timeout = Duration.seconds(10)
@@ -32,6 +34,7 @@ package final class MembershipService: MembershipBackend {
         self.restart = restart
         self.invitations = Invitations(answers: answers)
         self.port.onQuestion = { [weak self] question, answer in self?.take(question, answer) }
+        self.port.onMembers = { [weak self] in self?.recordKey() }
     }
 
     var clusterName: String { self.view.configuration?.name ?? "" }
@@ -88,40 +91,6 @@ package final class MembershipService: MembershipBackend {
         }
         return isPresent && self.view.vitals.hasSuccessors
             && configuration.voters.count >= (count % 2 == 1 ? count : count - 1)
-    }
-
-    // MARK: The key
-
-    package func rekey(_ answer: @escaping Answer<MembershipDocument>) {
-        let what = "this host keeps its key"
-        func fail(_ error: any Error) {
-            answer(
-                .failure(
-                    APIFailure(
-                        status: 500, what: what, why: "\(error)",
-                        next: "see that the disk has room, and try again", exit: .inputOutput)))
-        }
-        do {
-            guard let next = try self.restart.keys?.prepareNext() else { return }
-            self.ask(.rekey(next.identity), what) { result in
-                if case .failure(let failure) = result {
-                    // A key that may have been agreed on must stay; another is made anew next time.
-                    if failure.status != 504 { self.restart.keys?.discardNext() }
-                    return answer(.failure(failure))
-                }
-                do {
-                    try self.restart.withNextKey()
-                    answer(
-                        .success(
-                            self.document(
-                                "\(self.facts.host) has a new key, and the others know it")))
-                } catch {
-                    fail(error)
-                }
-            }
-        } catch {
-            fail(error)
-        }
     }
 
     // MARK: Changes

@@ -80,13 +80,9 @@ enum MembershipText {
                 "a host named \(host) belongs to \(cluster) already, with another data directory",
                 next: "if that one is gone for good, add --replace \(host); otherwise give this "
                     + "host another name", .configuration)
-        case .isAway(let host):
-            return refused(
-                "\(host) is away, and would not know this host again",
-                next: "bring it back or remove it first", .temporary)
         case .isOld(let host):
             return refused(
-                "\(host) has an earlier release, or hasn't said which",
+                "\(host) has an earlier release",
                 next: "install this one there first", .temporary)
         case .isAlive(let host):
             return refused(

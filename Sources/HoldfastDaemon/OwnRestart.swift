@@ -22,16 +22,4 @@ package struct OwnRestart: Sendable {
         if let directory { try DepartedDirectory.abandon(directory) }
         self.restart()
     }
-
-    /// Begins anew with the key that was to follow, if the others know this host by that one.
-    func takeUpNextKey(if key: Identifier128) {
-        guard let next = try? self.keys?.next(), next.identity == key else { return }
-        try? self.withNextKey()
-    }
-
-    /// Begins anew with the key that was to follow.
-    func withNextKey() throws {
-        try self.keys?.adoptNext()
-        self.restart()
-    }
 }

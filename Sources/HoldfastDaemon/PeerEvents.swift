@@ -1,5 +1,6 @@
 package import HoldfastCore
 import HoldfastTransport
+package import HoldfastTrust
 import Logging
 import NIOCore
 
@@ -9,9 +10,9 @@ package struct StrangerQuestion: Sendable {
     /// Where it comes from.
     package var address: PeerAddress?
     /// The key that it has shown.
-    package var key: Identifier128
+    package var key: PresentedKey
 
-    package init(bytes: [UInt8], address: PeerAddress?, key: Identifier128) {
+    package init(bytes: [UInt8], address: PeerAddress?, key: PresentedKey) {
         self.bytes = bytes
         self.address = address
         self.key = key
@@ -26,8 +27,6 @@ final class PeerEvents: PeerNetworkDelegate {
     var onDown: ((HostName) -> Void)?
     /// Gets what strangers ask.
     var onQuestion: ((StrangerQuestion, @escaping ([UInt8]) -> Void) -> Void)?
-    /// Gets the key by which another host knows this one, if it has another.
-    var onWrongKey: ((Identifier128) -> Void)?
     /// Whether another host says that this one was removed.
     private(set) var isRemoved = false
     /// Why hosts refuse this one; each reason is logged once until the host is connected.
@@ -75,13 +74,11 @@ final class PeerEvents: PeerNetworkDelegate {
     }
 
     func asked(
-        _ question: [UInt8], from address: PeerAddress?, key: Identifier128,
+        _ question: [UInt8], from address: PeerAddress?, key: PresentedKey,
         _ answer: @escaping ([UInt8]) -> Void
     ) {
         self.onQuestion?(StrangerQuestion(bytes: question, address: address, key: key), answer)
     }
-
-    func isKnown(by key: Identifier128, to host: HostName) { self.onWrongKey?(key) }
 
     func refused(_ verdict: Verdict, by host: HostName) {
         if ![.impostor, .wrongReceiver, .ownAddress].contains(verdict) {

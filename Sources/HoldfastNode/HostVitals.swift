@@ -11,6 +11,8 @@ package struct HostVitals: Sendable {
     package var openSession: SessionID?
     /// Whether other hosts refuse connections of this one, since it was removed from the cluster.
     package var isShutOut = false
+    /// The key by which each peer last reported to know this host (M17).
+    package var keysKnownToPeers: [HostName: Identifier128] = [:]
     /// Whether a majority is known to vote under the newest version: nobody needs the rows of those
     /// before any more (M11).
     package var hasSuccessors = false

@@ -52,8 +52,6 @@ package enum MembershipRefusal: Hashable, Sendable {
     case unknownHost(HostName)
     /// A host of this name, with another data directory, belongs to the cluster.
     case nameTaken(HostName)
-    /// It is not heard, and would not know this host again afterwards.
-    case isAway(HostName)
     /// It has an earlier release, which could not read the change.
     case isOld(HostName)
     /// It is heard, and so can't be replaced.

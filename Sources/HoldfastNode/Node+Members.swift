@@ -209,19 +209,16 @@ extension Node {
             to: .host(host), for: .hostRequest(id), within: self.timeout)
     }
 
-    /// Has another key speak for this host, once every host can read that.
+    /// Records `key` as the key of this host, which revokes the keys before it (M17).
     mutating func rekey(_ key: Identifier128, _ id: RequestID) {
-        // Who knows only old keys of all others could never be told the new ones.
-        if let away = self.hosts.first(where: { $0 != self.settings.host && !self.isHeard($0) }) {
-            return self.refuse(id, self.hasListened ? .isAway(away) : .hasJustStarted)
-        }
         let old = self.hosts.first { host in
             guard host != self.settings.host else { return false }
-            let release = self.learner.sessions[host]?.record.details?.release
-            return !Version.isAtLeast(release ?? "", "0.2.0")
+            // A host that is down has no known release. It accepts the new key once it is upgraded.
+            guard let session = self.learner.sessions[host] else { return !self.hasListened }
+            return session.record.details.map { !Version.isAtLeast($0.release, "0.2.0") } ?? false
         }
         if let old {
-            let isUnknown = self.learner.sessions[old] == nil && !self.hasListened
+            let isUnknown = self.learner.sessions[old] == nil
             return self.refuse(id, isUnknown ? .hasJustStarted : .isOld(old))
         }
         self.submit(

@@ -10,7 +10,7 @@ package enum DepartedDirectory {
     /// The key comes first. It must never outlive the store, because a new store would take over the
     /// identity of the old one.
     private static let files =
-        ["key.draft", "key.next", "key", "sequences.db", "sequences.db-wal", "sequences.db-shm"]
+        ["key.draft", "key", "sequences.db", "sequences.db-wal", "sequences.db-shm"]
         + NoteFile.allCases.map(\.rawValue)
         + ["store.db", "store.db-shm", "store.mark", "store.db-wal"]
 

@@ -116,18 +116,18 @@ struct Greeting: Equatable {
 
 /// The one frame that goes back on a connection: "HOLDFAST", version, verdict, CRC-32C.
 ///
-/// After `wrongKey` comes the key that was expected (16 bytes), before the checksum.
+/// A `welcome` may be followed by a key (16 bytes), before the checksum.
 struct GreetingAnswer: Equatable {
     /// The one of the greeting; the newest of the host that answers if it doesn't speak that.
     var version: UInt16
     var verdict: Verdict
-    /// With `wrongKey`: the one by which the sender is known.
+    /// With `welcome`: the predecessor of the presented key by which the sender is still known.
     var key: Identifier128?
 
     init(_ verdict: Verdict, version: UInt16, key: Identifier128? = nil) {
         self.verdict = verdict
         self.version = version
-        self.key = verdict == .wrongKey ? key : nil
+        self.key = verdict == .welcome ? key : nil
     }
 
     var bytes: [UInt8] {
@@ -153,7 +153,7 @@ struct GreetingAnswer: Equatable {
         self.verdict = verdict
         guard content.count > 11 else { return }
         var rest = ByteReader(Array(content.dropFirst(11)))
-        guard verdict == .wrongKey, let key = try? rest.identifier(), rest.remaining == 0 else {
+        guard verdict == .welcome, let key = try? rest.identifier(), rest.remaining == 0 else {
             return nil
         }
         self.key = key

@@ -1,4 +1,5 @@
 internal import HoldfastCore
+internal import HoldfastTrust
 internal import NIOCore
 
 /// A connection that a peer dialled: first a greeting, which is answered, then frames.
@@ -92,7 +93,7 @@ final class InboundHandler: ChannelInboundHandler {
                 return false
             }
             deadline.cancel()
-            guard let key = context.pipeline.syncOperations.peerIdentity else {
+            guard let key = context.pipeline.syncOperations.peerKey else {
                 self.reject(.notProtected, context: context)
                 return false
             }
@@ -113,7 +114,7 @@ final class InboundHandler: ChannelInboundHandler {
     }
 
     /// Hands a stranger's question on, and ends the connection with the answer.
-    private func take(_ question: [UInt8], key: Identifier128, context: ChannelHandlerContext) {
+    private func take(_ question: [UInt8], key: PresentedKey, context: ChannelHandlerContext) {
         let bound = NIOLoopBound((self, context), eventLoop: context.eventLoop)
         let limit = TimeAmount(Inquiry.answerTime)
         let deadline = context.eventLoop.assumeIsolated().scheduleTask(in: limit) {
@@ -141,7 +142,7 @@ final class InboundHandler: ChannelInboundHandler {
         }
     }
 
-    private func answer(_ frame: [UInt8], key: Identifier128, context: ChannelHandlerContext) {
+    private func answer(_ frame: [UInt8], key: PresentedKey, context: ChannelHandlerContext) {
         let answer: GreetingAnswer
         guard frame.count <= Greeting.byteLimit else {
             return self.reject(.noGreeting, context: context)
@@ -149,8 +150,9 @@ final class InboundHandler: ChannelInboundHandler {
         do throws(Greeting.Flaw) {
             let greeting = try Greeting(reading: frame, versions: self.network.versions)
             let verdict = self.network.judge(greeting, key: key, from: context.channel)
+            let listed = self.network.key(of: greeting.sender)
             answer = GreetingAnswer(
-                verdict, version: greeting.version, key: self.network.key(of: greeting.sender))
+                verdict, version: greeting.version, key: listed == key.identity ? nil : listed)
             if verdict == .welcome {
                 self.sender = greeting.sender
                 self.phase = .receiving(from: greeting.sender)

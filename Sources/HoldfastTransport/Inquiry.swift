@@ -1,5 +1,6 @@
 internal import Glibc
 package import HoldfastCore
+package import HoldfastTrust
 package import NIOCore
 internal import NIOPosix
 internal import NIOTLS
@@ -30,7 +31,7 @@ package enum Inquiry {
     package struct Answer: Equatable, Sendable {
         package var bytes: [UInt8]
         /// The key that the other end has shown.
-        package var key: Identifier128
+        package var key: PresentedKey
         /// The address of this machine from which the connection was made.
         package var local: PeerAddress?
     }
@@ -117,11 +118,11 @@ private final class InquiryHandler: ChannelInboundHandler {
     }
 
     private func ask(_ context: ChannelHandlerContext) {
-        guard let key = context.pipeline.syncOperations.peerIdentity else {
+        guard let key = context.pipeline.syncOperations.peerKey else {
             return self.promise.fail(Inquiry.Failure.noAnswer)
         }
         var buffer = ByteBuffer()
-        buffer.writeOpening(Inquiry.frame(self.question(key)))
+        buffer.writeOpening(Inquiry.frame(self.question(key.identity)))
         context.writeAndFlush(self.wrapOutboundOut(buffer), promise: nil)
     }
 
@@ -132,7 +133,7 @@ private final class InquiryHandler: ChannelInboundHandler {
             let limit = Inquiry.answerBytes + Inquiry.magic.count + 4
             guard let frame = try self.splitter.nextOpening(limit: limit) else { return }
             guard let answer = Inquiry.content(of: frame),
-                let key = context.pipeline.syncOperations.peerIdentity
+                let key = context.pipeline.syncOperations.peerKey
             else { return self.promise.fail(Inquiry.Failure.noAnswer) }
             let local = context.localAddress.flatMap(PeerAddress.init(socket:))
             self.promise.succeed(Inquiry.Answer(bytes: answer, key: key, local: local))

@@ -1,3 +1,4 @@
+internal import HoldfastTrust
 internal import NIOCore
 internal import NIOTLS
 
@@ -39,7 +40,7 @@ final class OutboundHandler: ChannelInboundHandler {
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         if case .handshakeCompleted? = event as? TLSUserEvent {
-            let key = context.pipeline.syncOperations.peerIdentity
+            let key = context.pipeline.syncOperations.peerKey
             if !self.link.shookHands(with: key, attempt: self.attempt) {
                 context.close(promise: nil)
             }

@@ -1,4 +1,5 @@
 internal import HoldfastCore
+internal import HoldfastTrust
 internal import NIOCore
 internal import NIOPosix
 
@@ -207,6 +208,11 @@ final class PeerLink {
     /// The version of the protocol that the other host is greeted with.
     private(set) var version = Greeting.versions.upperBound
 
+    /// The key of this host when the present attempt began.
+    private var presentedKey: Identifier128?
+    /// The key by which the peer knew this host when it last accepted a greeting.
+    private(set) var keyKnownToPeer: Identifier128?
+
     private func dial() {
         if case .stopped = self.phase { return }
         guard let address = self.addresses.next, let security = self.network?.security else {
@@ -215,6 +221,7 @@ final class PeerLink {
         (self.address, self.unverified) = (address, address)
         self.attempt += 1
         self.phase = .dialling(since: .now())
+        self.presentedKey = security.identity
         let attempt = self.attempt
         let this = NIOLoopBound(self, eventLoop: self.loop)
         let bootstrap = ClientBootstrap(group: self.loop)
@@ -273,11 +280,11 @@ extension PeerLink {
     /// The handshake is over; greets the other end, if it is who it should be.
     ///
     /// - Returns: Whether the connection may go on.
-    func shookHands(with key: Identifier128?, attempt: UInt64) -> Bool {
+    func shookHands(with key: PresentedKey?, attempt: UInt64) -> Bool {
         guard attempt == self.attempt, case .greeting(let channel, _) = self.phase,
             let network = self.network, let address = self.address
         else { return false }
-        guard let key, key == network.key(of: self.host) else {
+        guard let key, network.key(of: self.host).map(key.authenticates) == true else {
             network.link(self, metOtherKey: key, at: address)
             return false
         }
@@ -303,11 +310,12 @@ extension PeerLink {
                 // The next try goes in the version of that host.
                 self.version = answer.version
             } else {
-                self.network?.linkRefused(answer.verdict, by: self.host, knowing: answer.key)
+                self.network?.linkRefused(answer.verdict, by: self.host)
             }
             return false
         }
         self.phase = .up(channel, since: .now())
+        self.keyKnownToPeer = answer.key ?? self.presentedKey
         self.network?.linkIsUp(to: self.host)
         return true
     }

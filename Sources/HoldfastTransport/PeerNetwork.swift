@@ -1,4 +1,5 @@
 package import HoldfastCore
+internal import HoldfastTrust
 package import NIOCore
 internal import NIOPosix
 
@@ -236,6 +237,11 @@ package final class PeerNetwork {
         self.peers[host].map { $0.link.isUp && $0.isOneWay } ?? false
     }
 
+    /// The key by which each peer knew this host when it last accepted a connection from it.
+    package var keysKnownToPeers: [HostName: Identifier128] {
+        self.peers.compactMapValues(\.link.keyKnownToPeer)
+    }
+
     /// Frames to this host that were dropped since the start.
     package func droppedFrameCount(to host: HostName) -> UInt64 {
         self.peers[host]?.link.droppedFrameCount ?? 0
@@ -313,14 +319,14 @@ extension PeerNetwork {
     ///   - channel: The connection.
     /// - Returns: The answer.
     func judge(
-        _ greeting: Greeting, key: Identifier128, from channel: any Channel
+        _ greeting: Greeting, key: PresentedKey, from channel: any Channel
     ) -> Verdict {
         guard greeting.receiver == self.local else { return .wrongReceiver }
         guard var peer = self.peers[greeting.sender] else {
             return self.removed.contains(greeting.sender) ? .removed : .unknownSender
         }
         guard peer.listed.directory == greeting.directory else { return .removed }
-        guard key == peer.listed.key else { return .wrongKey }
+        guard key.authenticates(peer.listed.key) else { return .wrongKey }
         guard
             peer.inbound == nil || peer.incarnation == greeting.incarnation
                 || peer.heard + self.silence <= .now()
@@ -349,7 +355,7 @@ extension PeerNetwork {
     /// - Returns: Whether there is room for one more question.
     func take(
         _ question: [UInt8], on channel: any Channel, from address: PeerAddress?,
-        key: Identifier128, _ answer: @escaping ([UInt8]) -> Void
+        key: PresentedKey, _ answer: @escaping ([UInt8]) -> Void
     ) -> Bool {
         self.letGo(channel)
         let origin = channel.origin
@@ -418,22 +424,21 @@ extension PeerNetwork {
     ///
     /// Hosts may have exchanged their addresses. If the key is another peer's, that peer is dialled
     /// at this address. If it is this host's, the peer may have this host's previous address.
-    func link(_ link: PeerLink, metOtherKey key: Identifier128?, at address: PeerAddress) {
+    func link(_ link: PeerLink, metOtherKey key: PresentedKey?, at address: PeerAddress) {
         var verdict = Verdict.impostor
-        if key == self.security.identity {
+        if key?.identity == self.security.identity {
             verdict = .ownAddress
             if link.addresses.guess == nil { link.guess(self.listedAddress) }
-        } else if let other = self.peers.first(where: { $1.listed.key == key })?.key {
+        } else if let known = key?.match(among: self.peers.values.map(\.listed.key)),
+            let other = self.peers.first(where: { $1.listed.key == known })?.key
+        {
             verdict = .wrongReceiver
             self.suppose(other, at: address)
         }
         if address == link.addresses.advertised { self.linkRefused(verdict, by: link.host) }
     }
 
-    func linkRefused(
-        _ verdict: Verdict, by host: HostName, knowing key: Identifier128? = nil
-    ) {
-        if let key { self.delegate?.isKnown(by: key, to: host) }
+    func linkRefused(_ verdict: Verdict, by host: HostName) {
         self.delegate?.refused(verdict, by: host)
     }
 }

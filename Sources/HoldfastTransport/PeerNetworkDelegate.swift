@@ -1,4 +1,5 @@
 package import HoldfastCore
+package import HoldfastTrust
 
 /// Receives what a `PeerNetwork` reports, on its event loop.
 package protocol PeerNetworkDelegate: AnyObject {
@@ -17,8 +18,6 @@ package protocol PeerNetworkDelegate: AnyObject {
     func rejected(_ reason: Rejection, from address: PeerAddress?, count: UInt64)
     /// The host at the address of `host` refused our greeting; it is greeted again with each try.
     func refused(_ verdict: Verdict, by host: HostName)
-    /// Another host knows this one by another key than it has.
-    func isKnown(by key: Identifier128, to host: HostName)
     /// A host that belongs to no cluster asks something.
     ///
     /// - Parameters:
@@ -27,6 +26,6 @@ package protocol PeerNetworkDelegate: AnyObject {
     ///   - key: The key that it has shown.
     ///   - answer: Takes up to `Inquiry.answerBytes` bytes, once, on the event loop.
     func asked(
-        _ question: [UInt8], from address: PeerAddress?, key: Identifier128,
+        _ question: [UInt8], from address: PeerAddress?, key: PresentedKey,
         _ answer: @escaping ([UInt8]) -> Void)
 }

@@ -2,16 +2,25 @@ package import HoldfastCore
 package import HoldfastTrust
 internal import NIOCore
 internal import NIOSSL
+internal import Synchronization
 
 /// How connections between hosts are protected: by TLS 1.3, in which only keys count.
 ///
 /// The handshake lets any key pass. What a key may do is looked up after it, because a session that is
 /// resumed skips what a handshake checks.
-package struct PeerSecurity: Sendable {
+package final class PeerSecurity: Sendable {
+    private struct Credentials {
+        let key: HostKey
+        let server: NIOSSLContext
+        let client: NIOSSLContext
+    }
+
+    private let credentials: Mutex<Credentials>
+
     /// The key of this host.
-    package let identity: Identifier128
-    private let serverContext: NIOSSLContext
-    private let clientContext: NIOSSLContext
+    package var key: HostKey { self.credentials.withLock { $0.key } }
+    /// The fingerprint of that key.
+    package var identity: Identifier128 { self.key.identity }
 
     private static let protocolName = "holdfast"
     /// How long a connection that is being closed waits for the other end to say so, too.
@@ -19,7 +28,18 @@ package struct PeerSecurity: Sendable {
 
     /// - Throws: What the TLS library says of the key.
     package init(_ key: HostKey) throws {
-        self.identity = key.identity
+        self.credentials = Mutex(try Self.credentials(key))
+    }
+
+    /// Presents `key` in all later handshakes; open connections are not affected.
+    ///
+    /// - Throws: The error of the TLS library.
+    package func present(_ key: HostKey) throws {
+        let credentials = try Self.credentials(key)
+        self.credentials.withLock { $0 = credentials }
+    }
+
+    private static func credentials(_ key: HostKey) throws -> Credentials {
         let certificate = try NIOSSLCertificate(bytes: key.certificate, format: .der)
         let secret = try NIOSSLPrivateKey(bytes: Array(key.text.utf8), format: .pem)
         let server = TLSConfiguration.makeServerConfiguration(
@@ -27,8 +47,8 @@ package struct PeerSecurity: Sendable {
         var client = TLSConfiguration.makeClientConfiguration()
         client.certificateChain = server.certificateChain
         client.privateKey = server.privateKey
-        self.serverContext = try Self.context(server)
-        self.clientContext = try Self.context(client)
+        return Credentials(
+            key: key, server: try Self.context(server), client: try Self.context(client))
     }
 
     private static func context(_ configuration: TLSConfiguration) throws -> NIOSSLContext {
@@ -43,13 +63,15 @@ package struct PeerSecurity: Sendable {
     }
 
     func serverHandler() -> NIOSSLServerHandler {
-        NIOSSLServerHandler(context: self.serverContext) { _, promise in
+        let context = self.credentials.withLock { $0.server }
+        return NIOSSLServerHandler(context: context) { _, promise in
             promise.succeed(.certificateVerified)
         }
     }
 
     func clientHandler() throws -> NIOSSLClientHandler {
-        try NIOSSLClientHandler(context: self.clientContext, serverHostname: nil) { _, promise in
+        let context = self.credentials.withLock { $0.client }
+        return try NIOSSLClientHandler(context: context, serverHostname: nil) { _, promise in
             promise.succeed(.certificateVerified)
         }
     }
@@ -57,10 +79,11 @@ package struct PeerSecurity: Sendable {
 
 extension ChannelPipeline.SynchronousOperations {
     /// The key that the other end has shown to have; `nil` until the handshake is over.
-    var peerIdentity: Identifier128? {
+    var peerKey: PresentedKey? {
         guard let certificate = try? self.nioSSL_peerCertificate(),
-            let key = try? certificate.extractPublicKey().toSPKIBytes()
+            let key = try? certificate.extractPublicKey().toSPKIBytes(),
+            let bytes = try? certificate.toDERBytes()
         else { return nil }
-        return HostKey.identity(of: key)
+        return PresentedKey(identity: HostKey.identity(of: key), certificate: bytes)
     }
 }

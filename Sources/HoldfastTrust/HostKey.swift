@@ -3,30 +3,82 @@ package import HoldfastCore
 
 /// The key by which other hosts know a data directory.
 ///
-/// The identity of the directory is its fingerprint. So whatever names the directory, as the list of
-/// members and the configuration do (M4), names the key, too.
+/// The identity of the directory is the fingerprint of its first key. So whatever names the
+/// directory, as the list of members and the configuration do (M4), names that key, too. Each later
+/// key carries the signatures of its predecessors (M17).
 package struct HostKey: Sendable {
-    /// The secret key, P-256, as PKCS #8 in PEM.
+    /// The greatest number of predecessors that a key can prove.
+    package static let predecessorLimit = 64
+
+    /// The secret key, P-256, as PKCS #8 in PEM; after a rotation, the certificate follows it.
     package let text: String
     /// The key in a certificate, DER, because TLS wants one: no name and no date in it counts.
     package let certificate: [UInt8]
     /// The fingerprint of the public key.
     package let identity: Identifier128
+    private let endorsements: [KeyEndorsement]
 
     /// Makes a new one.
     ///
     /// - Throws: `KeyFailure`, where the system has no randomness or no memory.
-    package init() throws(KeyFailure) { try self.init(KeyPair()) }
+    package init() throws(KeyFailure) { try self.init(KeyPair(), endorsements: []) }
 
     /// Reads the text of a key.
     ///
     /// - Throws: `KeyFailure`: it is none, or of another kind.
-    package init(text: String) throws(KeyFailure) { try self.init(KeyPair(text: text)) }
+    package init(text: String) throws(KeyFailure) {
+        try self.init(KeyPair(text: text), endorsements: Self.endorsements(in: text))
+    }
 
-    private init(_ pair: KeyPair) throws(KeyFailure) {
-        self.text = try pair.text()
-        self.certificate = try pair.certificate()
+    private init(_ pair: KeyPair, endorsements: [KeyEndorsement]) throws(KeyFailure) {
+        self.certificate = try pair.certificate(with: endorsements)
+        let proof = endorsements.isEmpty ? "" : try Self.text(ofCertificate: self.certificate)
+        self.text = try pair.text() + proof
         self.identity = Self.identity(of: try pair.publicKey())
+        self.endorsements = endorsements
+    }
+
+    /// The number of predecessors that this key can prove.
+    package var predecessorCount: Int { self.endorsements.count }
+
+    /// Whether `key` is one of those predecessors.
+    package func replaces(_ key: Identifier128) -> Bool {
+        self.endorsements.contains { $0.identity == key }
+    }
+
+    /// Makes a new key, and signs it with this one.
+    ///
+    /// At `predecessorLimit`, the new key can no longer prove the oldest predecessor.
+    package func makeSuccessor() throws(KeyFailure) -> HostKey {
+        let (old, new) = (try KeyPair(text: self.text), try KeyPair())
+        let statement = KeyEndorsement.statement(naming: Self.identity(of: try new.publicKey()))
+        let endorsement = KeyEndorsement(
+            signer: try old.publicKey(), signature: try old.signature(of: statement))
+        return try HostKey(
+            new, endorsements: (self.endorsements + [endorsement]).suffix(Self.predecessorLimit))
+    }
+
+    private static func endorsements(in text: String) throws(KeyFailure) -> [KeyEndorsement] {
+        guard text.contains("BEGIN CERTIFICATE") else { return [] }
+        let certificate = Array(text.utf8).withUnsafeBytes { bytes in
+            let memory = BIO_new_mem_buf(bytes.baseAddress, Int32(clamping: bytes.count))
+            defer { BIO_free(memory) }
+            return PEM_read_bio_X509(memory, nil, { _, _, _, _ in -1 }, nil)
+        }
+        guard let certificate else { throw .notOne }
+        defer { X509_free(certificate) }
+        return KeyEndorsement.list(in: certificate)
+    }
+
+    private static func text(ofCertificate certificate: [UInt8]) throws(KeyFailure) -> String {
+        let memory = BIO_new(BIO_s_mem())
+        defer { BIO_free(memory) }
+        guard PEM_write_bio(memory, "CERTIFICATE", "", certificate, certificate.count) > 0 else {
+            throw .impossible("write a certificate")
+        }
+        var bytes = [UInt8](repeating: 0, count: BIO_ctrl_pending(memory))
+        let count = BIO_read(memory, &bytes, Int32(bytes.count))
+        return String(decoding: bytes.prefix(Int(max(0, count))), as: UTF8.self)
     }
 
     /// The first half of the SHA-256 of a public key.
@@ -114,8 +166,20 @@ private final class KeyPair {
         try Self.bytes("write the half of a key that others know") { i2d_PUBKEY(self.key, $0) }
     }
 
+    /// The ECDSA signature of the SHA-256 of `message`, DER.
+    func signature(of message: [UInt8]) throws(KeyFailure) -> [UInt8] {
+        let context = EVP_MD_CTX_new()
+        defer { EVP_MD_CTX_free(context) }
+        var count = Int(EVP_PKEY_get_size(self.key))
+        var signature = [UInt8](repeating: 0, count: count)
+        guard EVP_DigestSignInit(context, nil, EVP_sha256(), nil, self.key) == 1,
+            EVP_DigestSign(context, &signature, &count, message, message.count) == 1
+        else { throw .impossible("sign a key") }
+        return Array(signature.prefix(count))
+    }
+
     /// A certificate that the key has signed for itself, DER.
-    func certificate() throws(KeyFailure) -> [UInt8] {
+    func certificate(with endorsements: [KeyEndorsement]) throws(KeyFailure) -> [UInt8] {
         let certificate = X509_new()
         defer { X509_free(certificate) }
         let name = X509_get_subject_name(certificate)
@@ -128,6 +192,7 @@ private final class KeyPair {
             // The last second of the year 9999: RFC 5280, section 4.1.2.5.
             && ASN1_TIME_set_string(X509_getm_notAfter(certificate), "99991231235959Z") == 1
             && X509_set_pubkey(certificate, self.key) == 1
+            && KeyEndorsement.add(endorsements, to: certificate)
             && X509_sign(certificate, self.key, EVP_sha256()) > 0
         guard isSigned else { throw .impossible("make a certificate") }
         return try Self.bytes("write a certificate") { i2d_X509(certificate, $0) }

@@ -151,7 +151,7 @@ extension TransportTests {
                 [1, 2, 3]
             }.get()
             #expect(answer.bytes == [3, 2, 1])
-            #expect(try answer.key == Protection.key(of: "a").identity)
+            #expect(try answer.key.identity == Protection.key(of: "a").identity)
             #expect(a.recorder.events == [.asked([1, 2, 3])])
             let connection = try TLSSocket(to: a.port, as: "b")
             connection.send(Bytes.inquiry([1, 2]) + Bytes.inquiry([3]))

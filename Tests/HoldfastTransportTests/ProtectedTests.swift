@@ -19,10 +19,22 @@ extension TransportTests {
                     && b.recorder.events.contains(.refused(.wrongKey, by: "a"))
             }
             #expect(!a.recorder.events.contains(.up("b")))
-            let expected = try Protection.key(of: "b").identity
-            #expect(b.recorder.events.contains(.known(expected, to: "a")))
             // It hasn't even heard who dials.
             #expect(b.recorder.rejections.isEmpty)
+            try await a.stop()
+            try await b.stop()
+        }
+
+        @Test("M17: two hosts that have missed each other's key rotation connect")
+        func rotated() async throws {
+            let (portA, portB) = try RawSocket.freePorts()
+            let a = try await TestHost(
+                "a", port: portA, protection: .rotatedKey, peers: [("b", portB)])
+            let b = try await TestHost(
+                "b", port: portB, protection: .rotatedKey, peers: [("a", portA)])
+            try await eventually("both links are up") {
+                a.recorder.events.contains(.up("b")) && b.recorder.events.contains(.up("a"))
+            }
             try await a.stop()
             try await b.stop()
         }
@@ -50,8 +62,7 @@ extension TransportTests {
             #expect(try await Self.greet("b", at: a.port, again, folder) == Bytes.answer(0))
             // The key of b, in the name of c.
             try await a.set(peers: [("b", 1), ("c", 1)])
-            let known = try Bytes.answer(6, knowing: Protection.key(of: "c").identity)
-            #expect(try await Self.greet("c", at: a.port, again, folder) == known)
+            #expect(try await Self.greet("c", at: a.port, again, folder) == Bytes.answer(6))
             try await a.set(peers: [("c", 1)], removed: ["b"])
             #expect(try await Self.greet("b", at: a.port, again, folder) == Bytes.answer(5))
             try await a.stop()
@@ -109,7 +120,7 @@ extension TransportTests {
                 key == expected ? [1, 2] : [0]
             }.get()
             #expect(answer.bytes == [2, 1])
-            #expect(answer.key == expected)
+            #expect(answer.key.identity == expected)
             let plain = try RawSocket(to: a.port)
             plain.send(Bytes.inquiry([1]))
             #expect(plain.read(1) == [])

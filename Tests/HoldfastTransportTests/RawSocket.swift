@@ -153,10 +153,8 @@ enum Bytes {
         return Self.opening(Self.sealed(content))
     }
 
-    static func answer(_ verdict: UInt8, knowing key: Identifier128? = nil) -> [UInt8] {
-        var out = ByteWriter()
-        if let key { out.write(key) }
-        return Self.opening(Self.sealed(Array("HOLDFAST".utf8) + [3, 0, verdict] + out.bytes))
+    static func answer(_ verdict: UInt8) -> [UInt8] {
+        Self.opening(Self.sealed(Array("HOLDFAST".utf8) + [3, 0, verdict]))
     }
 
     /// What a stranger asks, or is answered.

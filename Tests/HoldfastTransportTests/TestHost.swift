@@ -14,8 +14,6 @@ final class Recorder: PeerNetworkDelegate, Sendable {
         case down(String)
         case rejected(Rejection)
         case refused(Verdict, by: String)
-        /// By another key than it has.
-        case known(Identifier128, to: String)
         /// A stranger's question, which is answered with its bytes in the other order.
         case asked([UInt8])
     }
@@ -46,14 +44,11 @@ final class Recorder: PeerNetworkDelegate, Sendable {
         self.add(.rejected(reason))
     }
     func asked(
-        _ question: [UInt8], from address: PeerAddress?, key: Identifier128,
+        _ question: [UInt8], from address: PeerAddress?, key: PresentedKey,
         _ answer: @escaping ([UInt8]) -> Void
     ) {
         self.add(.asked(question))
         answer(question.reversed())
-    }
-    func isKnown(by key: Identifier128, to host: HostName) {
-        self.add(.known(key, to: host.text))
     }
     func refused(_ verdict: Verdict, by host: HostName) {
         self.add(.refused(verdict, by: host.text))
@@ -67,6 +62,8 @@ enum Protection {
     case key
     /// It has got hold of a name, but not of its key.
     case wrongKey
+    /// It has rotated its key, and the other hosts do not know that.
+    case rotatedKey
 
     /// One for each name.
     private static let keys = Mutex<[String: HostKey]>([:])
@@ -83,6 +80,7 @@ enum Protection {
     func security(of name: String) throws -> PeerSecurity {
         switch self {
         case .key: try PeerSecurity(Self.key(of: name))
+        case .rotatedKey: try PeerSecurity(Self.key(of: name).makeSuccessor())
         case .wrongKey: try PeerSecurity(HostKey())
         }
     }

@@ -182,9 +182,14 @@ struct RekeyCommand: ParsableCommand {
         commandName: "rekey",
         abstract: "Give this host another key, because somebody may know the old one.",
         discussion: """
-            The other hosts are told first; from then on nobody gets in with the old key. Jobs run on.
+            The old key signs the new one, so a host that is down or partitioned accepts the new \
+            key when it returns. Each host refuses the old key once it has learned of the change. \
+            The output names the hosts that have not confirmed it. Jobs keep running, and \
+            invitations stay valid.
 
-            Exit status: 0 done; 69 there is no quorum; 75 a host has an earlier release, or try again.
+            Exit status: 0 the cluster has recorded the new key; 69 there is no quorum, and the \
+            key is unchanged; 75 see the message: a host has an earlier release, or the agent \
+            records the new key later.
             """)
 
     @OptionGroup var options: MembershipOptions

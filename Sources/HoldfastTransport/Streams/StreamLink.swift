@@ -1,4 +1,5 @@
 internal import HoldfastCore
+internal import HoldfastTrust
 internal import NIOCore
 internal import NIOSSL
 
@@ -29,7 +30,7 @@ final class StreamLink: ChannelInboundHandler {
     }
 
     /// The one that the other host has shown.
-    private(set) var key: Identifier128?
+    private(set) var key: PresentedKey?
     private(set) var isClosed = false
     private let onOpen: ((Key, Token, any StreamEnd) -> Void)?
     private var streams: [UInt64: FarEnd] = [:]
@@ -44,7 +45,7 @@ final class StreamLink: ChannelInboundHandler {
     /// Shakes hands; nothing is said or heard unless the other end shows a key that `isTrusted`.
     func attach(
         to channel: any Channel, _ security: PeerSecurity,
-        isTrusted: @escaping (Identifier128) -> Bool
+        isTrusted: @escaping (PresentedKey) -> Bool
     ) throws {
         try EndedByError.guarding(channel, readBytes: Flow.dataBytes)
         let options: [(NIOBSDSocket.Option, Int)] = [
@@ -62,7 +63,7 @@ final class StreamLink: ChannelInboundHandler {
         let tls: NIOSSLHandler =
             self.onOpen == nil ? security.serverHandler() : try security.clientHandler()
         let check = AfterHandshake {
-            guard let key = pipeline.peerIdentity, isTrusted(key), !self.isClosed else {
+            guard let key = pipeline.peerKey, isTrusted(key), !self.isClosed else {
                 throw ChannelError.ioOnClosedChannel
             }
             timer.cancel()

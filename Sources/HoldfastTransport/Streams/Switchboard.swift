@@ -1,5 +1,6 @@
 internal import Glibc
 package import HoldfastCore
+internal import HoldfastTrust
 package import NIOCore
 internal import NIOPosix
 
@@ -213,8 +214,8 @@ package final class Switchboard {
         for link in self.taken where link.key.map(self.isMember) == false { link.close() }
     }
 
-    private func isMember(_ key: Identifier128) -> Bool {
-        self.peers.values.contains { $0.key == key }
+    private func isMember(_ key: PresentedKey) -> Bool {
+        key.match(among: self.peers.values.map(\.key)) != nil
     }
 
     private func link(to host: HostName) -> StreamLink? {
@@ -226,7 +227,7 @@ package final class Switchboard {
             .connect(host: address.host, port: Int(address.port)).assumeIsolated().whenComplete {
                 result in
                 do {
-                    try link.attach(to: result.get(), self.security) { $0 == peer.key }
+                    try link.attach(to: result.get(), self.security) { $0.authenticates(peer.key) }
                 } catch {
                     try? result.get().close(promise: nil)
                     link.close()
