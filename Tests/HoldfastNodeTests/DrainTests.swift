@@ -404,9 +404,11 @@ struct DrainTests {
         #expect(Self.events(.balanced, cluster).allSatisfy { $0.text.hasSuffix("have moved") })
         cluster.run(for: .seconds(2))
         #expect(keys.allSatisfy { cluster.runners(of: $0).count == 1 })
-        // A service may have been taken by another host than planned.
-        for host in [a, b, c] {
-            #expect((3...5).contains(keys.count { cluster.runners(of: $0) == [host] }))
-        }
+        #expect(
+            keys.count { cluster.runners(of: $0) == [a] } == 4, "all planned services have left")
+        // Until a restarted agent has renewed its lease, other hosts take the services meant for it.
+        _ = cluster.answer(.balance(isTrial: false), at: a)
+        cluster.run(for: .seconds(10))
+        for host in [a, b, c] { #expect(keys.count { cluster.runners(of: $0) == [host] } == 4) }
     }
 }
