@@ -4,7 +4,7 @@
 /// The letters and digits before the first word name the rule. The code that keeps the clause has a
 /// marker of this name beside it. A suite that does not notice that a clause is left out does not
 /// test it.
-package enum Mutant: UInt8, Hashable, Sendable, CaseIterable {
+package enum Mutant: UInt16, Hashable, Sendable, CaseIterable {
     /// Promises of fewer than a majority are enough: what was chosen elsewhere is not found.
     case p1PromisesOfMajority
     /// Acceptances by fewer than a majority count as chosen.
