@@ -108,7 +108,7 @@ extension EndToEndTests.NetworkTests {
                 Instant.pause(All.term)
                 try jobs.requireSilence(0.5)
                 let before = jobs.newest
-                cluster.network.set { sender, receiver in
+                try cluster.network.set { sender, receiver in
                     [sender, receiver].contains("h3") ? .cut : .good
                 }
                 try Instant.wait(All.recoveryLimit, until: "h1 and h2 to have a quorum") {
