@@ -49,13 +49,20 @@ extension PlantedBug {
                 .p14PrimaryIsHeard, "two hosts contend, and the third is down",
                 prepare: { $0.entryCount = 8 }
             ) { stage in
-                stage.world.hangAgent(2, for: .seconds(4))
-                stage.world.run(for: .seconds(1))
-                for entry in (0..<8).map(stage.world.entry) {
-                    let ids = [0, 1].compactMap { stage.world.put(entry, on: $0) }
-                    stage.require("both puts are answered", within: World.latencyLimit) { world in
-                        ids.allSatisfy { world.answers[$0] != nil }
+                // Each host is the primary of some entries.
+                for down in 0..<3 {
+                    stage.world.hangAgent(down, for: .seconds(2))
+                    stage.world.run(for: .milliseconds(100))
+                    for entry in (0..<8).map(stage.world.entry) {
+                        let ids = (0..<3).filter { $0 != down }.compactMap {
+                            stage.world.put(entry, on: $0)
+                        }
+                        stage.require("both puts are answered", within: World.latencyLimit) {
+                            world in
+                            ids.allSatisfy { world.answers[$0] != nil }
+                        }
                     }
+                    stage.world.run(for: .seconds(3))
                 }
             },
             Self.schedule(
