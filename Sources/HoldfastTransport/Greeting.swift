@@ -1,4 +1,4 @@
-internal import HoldfastCore
+package import HoldfastCore
 internal import NIOCore
 
 /// The first frame of each connection, from the host that dialled it.
@@ -173,4 +173,10 @@ enum Checksummed {
         let content = bytes.dropLast(4)
         return Self.seal(Array(content)) == bytes ? content : nil
     }
+}
+
+/// A peer's report that it could not connect to an advertised address, and used another.
+package struct AddressFallback: Hashable, Sendable {
+    package var failed: PeerAddress
+    package var used: PeerAddress
 }

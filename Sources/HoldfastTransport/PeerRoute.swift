@@ -20,9 +20,3 @@ package struct PeerRoute: Hashable, Sendable {
     /// Whether a connection was opened in one direction and none has followed in the other.
     package var isOneWay: Bool
 }
-
-/// A peer's report that it could not connect to an advertised address, and used another.
-package struct AddressFallback: Hashable, Sendable {
-    package var failed: PeerAddress
-    package var used: PeerAddress
-}
