@@ -180,7 +180,7 @@ struct TickTests {
         #expect(try self.state(cluster).decided == decided)
     }
 
-    @Test("the host whose clock is wrong is told so")
+    @Test("Every host reports the host whose clock is wrong")
     func warning() throws {
         var cluster = try Cluster.serving()
         try self.declared(&cluster)
@@ -189,7 +189,8 @@ struct TickTests {
         let wrong = try #require(cluster.hosts[self.c]?.node)
         #expect(wrong.scheduleWarnings.contains { $0.contains("3600.0 s ahead of") })
         let right = try #require(cluster.hosts[self.a]?.node)
-        #expect(right.scheduleWarnings.isEmpty)
+        #expect(right.scheduleWarnings.count == 1)
+        #expect(right.scheduleWarnings.first?.hasPrefix("the clock of \(self.c) is 3") == true)
     }
 
     @Test("without the clocks of a majority, a schedule is not declared")
