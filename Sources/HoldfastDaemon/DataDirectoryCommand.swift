@@ -104,10 +104,15 @@ package enum DataDirectoryCommand: Sendable {
                     : "the cluster also has the hosts \(others.joined(separator: ", "))",
                 next: advice.afterCopy(host.text, others), exitStatus: .configuration)
         }
-        if let (member, address) = try Self.firstRunning(of: node.members, but: host, directory) {
+        if let (member, address) = try Self.firstRunning(of: node.members, own: host, directory) {
+            let isOriginal = member == host
             throw StartupAdvice.Failure(
-                what: Self.refusal, why: "\(member) is running at \(address)",
-                next: advice.afterDamage(host.text, others), exitStatus: .temporary)
+                what: Self.refusal,
+                why: "\(isOriginal ? "another copy of " : "")\(member) is running at \(address)",
+                next: isOriginal
+                    ? "keep that copy, or stop its guard and agent permanently; "
+                        + advice.afterCopy(host.text, others)
+                    : advice.afterDamage(host.text, others), exitStatus: .temporary)
         }
         let adoption: Adoption?
         do {
@@ -120,10 +125,12 @@ package enum DataDirectoryCommand: Sendable {
                 what: Self.refusal, why: "\(host) has no copy of the cluster's data",
                 next: "run this command on a voter or on the replica", exitStatus: .badData)
         }
+        print("Never start another copy of \(directory): every job would run twice.")
+        fflush(nil)
         try store.commit(adoption.writes, operation: adoption.operation)
         StoredName.recordMachine(in: directory)
         let lines = [
-            "Adopted \(directory) for host \(host). Never start another copy of this directory.",
+            "Adopted \(directory) for host \(host).",
             "When the agent starts, every run and lock ends, and jobs start with higher tokens.",
         ]
         return (lines + RecoveryNotice.lines(HoldDocument.list(adoption.holds)))
@@ -154,23 +161,26 @@ package enum DataDirectoryCommand: Sendable {
         }
     }
 
-    /// Finds another member that shows its key at one of its known addresses (R1).
+    /// Finds a member that shows its key at one of its known addresses (R1, R9).
+    ///
+    /// If `host` itself answers, the original of this directory or another copy is running.
     private static func firstRunning(
-        of members: [Member], but host: HostName, _ directory: String
+        of members: [Member], own host: HostName, _ directory: String
     ) throws -> (HostName, PeerAddress)? {
-        let others = members.filter { $0.host != host && !$0.isLeaving }
-        guard !others.isEmpty else { return nil }
+        let members = members.filter { $0.host == host || !$0.isLeaving }
         let book = AddressBook(text: NoteFile.addresses.read(in: directory) ?? "")
         let security = try PeerSecurity(OwnKeys(directory: directory).present())
         let loop = MultiThreadedEventLoopGroup.singleton.next()
-        let addresses = others.flatMap { [try? PeerAddress($0.address), book.peers[$0.host]] }
+        let addresses =
+            members.flatMap { [try? PeerAddress($0.address), book.peers[$0.host]] }
+            + [book.own?.address]
         // An agent refuses an unreadable question, and has shown its key by then.
         let answers = Set(addresses.compactMap(\.self)).map { address in
             (address, Inquiry.ask(at: address, with: security, on: loop) { _ in [0] })
         }
         for (address, answer) in answers {
             guard let key = try? answer.wait().key,
-                let member = others.first(where: { key.authenticates($0.key ?? $0.acceptor) })
+                let member = members.first(where: { key.authenticates($0.key ?? $0.acceptor) })
             else { continue }
             return (member.host, address)
         }

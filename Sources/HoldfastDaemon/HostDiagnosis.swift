@@ -165,8 +165,7 @@ package struct HostDiagnosis {
         else { return nil }
         let rolledBack = self.voters.filter(self.isRolledBack)
         let unavailable = self.unavailableVoters
-        let recover =
-            "'holdfast recover --lost \(unavailable.map(\.text).joined(separator: ","))'"
+        let recover = RecoveryAdvice.command(without: unavailable, self.status)
         guard self.voters.count - rolledBack.count >= configuration.majority else {
             let survivor =
                 self.voters.first { !unavailable.contains($0) }
@@ -180,8 +179,8 @@ package struct HostDiagnosis {
                 } ?? "start every voter whose data is intact, then run 'holdfast status' again."
             )
         }
-        let unreachable = unavailable.filter { !rolledBack.contains($0) }
-        guard !unreachable.isEmpty else {
+        let unreachableVoters = unavailable.filter { !rolledBack.contains($0) }
+        guard !unreachableVoters.isEmpty else {
             if let hint = RecoveryAdvice.hint(self.status) {
                 return ("no quorum: the new voters cannot copy the data", hint + ".")
             }
@@ -190,6 +189,9 @@ package struct HostDiagnosis {
                 "run 'holdfast status' on \(Self.list(self.voters)) to see why."
             )
         }
+        // A silent member may have become a voter without this host's knowledge.
+        let unreachable =
+            unreachableVoters + self.status.silentMembers.filter { !self.voters.contains($0) }
         let stop = rolledBack.isEmpty ? "" : "stop holdfastd on \(Self.list(rolledBack)) and "
         let holders = self.status.dataHolders
         // New voters cannot start if the hosts that they copy from were lost during the change.

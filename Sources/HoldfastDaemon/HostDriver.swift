@@ -247,7 +247,7 @@ package final class HostDriver {
     private func vitals(_ detail: VitalsDetail, _ now: Now) -> HostVitals {
         var vitals = self.node.vitals(detail, at: now)
         vitals.keysKnownToPeers = self.network?.keysKnownToPeers ?? [:]
-        vitals.isShutOut = self.peerEvents?.isRemoved ?? false
+        if self.peerEvents?.isRemoved == true { vitals.isShutOut = true }
         // R1: a refusal is an answer, of which the node hears nothing.
         if case .loss = detail, let alive = self.peerEvents?.refusing.first {
             vitals.objection = .isAlive(alive)

@@ -41,7 +41,12 @@ enum MembershipText {
         return switch error {
         case .outOfRange(let clock): (why(clock, "cannot be right"), "correct the clock")
         case .beforeBackup(let clock, let backup):
-            (why(clock, "is before that of the backup, \(Timestamp.text(backup))"), next)
+            (
+                why(
+                    clock,
+                    "is before that of the backup or surviving data, \(Timestamp.text(backup))"),
+                next
+            )
         case .behindCounter(let clock, let stored):
             (why(clock, "gives tokens below the stored token \(stored)"), next)
         }
@@ -145,10 +150,12 @@ enum MembershipText {
             return refused(
                 "the data directory of this host was rolled back",
                 next: Self.recover(on: others, cluster), .temporary)
-        case .isSilent(let host):
+        case .isSilent(let hosts):
+            let names = hosts.map(\.text).joined(separator: ",")
             return refused(
-                "\(host) doesn't answer either, and it may have newer data",
-                next: "start or reconnect \(host), or add it to --lost", .temporary)
+                "there is no answer from \(names), where the cluster may still be running",
+                next: "start or reconnect \(names); only if the loss is permanent, add \(names) "
+                    + "to --lost", .temporary)
         case .hasMajority(let have, let total):
             return refused(
                 "\(have) of \(total) votes answer, which is a majority",

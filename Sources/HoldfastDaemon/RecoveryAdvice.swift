@@ -4,9 +4,15 @@ import HoldfastPaxos
 
 /// Tells an operator how to continue if the quorum is lost permanently.
 enum RecoveryAdvice {
+    /// The quoted command that recovers without the voters `lost` and all silent members (R12).
+    static func command(without lost: [HostName], _ status: NodeStatus) -> String {
+        let names = Set(lost + status.silentMembers).sorted().map(\.text)
+        return "'holdfast recover --lost \(names.joined(separator: ","))'"
+    }
+
     /// The command that recovers without the voters `lost`, and the host to run it on.
     static func steps(without lost: [HostName], _ status: NodeStatus) -> String {
-        let command = "'holdfast recover --lost \(lost.map(\.text).joined(separator: ","))'"
+        let command = Self.command(without: lost, status)
         guard !status.dataHolders.isEmpty else {
             return Self.restoreSteps(for: status.configuration?.name ?? "")
         }
@@ -35,7 +41,8 @@ enum RecoveryAdvice {
             lost = configuration.before.map(\.host).filter(silent.contains)
         }
         guard !lost.isEmpty else { return nil }
-        return "start or reconnect \(lost.map(\.text).joined(separator: ", ")); nothing was "
+        let names = Set(lost + status.silentMembers).sorted().map(\.text)
+        return "start or reconnect \(names.joined(separator: ", ")); nothing was "
             + "changed. Only if the loss is permanent, \(Self.steps(without: lost, status))"
     }
 }

@@ -34,8 +34,7 @@ package final class RecoveryService: RecoveryBackend {
             }
             let clock = self.view.vitals.at.wall
             do throws(RecoveryBase.ClockError) {
-                let stored = self.view.vitals.recovery?.storedCounter ?? 0
-                _ = try RecoveryBase.compute(clock: clock, stored: stored, above: above)
+                _ = try self.view.vitals.recovery?.base(clock: clock, above: above)
             } catch {
                 return answer(.failure(self.failure(.wrongClock(error), Self.recovering)))
             }
@@ -274,10 +273,18 @@ package final class RecoveryService: RecoveryBackend {
     private func failure(_ refusal: MembershipRefusal, _ what: String) -> APIFailure {
         if case .isAlive(let host) = refusal {
             let address = self.view.members.first { $0.host == host }?.address ?? ""
+            let next =
+                if self.view.vitals.isShutOut {
+                    "this host was removed from the cluster; run 'holdfast leave' here"
+                } else if self.view.vitals.foreignHosts.contains(host) {
+                    "\(host) runs a separate cluster; keep that one, or stop \(host) permanently"
+                } else {
+                    "leave it out of --lost"
+                }
             return APIFailure(
                 status: 409, what: what,
                 why: "\(host) answers\(address.isEmpty ? "" : " at \(address)"): it isn't lost",
-                next: "leave it out of --lost; nothing was changed", exit: .temporary)
+                next: next + "; nothing was changed", exit: .temporary)
         }
         return MembershipText.failure(
             refusal, what, in: self.view.configuration?.name ?? "", self.view.hosts)

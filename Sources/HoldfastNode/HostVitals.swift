@@ -9,7 +9,7 @@ package struct HostVitals: Sendable {
     package var clusterTime: WallTime
     /// The session that a process of this host can be bound to; `nil` while there is none.
     package var openSession: SessionID?
-    /// Whether other hosts refuse connections of this one, since it was removed from the cluster.
+    /// Whether other hosts refuse this one, since it was removed from the cluster.
     package var isShutOut = false
     /// The key by which each peer last reported to know this host (M17).
     package var keysKnownToPeers: [HostName: Identifier128] = [:]
@@ -32,7 +32,7 @@ package struct HostVitals: Sendable {
     package var recovery: RecoveryPreview?
     /// How clocks and time zones differ; only where it was asked for.
     package var warnings: [String] = []
-    /// Hosts that recently sent messages of another cluster; only with `VitalsDetail.warnings`.
+    /// Hosts that recently sent messages of another cluster; empty if this host was left behind.
     package var foreignHosts: [HostName] = []
     /// Keys whose run has ended, without the cluster knowing it; filled while this host is fenced.
     package var endedRuns: Set<Key> = []
@@ -64,19 +64,18 @@ extension Node {
         vitals.down = Set(self.hosts.filter { self.isDown($0, at: now) })
         vitals.forgetful = Set(
             self.votes.forgetful.filter { self.directory(of: $0.key) == $0.value }.keys)
+        vitals.isShutOut = self.isLeftBehind(at: now.moment)
+        if !vitals.isShutOut {
+            vitals.foreignHosts = self.foreignVersions(at: now.moment).keys.sorted()
+        }
         switch detail {
         case .nothing: break
-        case .warnings:
-            vitals.warnings = self.scheduleWarnings
-            vitals.foreignHosts = self.otherHosts.foreignMessages.filter {
-                now.moment.voterElapsed(since: $0.value) < self.settings.lease.term * 2
-            }.keys.sorted()
+        case .warnings: vitals.warnings = self.scheduleWarnings
         case .loss(let hosts):
             vitals.objection =
                 self.configuration.map { self.objection(toRecoveryWithout: hosts, $0) }
                 ?? .inNoCluster
-            vitals.recovery = RecoveryPreview(
-                acceptor: self.acceptor, storedCounter: self.storedCounter)
+            vitals.recovery = self.recoveryPreview
         case .admission(let admission): vitals.objection = self.objection(to: admission)
         case .lock(let nonce): if self.holdsLock(nonce) { vitals.heldLocks = [nonce] }
         }

@@ -77,8 +77,8 @@ package enum MembershipRefusal: Hashable, Sendable {
     case hasForgotten(others: [HostName])
     /// This other host still reaches a majority of the voters.
     case reachesQuorum(HostName)
-    /// A host that must take part in a recovery was not named as lost, and does not answer.
-    case isSilent(HostName)
+    /// These members were not named as lost, and do not answer (R12).
+    case isSilent([HostName])
     /// A majority answers without the lost ones: nothing needs to be given up.
     case hasMajority(have: Int, of: Int)
     /// The wall clock of this host cannot provide tokens above all earlier ones (R7).

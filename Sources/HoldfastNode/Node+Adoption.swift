@@ -25,8 +25,8 @@ extension Node {
             return nil
         }
         let time = self.now.wall
-        let base = try RecoveryBase.compute(clock: time, stored: self.storedCounter, above: above)
-        let preview = RecoveryPreview(acceptor: self.acceptor, storedCounter: self.storedCounter)
+        let preview = self.recoveryPreview
+        let base = try preview.base(clock: time, above: above)
         var adoption = Adoption(holds: preview.holds())
         let lost = self.members.filter { $0.host != self.settings.host }.map {
             ClusterConfiguration.Voter(host: $0.host, acceptor: $0.acceptor)

@@ -20,7 +20,12 @@ extension Node {
             if let origin = configuration.origin, origin.cluster == envelope.cluster {
                 return self.outbox.send(.configuration(configuration), to: host)
             }
-            self.otherHosts.didHearForeignCluster(from: host, at: self.now.moment)
+            // R1: the sender has no quorum, and must not take this host for lost.
+            if case .replica(.survey) = envelope.message {
+                self.outbox.send(.configuration(configuration), to: host)
+            }
+            self.otherHosts.didHearForeignCluster(
+                from: host, version: envelope.version, at: self.now.moment)
             self.object(
                 to: host, "\(host) belongs to another cluster: its messages are refused")
             return

@@ -31,9 +31,9 @@ extension Node {
         }
         // mutant r1RowsOfAll: HostName?.none
         let missing = recovery.requests.keys.min()
-        if let missing {
+        if missing != nil {
             guard self.outbox.hasExpired(recovery.expires) else { return }
-            return self.rescue.giveUp(.isSilent(missing), &self.outbox)
+            return self.rescue.giveUp(.isSilent(recovery.requests.keys.sorted()), &self.outbox)
         }
         // One of the lost may have come back meanwhile.
         let lost = recovery.lost.map(\.host)
@@ -42,9 +42,10 @@ extension Node {
         }
         let base: Token
         do {
-            let stored = max(self.storedCounter, recovery.rows.ceiling)
-            base = try RecoveryBase.compute(
-                clock: self.now.wall, stored: stored, above: recovery.above)
+            var preview = self.recoveryPreview
+            preview.storedCounter = max(preview.storedCounter, recovery.rows.ceiling)
+            preview.knownTime = max(preview.knownTime, recovery.newestTime)
+            base = try preview.base(clock: self.now.wall, above: recovery.above)
         } catch {
             return self.rescue.giveUp(.wrongClock(error), &self.outbox)
         }
@@ -60,6 +61,13 @@ extension Node {
     /// The highest counter that this host knows to have been used (R7).
     var storedCounter: Token {
         max(self.acceptor.highestCounter, self.configuration?.origin?.base ?? 0)
+    }
+
+    var recoveryPreview: RecoveryPreview {
+        let times = self.dataHolders.map(\.mark.time) + [self.dataMark?.time].compactMap(\.self)
+        return RecoveryPreview(
+            acceptor: self.acceptor, storedCounter: self.storedCounter,
+            knownTime: times.max() ?? WallTime(milliseconds: 0))
     }
 
     /// Writes the first configuration of the recovered cluster.

@@ -92,6 +92,8 @@ package struct NodeStatus: Hashable, Sendable {
     package var replica: HostName?
     /// The reachable hosts that have rows, the newest data first; empty while there is a quorum.
     package var dataHolders: [DataHolder] = []
+    /// The members that a recovery must name as lost (R12); empty while there is a quorum.
+    package var silentMembers: [HostName] = []
 
     package init(
         session: Session, vote: Vote = .voting, quorum: Quorum, lostFor: Duration? = nil,
@@ -157,7 +159,10 @@ extension Node {
             configuration: self.configuration)
         status.removed = self.entrance.removed
         status.replica = self.replicaHost
-        if !quorum.isThere { status.dataHolders = self.dataHolders }
+        if !quorum.isThere {
+            status.dataHolders = self.dataHolders
+            status.silentMembers = self.silentMembers
+        }
         return status
     }
 

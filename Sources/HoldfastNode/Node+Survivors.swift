@@ -85,15 +85,50 @@ extension Node {
     // MARK: Who may recover
 
     /// The other hosts that must answer for a recovery without `lost` (R12).
+    ///
+    /// Members without a vote are included: they may have become voters without this host's knowledge.
     private func requiredSurvivors(
         without lost: [HostName], _ configuration: ClusterConfiguration
     ) -> [HostName] {
-        // mutant r12AllMembersAnswer: true
-        let isVoter = self.dataReport.isVoter
-        return self.membership.members.filter { member in
-            member.host != self.settings.host && !lost.contains(member.host)
-                && (configuration.voter(member.host) != nil || !isVoter && !member.isLeaving)
+        // mutant r12AllMembersAnswer: [HostName]()
+        let members = self.currentMembers
+        return Set(members + configuration.voters.map(\.host))
+            .subtracting(lost + [self.settings.host]).sorted()
+    }
+
+    /// The members that were neither removed nor given up by a recovery.
+    private var currentMembers: [HostName] {
+        self.membership.members.filter {
+            !$0.isLeaving && !self.membership.isGivenUp($0.host, $0.acceptor)
         }.map(\.host)
+    }
+
+    /// The hosts that a recovery must name as lost, because they do not answer (R12).
+    ///
+    /// A host without rows surveys only a few hosts. It notices silent non-voters when it collects.
+    var silentMembers: [HostName] {
+        guard let configuration = self.configuration else { return [] }
+        let hasRows = self.dataReport.mark != nil
+        return self.requiredSurvivors(without: [], configuration).filter {
+            !self.isHeard($0) && (hasRows || configuration.voter($0) != nil)
+        }
+    }
+
+    /// The hosts that recently sent messages of another cluster, with that cluster's version.
+    func foreignVersions(at now: Moment) -> [HostName: UInt64] {
+        self.otherHosts.foreignMessages.filter {
+            now.voterElapsed(since: $0.value.received) < self.settings.lease.term * 2
+        }.mapValues(\.version)
+    }
+
+    /// Whether members have continued in a cluster that this host cannot follow (R3).
+    ///
+    /// This happens to a host that missed two recoveries. One of them has removed it (R12).
+    func isLeftBehind(at now: Moment) -> Bool {
+        guard let own = self.configuration?.version else { return false }
+        return self.foreignVersions(at: now).contains { host, version in
+            version > own && !self.quorum.isThere && self.currentMembers.contains(host)
+        }
     }
 
     /// The other hosts whose rows a recovery without `lost` collects.
@@ -114,13 +149,16 @@ extension Node {
         guard self.hasListened else { return .hasJustStarted }
         // mutant r1LostAreSilent: false
         if let alive = lost.first(where: self.isHeard) { return .isAlive(alive) }
-        guard !self.membership.isSealing, !self.handover.isGoingOn else { return .busy }
         let required = self.requiredSurvivors(without: lost, configuration)
-        // A host without rows surveys only a few hosts. It notices others when it collects.
-        let silent = required.first {
-            !self.isHeard($0) && (own.mark != nil || configuration.voter($0) != nil)
+        let foreign = self.foreignVersions(at: self.now.moment)
+        if let alive = (lost + required).first(where: { foreign[$0] != nil }) {
+            return .isAlive(alive)
         }
-        if silent == nil, let refusal = self.objectionOfMajority(without: lost, configuration) {
+        guard !self.membership.isSealing, !self.handover.isGoingOn else { return .busy }
+        let silent = self.silentMembers.filter { !lost.contains($0) }
+        if silent.allSatisfy({ configuration.voter($0) == nil }),
+            let refusal = self.objectionOfMajority(without: lost, configuration)
+        {
             return refusal
         }
         let others = self.dataHolders.filter { $0.host != host }
@@ -137,7 +175,7 @@ extension Node {
                 return .recoverOn(member)
             }
         }
-        if let silent { return .isSilent(silent) }
+        guard silent.isEmpty else { return .isSilent(silent) }
         // The lost voters are alive if another host still reaches them.
         return self.hosts.first { $0 != host && self.report(of: $0)?.hasQuorum == true }
             .map { .reachesQuorum($0) }

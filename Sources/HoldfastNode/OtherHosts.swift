@@ -1,13 +1,13 @@
 import HoldfastCore
 
-/// What this host has noticed of the others, for people: it decides nothing.
+/// What this host has noticed of the others.
 struct OtherHosts: Sendable {
     private var heard: [HostName: Moment] = [:]
     private var heardVoters: [HostName: Moment] = [:]
     private var probeAnswers: [HostName: Moment] = [:]
     private var objections: [HostName: String] = [:]
-    /// When each host last sent a message that belongs to an unrelated cluster.
-    private(set) var foreignMessages: [HostName: Moment] = [:]
+    /// When each host last sent a message of an unrelated cluster, and that cluster's version.
+    private(set) var foreignMessages: [HostName: (received: Moment, version: UInt64)] = [:]
     /// Hosts with an open session that are silent, as far as was told.
     private(set) var suspected: Set<HostName> = []
 
@@ -32,8 +32,8 @@ struct OtherHosts: Sendable {
         self.foreignMessages[host] = nil
     }
 
-    mutating func didHearForeignCluster(from host: HostName, at now: Moment) {
-        self.foreignMessages[host] = now
+    mutating func didHearForeignCluster(from host: HostName, version: UInt64, at now: Moment) {
+        self.foreignMessages[host] = (now, version)
     }
 
     mutating func didAnswerProbe(_ host: HostName, at now: Moment) {

@@ -48,13 +48,35 @@ struct RecoveredRows {
 package struct RecoveryPreview: Sendable {
     let acceptor: Acceptor
     /// The highest counter in the surviving data.
-    package let storedCounter: Token
+    var storedCounter: Token
+    /// The newest time that is known without reading the rows of `acceptor`.
+    var knownTime: WallTime
+
+    /// Computes the base of a recovery (R7); the work grows with the number of rows.
+    ///
+    /// - Throws: The reason why `clock` cannot be trusted, such as a later time in the data.
+    package func base(clock: WallTime, above: Token?) throws(RecoveryBase.ClockError) -> Token {
+        var newest = self.knownTime
+        self.acceptor.forEachRow { newest = max(newest, $0.recordedTime ?? newest) }
+        return try RecoveryBase.compute(
+            clock: clock, stored: self.storedCounter, backup: newest, above: above)
+    }
 
     /// Computes what a recovery would hold; the work grows with the number of rows.
     package func holds() -> RecoveryHolds {
         var holds = RecoveryHolds.preview
         self.acceptor.forEachRow { _ = holds.apply(to: $0.register, value: $0.accepted.value) }
         return holds
+    }
+}
+
+extension Row {
+    /// The cluster time up to which a schedule is decided; `nil` for other rows.
+    ///
+    /// The write times of entries do not count: each comes from the clock of a single host.
+    var recordedTime: WallTime? {
+        guard self.register.bucket == RegisterID.keyBucket else { return nil }
+        return (try? KeyRecord(bytes: self.accepted.value))?.schedule?.decided
     }
 }
 

@@ -15,6 +15,8 @@ struct Rescue: Sendable {
         /// The mark that came with each host's first page.
         var marks: [HostName: DataMark] = [:]
         var rows = SurvivingRows()
+        /// The newest time that one of `rows` records (R7).
+        var newestTime = WallTime(milliseconds: 0)
         /// The recovery fails if no page arrives until then, on the monotonic clock.
         var expires: Int64
     }
@@ -76,6 +78,11 @@ struct Rescue: Sendable {
         if request.after == nil { self.recovery?.marks[host] = mark }
         let first = self.recovery?.marks[host]
         self.recovery?.rows.add(page.rows, mark: first, ceiling: page.ceiling)
+        if let time = page.rows.compactMap(\.recordedTime).max(),
+            let newest = self.recovery?.newestTime
+        {
+            self.recovery?.newestTime = max(newest, time)
+        }
         self.recovery?.expires = outbox.deadline(after: timeout)
         self.recovery?.requests[host] = nil
         guard let last = page.last else { return }

@@ -188,8 +188,11 @@ extension World {
         }
         guard !survivors.isEmpty else { return self.beginRestore() }
         let host = self.random.pick(survivors)
+        // R12: a member that never completed its join cannot answer. The operator waits for others.
         let lost = (self.hosts[host].node?.members ?? []).filter { member in
-            !self.hosts.contains { $0.disk.durable.acceptor == member.acceptor }
+            !self.hosts.contains {
+                $0.disk.durable.acceptor == member.acceptor && $0.disk.durable.configuration != nil
+            }
         }
         let above = needsAbove ? self.checker.recovery.highestCounter : nil
         self.recovery.question = self.ask(.recover(lost: lost.map(\.host), above: above), on: host)

@@ -428,7 +428,7 @@ struct MembershipTests {
         cluster.run(for: .seconds(5))
         #expect(
             cluster.answer(.recover(lost: [self.b]), at: self.a)
-                == .membership(.refused(.isSilent(self.c))))
+                == .membership(.refused(.isSilent([self.c]))))
         let began = cluster.now
         let answer = cluster.answer(.recover(lost: [self.b, self.c]), at: self.a)
         guard case .membership(.done) = answer else {

@@ -242,14 +242,86 @@ struct ReplicaTests {
         var cluster = try self.cluster([self.a, self.b, self.c])
         cluster.isolate(self.c)
         self.lose([self.a], &cluster)
-        #expect(self.refusal(on: self.b, without: [self.a], &cluster) == .isSilent(self.c))
-        #expect(self.refusal(on: self.c, without: [self.a], &cluster) == .isSilent(self.b))
+        #expect(self.refusal(on: self.b, without: [self.a], &cluster) == .isSilent([self.c]))
+        #expect(self.refusal(on: self.c, without: [self.a], &cluster) == .isSilent([self.b]))
         cluster.heal()
         cluster.run(for: .seconds(2))
         let requests = [self.b, self.c].map { cluster.ask(.recover(lost: [self.a]), at: $0) }
         cluster.run(for: .seconds(12))
         #expect(cluster.responses[requests[1]] == .membership(.refused(.recoverOn(self.b))))
         #expect(cluster.voterNames(at: self.c) == "b")
+    }
+
+    @Test("a partitioned voter does not recover beside spares that have become voters")
+    func sparesHaveQuorum() throws {
+        let e = name("e")
+        var cluster = try Cluster.joined([self.a, self.b, self.c, self.d, e])
+        cluster.isolate(self.a)
+        cluster.run(for: .seconds(8))
+        try cluster.change(.seats(3, [self.b, self.d, e]), at: self.b)
+        cluster.run(for: .seconds(2))
+        self.lose([self.b, self.c], &cluster)
+        cluster.set("x", to: "1", at: self.d)
+        try #require(cluster.voterNames(at: self.a) == "abc")
+        #expect(self.status(cluster, self.a)?.silentMembers == [self.b, self.c, self.d, e])
+        #expect(
+            self.refusal(on: self.a, without: [self.b, self.c], &cluster) == .isSilent([self.d, e]))
+    }
+
+    @Test("only silent non-voters must be named, and they are removed")
+    func silentSpare() throws {
+        let e = name("e")
+        var cluster = try Cluster.joined([self.a, self.b, self.c, self.d, e])
+        self.lose([self.b, self.c, e], &cluster)
+        #expect(self.refusal(on: self.a, without: [self.b, self.c], &cluster) == .isSilent([e]))
+        try self.recover(on: self.a, without: [self.b, self.c, e], &cluster)
+        cluster.start(e)
+        cluster.run(for: .seconds(10))
+        #expect(cluster.isServing(self.d) && self.status(cluster, e)?.removed != nil)
+    }
+
+    @Test("a host that missed two recoveries cannot recover, and reports that it was removed")
+    func missedTwoRecoveries() throws {
+        var cluster = try Cluster.joined([self.a, self.b, self.c, self.d])
+        self.lose([self.b, self.c], &cluster)
+        try self.recover(on: self.a, without: [self.b, self.c], &cluster)
+        cluster.run(for: .seconds(10))
+        self.lose([self.a], &cluster)
+        try self.recover(on: self.d, without: [self.a], &cluster)
+        cluster.start(self.c)
+        cluster.run(for: .seconds(4))
+        for lost in [[self.a, self.b, self.d], [self.a, self.b]] {
+            #expect(self.refusal(on: self.c, without: lost, &cluster) == .isAlive(self.d))
+        }
+        let vitals = try #require(cluster.hosts[self.c]?.node?.vitals(at: cluster.moment))
+        #expect(vitals.isShutOut && vitals.foreignHosts.isEmpty)
+        #expect(cluster.hosts[self.d]?.node?.vitals(at: cluster.moment).isRemoved == false)
+    }
+
+    @Test("a clock that is behind the data is refused (R7)", arguments: [2, 3])
+    func slowClock(hostCount: Int) throws {
+        let names = Array([self.a, self.b, self.c].prefix(hostCount))
+        let lost = names.filter { $0 != self.b }
+        var cluster = try Cluster.joined(names)
+        // A replica has the time in its mark; a voter has it only in its rows.
+        if hostCount == 3 {
+            var spec = JobSpec(command: ["tick"])
+            spec.schedule = JobSchedule(.every(.seconds(60), anchor: WallTime(milliseconds: 0)))
+            _ = cluster.answer(.change(key("tick"), .declare(spec)), at: self.a)
+        }
+        cluster.run(for: .seconds(1))
+        for host in names { cluster.crashMachine(host) }
+        cluster.wallShift[self.b] = -3_600_000
+        cluster.start(self.b)
+        cluster.run(for: .seconds(6))
+        var copy = try #require(cluster.hosts[self.b]?.node)
+        #expect(throws: RecoveryBase.ClockError.self) { try copy.adoptCopy(above: nil) }
+        guard case .wrongClock(.beforeBackup) = self.refusal(on: self.b, without: lost, &cluster)
+        else {
+            Issue.record("the clock was not refused")
+            return
+        }
+        try cluster.change(.recover(lost: lost, above: 1), at: self.b)
     }
 
     @Test("recovery is refused while another survivor reaches the voter")

@@ -42,7 +42,7 @@ extension PlantedBug {
             },
             Self.core(.r12AllMembersAnswer, "a silent member stops a recovery", .oneConfiguration) {
                 Self.recoveringFormerVoter(hearsOther: false).response
-                    == .membership(.refused(.isSilent(Self.names[2])))
+                    == .membership(.refused(.isSilent([Self.names[2]])))
             },
             Self.core(.r12OneAtATime, "two hosts recover at the same time", .oneConfiguration) {
                 var host = Self.recoveringFormerVoter(hearsOther: true)

@@ -12,6 +12,9 @@ struct RecoverCommand: ParsableCommand {
             one is left, and otherwise on any host that has data, such as the replica. It uses \
             the newest data of all surviving hosts. Once the longest lease is over, jobs start anew, with tokens above all old ones.
 
+            Every other member must answer or be named in --lost, even one without a vote. A named \
+            host is removed, and can join again with an empty data directory.
+
             Every run and lock from before ends. Work that the lost hosts may have done is held, and \
             the command lists it with the way to release it. New tokens are derived from this host's \
             clock, so check the clock first.
