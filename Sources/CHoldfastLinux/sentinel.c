@@ -102,11 +102,12 @@ static void await_death(int socket, int guard) {
 }
 
 static void kill_known(const char *runs) {
-    int directory = holdfast_open_directory(AT_FDCWD, runs);
-    if (directory >= 0) holdfast_cgroup_kill(directory);
+    /* The holders come first: only the sentinel knows them, and writing cgroup.kill can sleep. */
     for (int index = 0; index < holder_count; index++) {
         holdfast_pidfd_send_signal(holders[index].pidfd, holders[index].root ? SIGSTOP : SIGKILL);
     }
+    int directory = holdfast_open_directory(AT_FDCWD, runs);
+    if (directory >= 0) holdfast_cgroup_kill(directory);
 }
 
 int holdfast_sentinel_start(const char *runs, pid_t *number) {
