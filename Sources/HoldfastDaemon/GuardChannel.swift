@@ -142,7 +142,7 @@ package final class GuardChannel: Sendable {
                 switch try connection.receive() {
                 case .report(let report, let pipe):
                     if case .hello = report {
-                        if let last { self.conclude(last, before: connection) }
+                        if let last { self.conclude(last) }
                         last = LastGuard(connection: connection)
                     }
                     self.deliver(.report(report, logPipe: pipe))
@@ -194,7 +194,17 @@ package final class GuardChannel: Sendable {
             known.nextCheck < Self.checkingTimeout
         else { return }
         if isFirst { self.deliver(.lost(isDead: true)) }
-        if known.connection.emptyLeftOvers(within: isFirst ? Self.firstCheckTimeout : .zero) {
+        var failure: SystemCallFailure?
+        let timeout = isFirst ? Self.firstCheckTimeout : .zero
+        let isEmpty = known.connection.emptyLeftOvers(within: timeout) { failure = $0 }
+        if isFirst, let failure {
+            self.logger.warning(
+                "cannot kill the control group of the dead guard's jobs",
+                metadata: [
+                    "path": "\(known.connection.runsPlace ?? "")", "error": "\(failure.why)",
+                ])
+        }
+        if isEmpty {
             last = nil
             return self.deliver(.emptied)
         }
@@ -207,11 +217,10 @@ package final class GuardChannel: Sendable {
     }
 
     /// Reports what is known about the previous guard, before the hello of the next is delivered.
-    private func conclude(_ last: LastGuard, before next: GuardConnection) {
+    private func conclude(_ last: LastGuard) {
         guard last.connection.guardHasEnded() else { return }
         if last.diedAt == nil { self.deliver(.lost(isDead: true)) }
-        // A guard empties its control group before its hello (G8).
-        let isSamePlace = next.runsPlace != nil && next.runsPlace == last.connection.runsPlace
-        if isSamePlace || last.connection.emptyLeftOvers(within: .zero) { self.deliver(.emptied) }
+        // The hello is no proof by itself: the new guard's search may not have finished (G8).
+        if last.connection.emptyLeftOvers(within: .zero) { self.deliver(.emptied) }
     }
 }

@@ -11,6 +11,8 @@ final class ControlGroupTree: ChildTree {
     private let name: String
     private let home: ControlGroup
     private let runs: ControlGroup
+    /// The lock on `runs`, which keeps other guards and the agent from killing it.
+    private let lock: OwnedDescriptor
     /// The path of `runs`, as /proc/PID/cgroup shows it.
     private let runsPath: String
     private let runaways: Runaways
@@ -40,28 +42,24 @@ final class ControlGroupTree: ChildTree {
         let what = "cannot settle in the control group \(path)/\(name)"
         do {
             self.own = try ControlGroup.open(path)
-            self.home = try Self.take(name, in: self.own)
+            (self.home, self.runs, self.lock) = try Self.take(name, in: self.own)
         } catch {
+            if error.isOfRemovedGroup {
+                try? ControlGroup.open(path).remove(name)
+                throw Self.noCgroupKill
+            }
             guard error.errorNumber == Self.isTaken else { throw .system(what, error) }
             throw GuardFailure(
                 "cannot use the control group \(path)/\(name)",
                 why: "another guard lives in it", next: "give each guard its own --name",
                 .temporary)
         }
-        do {
-            self.runs = try self.home.open("runs")
-        } catch {
-            throw .system(what, error)
-        }
         // This also takes the permission back from the agent of an earlier guard.
         do {
             try self.runs.permitKill(by: ThisProcess.userID)
         } catch  where error.isOfRemovedGroup {
             try? self.own.remove(name)
-            throw GuardFailure(
-                "cannot use control groups",
-                why: "this kernel has no cgroup.kill",
-                next: "upgrade to Linux 5.14 or later, or use --contain subreaper", .system)
+            throw Self.noCgroupKill
         } catch {
             Notice.write("cannot take ownership of cgroup.kill", ["error": error.why])
         }
@@ -75,6 +73,10 @@ final class ControlGroupTree: ChildTree {
         }
         Self.removeAbandoned(in: self.own)
     }
+
+    private static let noCgroupKill = GuardFailure(
+        "cannot use control groups", why: "this kernel has no cgroup.kill",
+        next: "upgrade to Linux 5.14 or later, or use --contain subreaper", .system)
 
     /// Lets the agent's user kill all runs after the guard's death, and verify that (G10, S10).
     func delegate(to agent: UInt32) {
@@ -110,15 +112,15 @@ final class ControlGroupTree: ChildTree {
     /// It tries again if another guard is just removing the place, because nobody lived there.
     private static func take(
         _ name: String, in own: ControlGroup
-    ) throws(SystemCallFailure) -> ControlGroup {
+    ) throws(SystemCallFailure) -> (home: ControlGroup, runs: ControlGroup, lock: OwnedDescriptor) {
         var round = 1
         while true {
             do throws(SystemCallFailure) {
                 try Self.makeUnlessThere(own, name)
                 let home = try own.open(name)
-                try home.lock()
                 try Self.makeUnlessThere(home, "runs")
-                return home
+                let runs = try home.open("runs")
+                return (home, runs, try runs.lock())
             } catch {
                 let isPassing = error.errorNumber == Self.isTaken || error.isOfRemovedGroup
                 guard isPassing, round < Self.takingRounds else { throw error }
@@ -132,30 +134,31 @@ final class ControlGroupTree: ChildTree {
     private static func removeAbandoned(in own: ControlGroup) {
         for name in own.children() {
             guard let home = try? own.open(name), home.children() == ["guard", "runs"],
-                home.state?.contains(.populated) == false, (try? home.lock()) != nil
+                home.state?.contains(.populated) == false, let lock = try? home.open("runs").lock()
             else { continue }
-            try? own.remove(name)
+            withExtendedLifetime(lock) { try? own.remove(name) }
         }
     }
 
     /// Takes over what an earlier image of this program held.
     ///
     /// - Parameters:
-    ///   - directories: Open descriptors; `home` is locked.
+    ///   - directories: Open descriptors of two groups, and of the lock on `runs`.
     ///   - mark: The mark of this guard.
     ///   - isBornByItself: Whether a child died at birth before.
     ///   - live: The cgroups in use; the others are to be removed.
     /// - Throws: A directory is not what it should be.
     init(
-        inheriting directories: (own: Int32, home: Int32, runs: Int32), _ mark: RunMark,
+        inheriting directories: (own: Int32, lock: Int32, runs: Int32), _ mark: RunMark,
         isBornByItself: Bool, live: Set<String>
     ) throws(SystemCallFailure) {
         self.name = mark.name
         self.place = ThisProcess.resolve("/proc/self/fd/\(directories.runs)") ?? ""
         self.runsPath = ControlGroupPlace.path(of: self.place) ?? self.place
         self.own = try ControlGroup.inherit(directories.own)
-        self.home = try ControlGroup.inherit(directories.home)
         self.runs = try ControlGroup.inherit(directories.runs)
+        self.home = try self.runs.open("..")
+        self.lock = OwnedDescriptor(try InheritedDescriptor.adopt(directories.lock))
         self.runaways = try Runaways(mark, runsPath: self.runsPath)
         self.isBornByItself = isBornByItself
         self.garbage = self.runs.children().filter { cgroup in !live.contains(cgroup) }
@@ -163,7 +166,7 @@ final class ControlGroupTree: ChildTree {
 
     var saved: SavedGuard.Tree {
         .groups(
-            own: self.own.directory, home: self.home.directory, runs: self.runs.directory,
+            own: self.own.directory, lock: self.lock.number ?? -1, runs: self.runs.directory,
             isBornByItself: self.isBornByItself)
     }
 
@@ -193,8 +196,9 @@ final class ControlGroupTree: ChildTree {
         do {
             let home = try ControlGroup.open(String(path))
             // A guard with another socket lives there.
-            guard (try? home.lock()) != nil else { return }
-            try Self.empty(try home.open("runs"))
+            guard let runs = try? home.open("runs"), let lock = try? runs.lock() else { return }
+            defer { withExtendedLifetime(lock) {} }
+            try Self.empty(runs)
             Self.awaitSentinel(in: home)
             let name = path.split(separator: "/").last.map(String.init) ?? ""
             // The place stays if something else is in it.

@@ -13,6 +13,12 @@ extension GuardLoop {
         RunMark(name: self.setup.options.name, incarnation: self.machine.incarnation)
     }
 
+    var guardedProcesses: GuardedProcesses {
+        GuardedProcesses(
+            runsPath: (self.tree as? ControlGroupTree)?.place, mark: self.mark,
+            socketPath: self.setup.options.socketPath)
+    }
+
     /// Starts a sentinel if there is none, because nothing is launched or granted without one.
     func requireSentinel() throws(SystemCallFailure) {
         if self.sentinel == nil { try self.beginSentinel(with: nil) }
@@ -59,9 +65,7 @@ extension GuardLoop {
 
     /// Starts another sentinel and tells it of everything that is held.
     private func beginSentinel(with child: Child?) throws(SystemCallFailure) {
-        let next = try Sentinel(
-            killing: GuardedProcesses(
-                runsPath: (self.tree as? ControlGroupTree)?.place, mark: self.mark))
+        let next = try Sentinel(killing: self.guardedProcesses)
         do throws(SystemCallFailure) {
             for held in self.children.compactMap({ $0 }) where held.attachment?.isHeld == true {
                 try self.tell(next, of: held)

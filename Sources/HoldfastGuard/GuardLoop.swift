@@ -131,6 +131,7 @@ final class GuardLoop {
         }
         self.flushLink()
         self.dropSentinel()
+        self.guardedProcesses.killAndWriteReceipt(within: .zero)
         self.tree.tearDown()
     }
 

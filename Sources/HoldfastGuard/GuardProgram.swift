@@ -48,6 +48,12 @@ package enum GuardProgram {
             let tree = try ContainmentTrial.choose(
                 options.containment, RunMark(name: options.name, incarnation: incarnation),
                 after: RunMark(name: options.name, incarnation: earlier.incarnation), launcher)
+            if let previous = earlier.incarnation, !earlier.place.isEmpty {
+                // The sentinel may have died before it wrote the receipt (S10).
+                GuardedProcesses(
+                    runsPath: earlier.place, incarnation: previous, socketPath: options.socketPath
+                ).killAndWriteReceipt(within: .zero)
+            }
             if let agent = options.separateAgent {
                 (tree as? ControlGroupTree)?.delegate(to: agent)
             }

@@ -80,9 +80,9 @@ enum GuardResumption {
     private static func tree(_ saved: SavedGuard) throws -> any ChildTree {
         let mark = RunMark(name: saved.options.name, incarnation: saved.machine.incarnation)
         return switch saved.tree {
-        case .groups(let own, let home, let runs, let isBornByItself):
+        case .groups(let own, let lock, let runs, let isBornByItself):
             try ControlGroupTree(
-                inheriting: (own: own, home: home, runs: runs), mark,
+                inheriting: (own: own, lock: lock, runs: runs), mark,
                 isBornByItself: isBornByItself, live: Set(saved.children.map(\.cgroup)))
         case .processes:
             try ProcessTree(inheriting: saved.machine.containment, mark)

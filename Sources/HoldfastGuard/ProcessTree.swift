@@ -21,6 +21,8 @@ final class ProcessTree: ChildTree {
     private static let stop: Int32 = 19
     private static let resume: Int32 = 18
     private static let end: Int32 = 9
+    /// How long a starting guard waits for processes that have only the limit mark.
+    private static let limitMarkTimeout = Duration.seconds(2)
 
     /// All processes, each labelled with the launch that it belongs to, `noRun` or `anyRun`.
     private let table: ProcessTable
@@ -79,10 +81,21 @@ final class ProcessTree: ChildTree {
 
     var saved: SavedGuard.Tree { .processes }
 
-    /// G8: kills what bears the mark of an earlier guard, however long that takes.
+    /// G8: kills the processes that have a mark of an earlier guard, and waits for their end.
+    ///
+    /// Any user can copy the limit mark, so only the environment entry is waited for indefinitely.
     func empty(_ earlier: RunMark) {
+        let start = Clocks.read()
         self.end { index in
-            self.table[index].number != self.guardID && self.table.isMarked(index, earlier)
+            guard self.table[index].number != self.guardID, self.table.isMarked(index, earlier)
+            else { return false }
+            if Clocks.read().holderElapsed(since: start) < Self.limitMarkTimeout
+                || self.table.hasEntry(index, of: earlier, within: .zero) == true
+            {
+                return true
+            }
+            self.table.signal(index, Self.end)
+            return false
         }
     }
 
@@ -94,7 +107,7 @@ final class ProcessTree: ChildTree {
             var found: [Int32] = []
             for index in 0..<self.table.count
             where !self.table[index].isDead && isConcerned(index) {
-                // Any user can copy a mark. Such a process must not keep this guard from starting.
+                // A process that this user may not kill must not keep this guard from starting.
                 if self.table.kill(index) { found.append(self.table[index].number) }
             }
             guard !found.isEmpty || !self.table.isComplete else { return }

@@ -124,9 +124,9 @@ extension ByteWriter {
 
     fileprivate mutating func write(_ tree: SavedGuard.Tree) {
         switch tree {
-        case .groups(let own, let home, let runs, let isBornByItself):
+        case .groups(let own, let lock, let runs, let isBornByItself):
             self.write(UInt8(1))
-            for number in [own, home, runs] { self.write(number) }
+            for number in [own, lock, runs] { self.write(number) }
             self.write(isBornByItself)
         case .processes: self.write(UInt8(2))
         }

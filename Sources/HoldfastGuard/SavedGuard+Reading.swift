@@ -66,7 +66,7 @@ extension ByteReader {
         switch try self.byte() {
         case 1:
             .groups(
-                own: try self.integer(), home: try self.integer(), runs: try self.integer(),
+                own: try self.integer(), lock: try self.integer(), runs: try self.integer(),
                 isBornByItself: try self.bool())
         case 2: .processes
         default: throw .unknown

@@ -6,9 +6,9 @@ package import HoldfastLinux
 ///
 /// Descriptors stay open under the same numbers; this says which is which.
 package struct SavedGuard: Equatable, Sendable {
-    /// The kind of `ChildTree`, with the directories that it holds open.
+    /// The kind of `ChildTree`, with the descriptors that it holds open.
     package enum Tree: Equatable, Sendable {
-        case groups(own: Int32, home: Int32, runs: Int32, isBornByItself: Bool)
+        case groups(own: Int32, lock: Int32, runs: Int32, isBornByItself: Bool)
         case processes
     }
 
@@ -131,8 +131,8 @@ package struct SavedGuard: Equatable, Sendable {
     /// The descriptors that must stay open.
     package var descriptors: [Int32] {
         var numbers = [self.listener, self.lock]
-        if case .groups(let own, let home, let runs, _) = self.tree {
-            numbers += [own, home, runs]
+        if case .groups(let own, let lock, let runs, _) = self.tree {
+            numbers += [own, lock, runs]
         }
         for child in self.children {
             numbers += [child.process] + child.tie

@@ -136,11 +136,20 @@ package final class ControlGroup {
                 "openat", holdfast_open_write(self.directory, "cgroup.procs")))
     }
 
-    /// Locks the group until this object and its descriptor are gone.
+    /// Locks the group until the returned descriptor is closed.
     ///
-    /// EWOULDBLOCK when another process has it.
-    package func lock() throws(SystemCallFailure) {
-        try SystemCallFailure.check("flock", holdfast_lock(self.directory))
+    /// The lock is on `cgroup.kill`, which only root and its owner can open.
+    ///
+    /// - Throws: EWOULDBLOCK if another process has the lock; ENOENT if the group was removed, or
+    ///   the kernel has no `cgroup.kill`.
+    package func lock() throws(SystemCallFailure) -> OwnedDescriptor {
+        let number = try SystemCallFailure.check(
+            "openat", holdfast_open_write(self.directory, "cgroup.kill"))
+        let file = OwnedDescriptor(number)
+        try SystemCallFailure.check("flock", holdfast_lock(number))
+        // The previous holder may have removed the group.
+        guard self.state != nil else { throw SystemCallFailure(call: "read", errorNumber: ENODEV) }
+        return file
     }
 
     /// Kills everything in it and below (SIGKILL).

@@ -45,11 +45,13 @@ package final class GuardConnection: Sendable {
     private let knowsAttributes = Atomic(false)
     private let reader = Mutex(Reader())
     private let guardProcess: ProcessDescriptor
+    private let path: String
 
     /// Connects to the guard that listens at `path`.
     package init(path: String) throws(SystemCallFailure) {
         let socket = try PacketSocket(connectingTo: path)
         self.socket = socket
+        self.path = path
         self.guardProcess = try ProcessDescriptor(peerOf: socket.number)
         self.wakeNumber = try SystemCallFailure.check("eventfd", holdfast_eventfd_create())
         self.wake = OwnedDescriptor(self.wakeNumber)
@@ -79,14 +81,20 @@ package final class GuardConnection: Sendable {
     ///
     /// The sentinel kills them too, unless it died with the guard.
     ///
-    /// - Parameter limit: How long to wait.
+    /// - Parameters:
+    ///   - limit: How long to wait.
+    ///   - onKillFailure: Called if the control group of the runs cannot be killed.
     /// - Returns: Whether it is proven that none is left (S10). `false` while the guard lives, and
     ///   without control groups.
-    package func emptyLeftOvers(within limit: Duration) -> Bool {
-        guard self.guardHasEnded(), let processes = self.reader.withLock({ $0.processes }) else {
-            return false
-        }
-        return processes.killAndVerify(within: limit)
+    package func emptyLeftOvers(
+        within limit: Duration, onKillFailure: (SystemCallFailure) -> Void = { _ in }
+    ) -> Bool {
+        var peer = holdfast_peer()
+        guard self.guardHasEnded(), let processes = self.reader.withLock({ $0.processes }),
+            holdfast_peer(self.socket.number, &peer) == 0
+        else { return false }
+        return processes.killAndVerify(
+            guardUser: peer.user, within: limit, onKillFailure: onKillFailure)
     }
 
     /// The directory with the control groups of the runs, known once the guard has said hello;
@@ -179,10 +187,8 @@ package final class GuardConnection: Sendable {
             guard case .hello(let hello) = report else { return }
             let path =
                 hello.containment == .cgroup ? Self.runsPath(ofPeer: self.socket.number) : nil
-            // The runs of a guard are in a directory that has its name.
-            let name = path?.split(separator: "/").dropLast().last ?? ""
             reader.processes = GuardedProcesses(
-                runsPath: path, mark: RunMark(name: String(name), incarnation: hello.incarnation))
+                runsPath: path, incarnation: hello.incarnation, socketPath: self.path)
         }
         if case .hello = report {
             // If the greeting can't be sent, the connection has ended, which the next `receive`

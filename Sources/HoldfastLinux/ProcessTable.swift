@@ -167,12 +167,16 @@ package final class ProcessTable {
         return .run(launch: launch, incarnation: UInt64(strtoull(end + 1, nil, 16)))
     }
 
-    /// Whether a process belongs to a run of that guard; waits while the process is in an exec.
+    /// Whether a process has either mark of that guard; waits while the process is in an exec.
+    package func isMarked(_ index: Int, _ mark: RunMark) -> Bool {
+        self.hasLimit(index, of: mark) || self.hasEntry(index, of: mark) == true
+    }
+
+    /// Whether the environment has the guard's mark; `nil` if an exec outlasts `limit`.
     ///
     /// If the guard's incarnation is unknown, all marks with its name fit, except those of
     /// processes in another PID namespace.
-    package func isMarked(_ index: Int, _ mark: RunMark, within limit: Duration? = nil) -> Bool {
-        if self.hasLimit(index, of: mark) { return true }
+    package func hasEntry(_ index: Int, of mark: RunMark, within limit: Duration? = nil) -> Bool? {
         let limit = limit ?? Self.executingTimeout
         let start = Clocks.read()
         while true {
@@ -184,9 +188,7 @@ package final class ProcessTable {
                 return incarnation == wanted
             case .none: return false
             case .notYet:
-                guard Clocks.read().holderElapsed(since: start) < limit else {
-                    return false
-                }
+                guard Clocks.read().holderElapsed(since: start) < limit else { return nil }
                 ThisProcess.pause(milliseconds: 1)
             }
         }

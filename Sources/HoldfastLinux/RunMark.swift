@@ -22,8 +22,9 @@ package struct RunMark: Hashable, Sendable {
     /// A second mark: the soft `RLIMIT_LOCKS` of the guard's runs; 0 without an incarnation.
     ///
     /// Linux does not enforce this limit. Unlike the environment, it survives `env -i` and a
-    /// changed process title, and every user can read it.
-    package var limit: UInt64 { self.incarnation.map { 1 << 62 | $0 >> 2 } ?? 0 }
+    /// changed process title, and every user can read and copy it. It therefore reveals only
+    /// half of the incarnation, so that the environment entry cannot be derived from it.
+    package var limit: UInt64 { self.incarnation.map { 1 << 62 | $0 >> 32 } ?? 0 }
 
     /// The entry for the processes of one launch.
     package func text(launch number: Int32) -> String {

@@ -13,7 +13,7 @@ package final class Sentinel {
 
     /// How long the sentinel tries to stop the trees of lock holders before it kills them.
     private static let stopTimeout = Duration.milliseconds(100)
-    /// How long the sentinel pursues processes that keep forking.
+    /// How long the sentinel waits for processes that keep forking or are slow to die.
     private static let searchTimeout = Duration.seconds(60)
 
     /// Starts a sentinel that kills `processes`, and knows no lock holder yet.
@@ -34,16 +34,11 @@ package final class Sentinel {
         var count: Int32 = 0
         let first = holdfast_sentinel_holders(&count)
         let holders = UnsafeBufferPointer(start: first, count: Int(count)).filter { $0.root != 0 }
-        let table = try? ProcessTable()
-        if let table, !holders.isEmpty { Self.killTrees(of: holders, in: table) }
-        for holder in holders { _ = holdfast_pidfd_send_signal(holder.pidfd, SIGKILL) }
-        guard let table else { return }
-        let start = Clocks.read()
-        while processes.killMarked(in: table).isAnyNew,
-            Clocks.read().holderElapsed(since: start) < Self.searchTimeout
-        {
-            usleep(1000)
+        if !holders.isEmpty, let table = try? ProcessTable() {
+            Self.killTrees(of: holders, in: table)
         }
+        for holder in holders { _ = holdfast_pidfd_send_signal(holder.pidfd, SIGKILL) }
+        processes.killAndWriteReceipt(within: Self.searchTimeout)
     }
 
     /// Kills the descendants and process groups of lock holders that have no control group.

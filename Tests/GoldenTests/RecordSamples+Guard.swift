@@ -34,7 +34,7 @@ extension RecordSamples {
             measured: .init(
                 launch: .milliseconds(1), freeze: .milliseconds(2), kill: .milliseconds(3)),
             listener: 5, lock: 6,
-            tree: hasGroups ? .groups(own: 7, home: 8, runs: 9, isBornByItself: true) : .processes,
+            tree: hasGroups ? .groups(own: 7, lock: 8, runs: 9, isBornByItself: true) : .processes,
             launchCount: 3, badFrameCount: 2, vmReading: .init(marker: 77, generation: 4),
             kernelDeadline: Self.moment(104), standIn: StandIn(processID: 4321),
             sentinel: SavedGuard.Sentinel(socket: 10, processID: 4322),

@@ -58,7 +58,7 @@ struct SavedGuardTests {
             measured: .init(launch: .milliseconds(1), freeze: .zero, kill: .milliseconds(2)),
             listener: 5, lock: 6,
             tree: hasGroups
-                ? .groups(own: 7, home: 8, runs: 9, isBornByItself: true) : .processes,
+                ? .groups(own: 7, lock: 8, runs: 9, isBornByItself: true) : .processes,
             launchCount: 3, badFrameCount: 2, vmReading: .init(marker: 77, generation: 3),
             kernelDeadline: Self.moment(104),
             standIn: StandIn(processID: 4321), children: children, pipes: pipes,

@@ -10,7 +10,8 @@ import Testing
 @Suite("Sentinel", .serialized)
 struct SentinelTests {
     private static let nothing = GuardedProcesses(
-        runsPath: nil, mark: RunMark(name: "hf-test-nothing", incarnation: nil))
+        runsPath: nil, mark: RunMark(name: "hf-test-nothing", incarnation: nil),
+        socketPath: "/nonexistent")
 
     private static func hold(_ count: Int, by processID: Int32, _ agent: Agent) throws {
         let started = try #require(ProcessFacts.of(processID)).started

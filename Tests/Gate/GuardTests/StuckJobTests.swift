@@ -118,4 +118,30 @@ struct StuckJobTests: GuardSuite {
             #expect(agent.connection.emptyLeftOvers(within: .seconds(20)))
         }
     }
+
+    @Test(
+        "G8: a copy of the limit mark delays the next guard briefly, and prevents proof",
+        arguments: classes)
+    func copiedLimit(_ containment: Containment) throws {
+        try self.withGuard(containment) { harness, agent in
+            let limit = RunMark(name: "", incarnation: try agent.hello().incarnation).limit
+            let hung = try HungFileSystem(in: harness.directory)
+            defer { hung.end() }
+            let stranger = try Process.run(
+                URL(fileURLWithPath: "/usr/bin/prlimit"),
+                arguments: ["--locks=\(limit):", "test", "-e", "\(hung.path)/file"])
+            try hung.takeRequest()
+            harness.signal(SIGKILL)
+            _ = harness.waitForEnd()
+            let next = try GuardHarness(directory: harness.directory, name: harness.name)
+            defer {
+                // The guard's directory cannot be removed while the mount in it hangs.
+                hung.end()
+                next.end()
+            }
+            _ = try next.connect().hello()
+            #expect(Processes.exists(stranger.processIdentifier))
+            #expect(!agent.connection.emptyLeftOvers(within: .zero))
+        }
+    }
 }
