@@ -147,7 +147,7 @@ struct TickCommandTests {
             switch fate {
             case .ran, .running, .pending, .queued, .undecided: 0
             case .failed, .failedToStart, .skipped, .missed, .lost, .held, .redeclared: 1
-            case .forgotten, .none: 3
+            case .forgotten, .none, .unknown: 3
             }
         #expect(found.status == status)
         #expect(
