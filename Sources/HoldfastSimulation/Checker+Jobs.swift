@@ -8,7 +8,8 @@ extension Checker {
         guard let ended = before.holder, record.holder?.nonce != ended.nonce,
             record.lastRequest == before.lastRequest,
             let last = record.last, last.token == before.token, last.cause == .itself,
-            case .exited(let code) = last.how,
+            // The end of a tick says nothing about a service that has replaced the schedule.
+            before.schedule?.run?.token != before.token, case .exited(let code) = last.how,
             let job = record.job, job.spec.schedule == nil, record.rest == .none
         else { return }
         switch job.spec.restart.condition {
