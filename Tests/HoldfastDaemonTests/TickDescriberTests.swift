@@ -121,7 +121,8 @@ struct TickDescriberTests {
         }
         for why in TickFate.Miss.allCases {
             let tick = describer.describe(TickFate(Self.time(10), .missed(why)))
-            #expect(tick.fate == .missed && tick.text.hasPrefix("missed: "))
+            let fate: TickDocument.Fate = why == .unknown ? .unknown : .missed
+            #expect(tick.fate == fate && tick.text.hasPrefix("\(fate.rawValue): "))
             texts.insert(tick.text)
         }
         #expect(texts.count == TickFate.Skip.allCases.count + TickFate.Miss.allCases.count)

@@ -99,6 +99,7 @@ struct KeyChangeTests {
                 Fixture.declared(token: 100) {
                     $0.holder = Fixture.holder("b", 2, nonce: 2, since: 500)
                     $0.last = Fixture.ending(7, .lost, .fenced, at: 500, ran: .milliseconds(400))
+                    $0.losses = 1
                 })),
         Row(
             title: "C1: at most one run was asked for: lost, and not claimed again",

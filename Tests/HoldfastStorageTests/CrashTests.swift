@@ -78,7 +78,10 @@ extension StorageTests {
                     directory: self.scratch.path + "/second", host: HostName("h1"),
                     freshIdentity: Scratch.identity)
             }
-            #expect(second?.next == "free some space, then start again")
+            #expect(
+                second?.next
+                    == "free some space without deleting files in the data directory, then start again"
+            )
         }
 
         @Test("a directory that may not be written is reported by its name")
