@@ -32,7 +32,7 @@ struct SimulatorTests {
         case .queues: ([1], [\.tasks, \.taskRuns, \.poisonings, \.rivalOperations])
         case .members: ([1, 2], [\.admissions, \.removals, \.voteChanges])
         case .recovery: ([1, 2], [\.backups, \.recoveries, \.restores])
-        case .undying: ([5], [\.undying])
+        case .undying: ([2], [\.undying])
         }
     }
 
