@@ -37,7 +37,10 @@ extension EndToEndTests {
                 let next = try cluster.waitUntilRunning("web", above: token, at: other)
                 let elapsed = Instant.now() - start
                 #expect(!ProcessTable.isAlive(child) && next.host != first.host)
-                guard victims != .withAgent else { return }
+                // S10: an agent of another user has proof only from the sentinel's receipt.
+                let hasProof =
+                    victims == .guardAlone || victims == .withSentinel && host.users != .packaged
+                guard hasProof else { return }
                 // Without proof, the others would wait for most of the lease.
                 #expect(elapsed < cluster.term * 0.7)
                 timeLimit.expect(elapsed, below: 0.5, "the failover")
