@@ -109,7 +109,17 @@ extension StormFault {
         var chance = place.chance
         place.host.guardProcess?.signal(SIGKILL)
         guard place.host.guardProcess?.waitForEnd(5) != nil else { return {} }
+        let logSize = TestFile.size(place.host.guardLog)
         try place.host.startGuard()
+        // No program can survive SIGHUP before its first instruction, which may come late under load.
+        let status = "/proc/\(place.host.guardProcess?.processID ?? 0)/status"
+        try Instant.wait(20, every: 0.001, until: "the guard to block SIGHUP or to log") {
+            let mask = TestFile.read(status).split(separator: "\n").first {
+                $0.hasPrefix("SigBlk:")
+            }
+            return mask?.last?.hexDigitValue.map { $0 & 1 == 1 } == true
+                || TestFile.size(place.host.guardLog) > logSize
+        }
         Instant.pause(Double.random(in: 0...0.05, using: &chance))
         place.host.guardProcess?.signal(SIGHUP)
         return {}
