@@ -133,7 +133,7 @@ extension EndToEndTests {
                 (try? old.api.status())?.summary.contains("was removed from test") == true
             }
             let status = try old.api.status()
-            #expect(status.summary.contains("holdfast leave"))
+            #expect(status.problems.first?.hint.contains("holdfast leave") == true)
             #expect(status.session.state != "open")
             try cluster.waitUntilServing()
         }
