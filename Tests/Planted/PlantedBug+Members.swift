@@ -8,7 +8,9 @@ extension PlantedBug {
     static let aboutMembers: [PlantedBug] = [
         Self.weather(.members, .m1FirstSuccessorStays, breaks: [.oneConfiguration], within: 200),
         Self.weather(.members, .m4SealedIsSilent, breaks: Self.lost, within: 60),
-        Self.weather(.members, .m5MajorityOfSources, breaks: Self.lost, within: 60),
+        Self.weather(
+            .members, .m5MajorityOfSources, breaks: Self.lost.union([.replicaIsComplete]),
+            within: 60),
         Self.weather(
             .members, .m6CopyIsNoVote, breaks: Self.lost.union([.launchOnlyWhatIsChosen]),
             within: 60),

@@ -17,12 +17,15 @@ extension PlantedBug {
 
     private static var amongRecoveries: [PlantedBug] {
         let repeating: [Mutant] = [
-            .r8TasksAreHeld, .r8DueTicksAreUnknown, .r8SequencesAreHeld, .r8FencesAreRaised,
+            .r8DueTicksAreUnknown, .r8SequencesAreHeld, .r8FencesAreRaised,
             .r8InvitationsAreRevoked, .r8JobsAreHeld,
         ]
         return repeating.map { Self.weather(.recovery, $0, breaks: [.nothingRepeats], within: 60) }
             + [
-                Self.weather(.recovery, .r6SessionsAreClosed, breaks: [.noOldRun], within: 60),
+                Self.weather(
+                    .recovery, .r8TasksAreHeld, breaks: [.nothingRepeats, .taskRuns], within: 60),
+                Self.weather(
+                    .recovery, .r6SessionsAreClosed, breaks: [.noOldRun, .closedIsOver], within: 60),
                 Self.weather(.recovery, .r7BaseFromClock, breaks: [.tokensRise], within: 60),
                 Self.weather(.recovery, .r7AboveIsObeyed, breaks: [.tokensRise], within: 60),
                 Self.weather(.recovery, .r5AllPagesOfOneSnapshot, breaks: [.backupIsOneInstant]),

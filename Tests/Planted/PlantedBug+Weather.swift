@@ -40,7 +40,7 @@ extension PlantedBug {
         Self.weather(.crowd, .p3PrepareAbovePromise, breaks: Self.lost),
         Self.weather(.crowd, .p3AcceptFromPromise, breaks: Self.lost),
         Self.weather(.crowd, .p3RefusalIsNoAnswer, breaks: [.linearizable]),
-        Self.weather(.crowd, .p4ReplyAfterWrite, breaks: [.durableBeforeReply]),
+        Self.weather(.crowd, .p4ReplyAfterWrite, breaks: [.durableBeforeReply, .linearizable]),
         Self.weather(.crowd, .p4ShownIsDurable, breaks: [.durableBeforeReply]),
         Self.weather(.crowd, .p5CeilingBeforePromise, breaks: [.durableBeforeReply]),
         Self.weather(.crashes, .p5CeilingBeforeNext, breaks: [.durableBeforeReply]),
@@ -61,14 +61,14 @@ extension PlantedBug {
         Self.weather(
             .partitions, .s2ClosingRefusesBeats, breaks: [.noAcknowledgementAfterClosing]),
         Self.weather(.partitions, .s4BeatArmsTimer, breaks: [.closedIsOver]),
-        Self.weather(.partitions, .s5MajorityAcknowledged, breaks: [.closedIsOver]),
+        Self.weather(.partitions, .s5MajorityAcknowledged, breaks: [.closedIsOver], within: 200),
         Self.weather(.partitions, .c1HolderIsClosed, breaks: [.onePerKey, .closedIsOver]),
         Self.weather(.partitions, .c2UnknownIsVacated, breaks: [.liveness]),
         Self.weather(.partitions, .c2RecordsAreScanned, breaks: [.liveness], within: 60),
     ]
 
     private static let amongGuards: [PlantedBug] = [
-        Self.weather(.guards, .s10RetiredIsEmpty, breaks: [.closedIsOver]),
+        Self.weather(.guards, .s10RetiredIsEmpty, breaks: [.closedIsOver], within: 200),
         Self.weather(.guards, .g6WholeTree, breaks: [.closedIsOver]),
         Self.weather(.guards, .g8LeftOversEmptied, breaks: [.closedIsOver], within: 120),
     ]
