@@ -4,7 +4,8 @@ package enum RecoveryNotice {
         let heading = "The old cluster may have done more than this data shows. To repeat nothing:"
         let unseen =
             "Changes that this data lacks are lost: stopped jobs may run again, and agreed "
-            + "sequences that it does not contain start at 1."
+            + "sequences that it does not contain start at 1. A backup contains no sequences "
+            + "without --agreed, so they also start at 1 after a restore."
         return (holds.isEmpty ? [] : [heading] + holds.flatMap(Self.lines)) + [unseen]
     }
 
@@ -44,8 +45,8 @@ package enum RecoveryNotice {
             (
                 "fenced value", "will accept only new fencing tokens",
                 [
-                    "if the tokens are your own numbers: "
-                        + "holdfast kv put KEY VALUE --replace --fence NUMBER --reset-fence"
+                    "the names are BUCKET/KEY. If the tokens are your own numbers:",
+                    "holdfast kv put --bucket BUCKET KEY VALUE --replace --fence NUMBER --reset-fence",
                 ]
             )
         case .invitations: ("invitation", "will be revoked", ["new one:  holdfast invite"])

@@ -49,6 +49,8 @@ final class AddressService {
             .filter { $0 != self.advertised }
     }
 
+    func isConnected(_ host: HostName) -> Bool { self.routes[host]?.isConnected == true }
+
     /// Returns the member with the address at which this host last reached it.
     func reachable(_ member: Member) -> Member {
         var member = member

@@ -102,6 +102,9 @@ package final class ClusterService: ClusterBackend {
         diagnosis.blockedSchedules = view.keys.compactMap {
             $0.value.record.scheduleBlock(at: time) == nil ? nil : $0.key
         }
+        diagnosis.repeatedlyLostJobs = view.keys.compactMap {
+            Self.isRepeatedlyLost($0.value.record, at: time) ? $0.key : nil
+        }
         diagnosis.crashes = self.facts.crashHistory?.recentReasons(at: now.wall) ?? []
         let problems = diagnosis.problems
         // A host without a vote counts what it runs.
@@ -152,6 +155,12 @@ package final class ClusterService: ClusterBackend {
         case .locked: jobs.locked += 1
         case .unknown: break
         }
+    }
+
+    /// Whether the last three runs were lost early, and no run has lasted a minute since (C12).
+    private static func isRepeatedlyLost(_ record: KeyRecord, at time: WallTime) -> Bool {
+        guard record.losses >= 3, record.isRunWanted else { return false }
+        return record.holder.map { time.milliseconds - $0.since.milliseconds < 60_000 } ?? true
     }
 
     /// Whether the last run failed and no newer one runs; a service that runs again is well.

@@ -50,6 +50,10 @@ package struct HostDiagnosis {
     package var rolledBackHosts: Set<HostName> = []
     /// Former members that now run another cluster.
     package var foreignHosts: [HostName] = []
+    /// Hosts that a recovery declared lost, and that are connected with their old data.
+    package var returnedHosts: [HostName] = []
+    /// Jobs whose recent runs were all lost with their hosts shortly after the start (C12).
+    package var repeatedlyLostJobs: [Key] = []
     package var diskSpace: DiskSpace?
     package var slowCommit: SlowCommit?
     /// The reasons for the agent's crashes within `reportingPeriod`, oldest first.
@@ -99,6 +103,7 @@ package struct HostDiagnosis {
         switch kind {
         case .splitBrain: self.splitBrain
         case .removed: self.removal
+        case .lostHostRunning: self.returnedHost
         case .noGuard: self.missingGuard
         case .diskFull: self.fullDisk
         case .diskStalled: self.stalledDisk
@@ -106,6 +111,7 @@ package struct HostDiagnosis {
         case .noQuorum: self.lostQuorum
         case .voterRolledBack: self.rolledBackVoter
         case .agentCrashing: self.crashLoop
+        case .jobKeepsLosingHost: self.repeatedlyLostJob
         case .scheduleBlocked: self.blockedSchedule
         }
     }
@@ -144,9 +150,27 @@ package struct HostDiagnosis {
     private var removal: Description? {
         // Both sides of a split brain have removed each other.
         guard self.isRemoved, self.foreignHosts.isEmpty else { return nil }
+        let wasLost = self.status.configuration?.origin?.lost.contains { $0.host == self.host }
+        let caution =
+            wasLost == true
+            ? "a recovery declared this host lost, so it may hold writes that the cluster lacks. "
+                + "Copy \(self.dataDirectory) if you need them. Then " : ""
         return (
             "this host was removed from \(self.clusterName) and runs no jobs",
-            "run 'holdfast leave' here. " + Self.rejoin
+            caution + "run 'holdfast leave' here, which deletes its data. " + Self.rejoin
+        )
+    }
+
+    private var returnedHost: Description? {
+        guard !self.returnedHosts.isEmpty, self.foreignHosts.isEmpty, !self.isRemoved else {
+            return nil
+        }
+        let hosts = Self.list(self.returnedHosts)
+        return (
+            "Holdfast is running on \(hosts), which a recovery declared lost. If it also ran during "
+                + "the recovery, jobs ran twice and this cluster lacks its writes",
+            "check 'holdfast events' on \(hosts) for work after the recovery, then run "
+                + "'holdfast leave' there. " + Self.rejoin
         )
     }
 
@@ -163,6 +187,12 @@ package struct HostDiagnosis {
         guard let configuration = self.status.configuration, !self.status.quorum.isThere,
             !self.isRemoved, !self.status.isDiskStalled
         else { return nil }
+        if configuration.origin != nil, configuration.before.isEmpty, self.voters == [self.host] {
+            return (
+                "no quorum yet: the recovery waits until the old leases have expired",
+                "wait \(DurationText.format(configuration.longest)). Jobs then start automatically."
+            )
+        }
         let rolledBack = self.voters.filter(self.isRolledBack)
         let unavailable = self.unavailableVoters
         let recover = RecoveryAdvice.command(without: unavailable, self.status)
@@ -179,7 +209,11 @@ package struct HostDiagnosis {
                 } ?? "start every voter whose data is intact, then run 'holdfast status' again."
             )
         }
-        let unreachableVoters = unavailable.filter { !rolledBack.contains($0) }
+        // A voter that is heard but does not answer is not lost, and `recover` would refuse.
+        let unreachableVoters = unavailable.filter { voter in
+            let heard = self.status.peers.first { $0.host == voter }?.heard
+            return !rolledBack.contains(voter) && heard.map { $0 >= self.status.silence } ?? true
+        }
         guard !unreachableVoters.isEmpty else {
             if let hint = RecoveryAdvice.hint(self.status) {
                 return ("no quorum: the new voters cannot copy the data", hint + ".")
@@ -196,9 +230,9 @@ package struct HostDiagnosis {
         let holders = self.status.dataHolders
         // New voters cannot start if the hosts that they copy from were lost during the change.
         let isChangeStuck = !holders.isEmpty && !holders.contains(where: \.isVoter)
-        let canRecover =
-            self.voters.count - unavailable.count < configuration.majority || isChangeStuck
-        let steps = RecoveryAdvice.steps(without: unavailable, self.status)
+        let lost = unreachableVoters + rolledBack
+        let canRecover = self.voters.count - lost.count < configuration.majority || isChangeStuck
+        let steps = RecoveryAdvice.steps(without: lost, self.status)
         return (
             "no quorum: this host cannot reach \(Self.list(unreachable))",
             "start or reconnect \(Self.list(unreachable)). Jobs then resume automatically."
@@ -265,7 +299,18 @@ package struct HostDiagnosis {
         )
     }
 
-    // MARK: Schedules
+    // MARK: Jobs and schedules
+
+    private var repeatedlyLostJob: Description? {
+        let keys = self.repeatedlyLostJobs.sorted()
+        guard let first = keys.first else { return nil }
+        let names = keys.prefix(5).map(\.text) + (keys.count > 5 ? ["\(keys.count - 5) more"] : [])
+        return (
+            "hosts or guards keep failing right after they start \(names.joined(separator: ", "))",
+            "a job may be the cause, for example by exhausting memory. Check its logs, and stop it "
+                + "with 'holdfast stop \(Printable.shellWord(first.text))'."
+        )
+    }
 
     private var blockedSchedule: Description? {
         guard let key = self.blockedSchedules.min() else { return nil }

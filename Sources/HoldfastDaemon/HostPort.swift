@@ -208,6 +208,10 @@ package final class HostPort {
         diagnosis.isRemoved = vitals.isRemoved
         diagnosis.rolledBackHosts = vitals.forgetful
         diagnosis.foreignHosts = vitals.foreignHosts
+        diagnosis.returnedHosts = (self.view.configuration?.origin?.lost ?? []).filter { lost in
+            self.view.members.contains { $0.host == lost.host && $0.acceptor == lost.acceptor }
+                && self.addresses?.isConnected(lost.host) == true
+        }.map(\.host)
         diagnosis.diskSpace = self.diskSpace
         diagnosis.slowCommit = self.slowCommit
         return diagnosis

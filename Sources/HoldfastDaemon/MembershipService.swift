@@ -147,6 +147,7 @@ package final class MembershipService: MembershipBackend {
         document.summary +=
             self.view.configuration?.replacementDelay.map {
                 ". A spare host replaces a voter that is down for \(DurationText.format($0))"
+                    + (document.voters.count < 3 ? ", once there are three voters" : "")
             } ?? ". Voters are not replaced automatically"
         return document
     }
@@ -243,7 +244,9 @@ package final class MembershipService: MembershipBackend {
                 return self.port.giveBack { self.forget(cluster, answer) }
             }
             guard !self.view.vitals.isRemoved, !self.isToldRemoved else {
-                return self.port.giveBack { self.finish(configuration.name, answer) }
+                return self.port.giveBack {
+                    self.finish(configuration.name, isCurrent: false, answer)
+                }
             }
             if let refusal = self.objection(toLeaving: configuration) {
                 return answer(.failure(self.failure(refusal, "cannot leave")))
@@ -306,7 +309,7 @@ package final class MembershipService: MembershipBackend {
                 self.port.giveBack {
                     self.ask(.remove(host), what) { result in
                         if case .failure(let failure) = result { return undo(failure) }
-                        self.finish(cluster, answer)
+                        self.finish(cluster, isCurrent: true, answer)
                     }
                 }
             }
@@ -314,11 +317,13 @@ package final class MembershipService: MembershipBackend {
     }
 
     /// Forgets everything once nobody needs what this host holds.
-    private func finish(_ cluster: String, _ answer: @escaping Answer<MembershipDocument>) {
+    ///
+    /// `isCurrent` is false for a host that was removed earlier, whose view of the cluster is stale.
+    private func finish(
+        _ cluster: String, isCurrent: Bool, _ answer: @escaping Answer<MembershipDocument>
+    ) {
         self.settle({ self.isDispensable }) {
             guard self.isDispensable else { return answer(.failure(self.isStillNeeded)) }
-            // A host that missed its own removal knows only an old configuration.
-            let isCurrent = self.view.configuration?.voter(self.facts.host) == nil
             let warning = isCurrent ? self.port.faultToleranceWarning(isLeaving: true) : nil
             self.forget(cluster, warning: warning, answer)
         }

@@ -51,7 +51,9 @@ package enum StatusText {
         case .serving(_, let left): if left != nil { return nil }
         case .noGuard, .ending: return nil
         }
-        return status.peers.lazy.compactMap(\.objection).first
+        // Only the voters can keep this host from working.
+        return status.peers.lazy.filter { status.configuration?.voter($0.host) != nil }
+            .compactMap(\.objection).first
     }
 
     /// What happens to the jobs of this host without a quorum, or without a disk.

@@ -65,7 +65,7 @@ struct DoctorTests {
         #expect(Self.states(probe)["process trees"] == .good)
         #expect(probe.promise.hasSuffix("at the same moment here."))
         probe.containment = "group"
-        #expect(probe.promise.contains("but for processes that hide"))
+        #expect(probe.promise.contains("except for processes that hide"))
         (probe.isVirtual, probe.hasMachineClock) = (true, false)
         #expect(probe.promise.contains(", and after a pause of this machine"))
     }

@@ -129,7 +129,7 @@ struct RecoveryCommandTests {
                     == "holdfast: cannot recover; h2 answers at 10.0.0.2:7411: it isn't lost; leave "
                     + "it out of --lost; nothing was changed\n")
             let unnamed = try Command.holdfast(["recover", "--lost", "h3"], socket: server.socket)
-            #expect(unnamed.status == 64 && unnamed.output.contains("What only it knew is gone"))
+            #expect(unnamed.status == 64 && unnamed.output.contains("only the lost host stored"))
             #expect(try server.with { $0.backend.membershipOrders }.isEmpty)
 
             let done = try Command.holdfast(
@@ -142,7 +142,7 @@ struct RecoveryCommandTests {
             #expect(lines.first?.contains(/^h3 last answered \d\d:\d\d/) == true)
             #expect(lines.first?.contains("h9 never answered since this agent began") == true)
             #expect(lines.first?.contains("Never connect their disks again") == true)
-            #expect(lines.dropFirst().first?.contains("Jobs start anew in 7s") == true)
+            #expect(lines.dropFirst().first?.contains("Jobs restart in 7s") == true)
             #expect(lines.last == #"recover dev without ["h3", "h4", "h9"]"#)
 
             let json = try Command.holdfast(

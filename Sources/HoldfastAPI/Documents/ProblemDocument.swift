@@ -4,6 +4,7 @@ package struct ProblemDocument: Codable, Hashable, Sendable {
     package enum Kind: String, Codable, Hashable, Sendable, CaseIterable {
         case splitBrain = "split-brain"
         case removed
+        case lostHostRunning = "lost-host-running"
         case noGuard = "no-guard"
         case diskFull = "disk-full"
         case diskStalled = "disk-stalled"
@@ -11,6 +12,7 @@ package struct ProblemDocument: Codable, Hashable, Sendable {
         case noQuorum = "no-quorum"
         case voterRolledBack = "voter-rolled-back"
         case agentCrashing = "agent-crashing"
+        case jobKeepsLosingHost = "job-keeps-losing-host"
         case scheduleBlocked = "schedule-blocked"
     }
 

@@ -10,7 +10,7 @@ struct RecoverCommand: ParsableCommand {
         discussion: """
             It says first what is lost, then asks for the name of the cluster. Run it on a voter if \
             one is left, and otherwise on any host that has data, such as the replica. It uses \
-            the newest data of all surviving hosts. Once the longest lease is over, jobs start anew, with tokens above all old ones.
+            the newest data of all surviving hosts. Once the longest lease is over, jobs restart with tokens above all old ones.
 
             Every other member must answer or be named in --lost, even one without a vote. A named \
             host is removed, and can join again with an empty data directory.
@@ -65,7 +65,8 @@ struct RecoverCommand: ParsableCommand {
     private func askForName() throws(CommandFailure) -> String {
         guard Output.canAsk else {
             throw CommandFailure(
-                what: "nothing was changed", why: "there is nobody to ask for the cluster's name",
+                what: "nothing was changed",
+                why: "there is no terminal on which to confirm the cluster's name",
                 next: "add it with --name", exitStatus: .usage)
         }
         return Output.askForWord("Name of the cluster, to go on") ?? ""
@@ -104,8 +105,8 @@ struct RecoverCommand: ParsableCommand {
                 + "there would run second copies")
         let wait = DurationText.format(.seconds(Int(loss.wait.rounded(.up))))
         let rest = [
-            "What only \(isOne ? "it" : "they") knew is gone",
-            "Every run and lock ends", "Jobs start anew in \(wait)",
+            "Changes that only the lost \(isOne ? "host" : "hosts") stored are gone",
+            "Every run and lock ends", "Jobs restart in \(wait)",
             "New fencing tokens are derived from this host's clock, which shows \(loss.clock)",
         ]
         var source = loss.source.map { [[Self.text($0)]] } ?? []

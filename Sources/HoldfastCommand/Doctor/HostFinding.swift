@@ -57,7 +57,7 @@ extension HostProbe {
             + (self.machineClock?.state == .weaker
                 ? ["after a pause of this machine that outlasts the lease"] : [])
         return "Two runs of one key never execute at the same moment here"
-            + (exceptions.isEmpty ? "." : ", but \(exceptions.joined(separator: ", and ")).")
+            + (exceptions.isEmpty ? "." : ", except \(exceptions.joined(separator: ", and ")).")
     }
 
     private var processTrees: HostFinding {

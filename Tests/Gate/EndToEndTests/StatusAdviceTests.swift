@@ -30,6 +30,7 @@ extension EndToEndTests {
                 for host in rest {
                     try host.startAgent()
                     try cluster.wait(for: .removed, at: host, naming: "holdfast leave")
+                    try cluster.wait(for: .lostHostRunning, at: first, naming: "holdfast leave")
                     try cluster.type("holdfast leave", at: host)
                     try cluster.rejoin(host, through: first)
                 }
@@ -187,6 +188,23 @@ extension EndToEndTests {
                 try cluster.wait(for: .diskFull)
                 try cluster.type("holdfast status", status: 1, says: disk.path)
                 try cluster.type("rm \(filler)")
+                try cluster.requireHealth(voters: 1)
+            }
+        }
+
+        @Test("A job that keeps killing its guard is a problem until it is stopped")
+        func jobKillsGuard() throws {
+            try Cluster.runFormed(.init(size: 1)) { cluster in
+                let host = cluster.hosts[0]
+                try cluster.apply("  web: {command: [sleep, '1000']}")
+                var token: UInt64 = 0
+                for _ in 0..<3 {
+                    token = try #require(try cluster.waitUntilRunning("web", above: token).token)
+                    host.killGuard()
+                    try host.startGuard()
+                }
+                try cluster.wait(for: .jobKeepsLosingHost, naming: "holdfast stop web")
+                try cluster.until("holdfast stop web")
                 try cluster.requireHealth(voters: 1)
             }
         }

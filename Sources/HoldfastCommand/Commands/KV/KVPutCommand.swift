@@ -211,7 +211,8 @@ enum EntryRefusal {
                 Output.errorIsTerminal ? "it has this value already; --replace overwrites it" : nil
             case .absent, nil: "there is no value"
             case .otherToken: "its token is \(outcome.entry?.token ?? 0)"
-            case .staleFence: "a higher fencing token was seen: whoever has this one is too late"
+            case .staleFence:
+                "its fence is above this token, because a newer holder wrote it or the cluster was recovered"
             }
         if !quiet, let why {
             Output.error("holdfast: '\(Printable.text("\(entry)"))' was not changed: \(why)")
