@@ -169,6 +169,10 @@ extension Checker {
         }
         guard record.token != before?.token else { return }
         self.recovery.levels[register] = max(self.recovery.levels[register] ?? 0, level)
+        // The operator chooses where a sequence resumes, and may have done so before this recovery.
+        if entry.bucket == .sequences, before?.fence ?? 0 > 0, record.fence == 0 {
+            self.recovery.inherited.remove(register)
+        }
         guard self.recovery.inherited.contains(register),
             let old = self.recovery.oldLevels[register],
             // Many writes may show the same fencing token.

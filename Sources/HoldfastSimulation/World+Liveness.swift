@@ -118,7 +118,9 @@ extension World {
         guard let newest = self.checker.registers[.key(key)]?.newest,
             let record = try? KeyRecord(bytes: newest.value), !record.isEmpty
         else { return true }
-        return self.hosts[host].node?.knowledge.keys[key]?.ballot == newest.ballot
+        let known = self.hosts[host].node?.knowledge.keys[key]
+        // A schedule never comes to rest, so its newest record may still be on its way.
+        return record.isScheduled ? known?.record.job == record.job : known?.ballot == newest.ballot
     }
 }
 
