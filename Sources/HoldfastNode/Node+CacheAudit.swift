@@ -23,12 +23,7 @@ extension Node {
         // X4 °: a record that was learned since then may be newer than the result.
         // mutant x4CachedBeforeRead: true
         guard known == cached else { return }
-        guard let accepted else { return self.learnDeletion(of: register) }
-        // The cached record was lost in a recovery. A higher ballot replaces it on every host.
-        guard accepted.ballot < known, !self.proposals.isQueued(.learn, at: register) else {
-            return
-        }
-        self.submit(.rewrite, to: register, for: .learn, within: .seconds(2))
+        if accepted == nil { self.learnDeletion(of: register) }
     }
 
     /// Reports the deletion of a record that no longer exists, and removes it from the cache.

@@ -25,7 +25,10 @@ struct RecoveredRows {
                 hosts.insert(host)
             }
             switch holds.apply(to: row.register, value: row.accepted.value) {
-            case .keep: break
+            case .keep:
+                // A follower may have cached a later record of the lost voters. The new ballot
+                // outranks it.
+                if row.register.concernsFew { self.add(row.register, ballot, row.accepted.value) }
             case .drop: self.dropped.append(row.register)
             case .replace(let value): self.add(row.register, ballot, value)
             }

@@ -73,6 +73,15 @@ import Testing
         #expect(world.violation == nil, "holdfast-simulate --weather members --seed \(seed)")
     }
 
+    // Followers kept a lock record that only the lost voters had stored, and proposed changes to it
+    // without end.
+    @Test("A recovery outranks the records that followers have cached")
+    func cachedRecordAfterRecovery() {
+        var world = World(Weather.recovery.settings(seed: 61_226_038))
+        world.runToEnd()
+        #expect(world.violation == nil, "holdfast-simulate --weather recovery --seed 61226038")
+    }
+
     // While the cluster was being formed a host had told others of eight operations; its directory
     // stepped back to none, and its next life wrote as many before they answered. Nothing is told
     // of before a vote now: `AmnesiaTests` goes straight to it.
