@@ -59,7 +59,10 @@ extension World {
                 continue
             }
             if self.chosenConfiguration?.voters.map(\.host) != voters {
-                if voters.count > 3 { self.request(.seats(voters.count, voters), on: 0) }
+                // A host that joined earlier may have taken the seat of one of the first three.
+                if voters.count > 3 || self.chosenConfiguration?.voters.count == voters.count {
+                    self.request(.seats(voters.count, voters), on: 0)
+                }
             } else if voters.indices.allSatisfy({ self.isServing(self.hosts[$0]) }) {
                 return
             }
