@@ -381,7 +381,7 @@ package enum Mutant: UInt16, Hashable, Sendable, CaseIterable {
     case s10OneSession
     /// A lost connection to the guard counts as its death.
     case s10DeathIsKnown
-    /// The session of a dead guard is given back before its processes have ended.
+    /// The session of a dead guard is released before its processes have ended.
     case s10ProofIsAwaited
     /// Proof about a later guard releases the session of an earlier one.
     case s10ProofIsForOneGuard
@@ -550,7 +550,7 @@ package enum Mutant: UInt16, Hashable, Sendable, CaseIterable {
     case c12LossBacksOff
     /// An orderly shutdown of a host counts as a loss of its tasks.
     case c12ShutdownIsNoLoss
-    /// A service that takes down every host fails over without delay for ever.
+    /// A service that takes down every host fails over without delay indefinitely.
     case c12ServiceBacksOff
     /// Losses of a service add up over long runs, until an ordinary failover is delayed.
     case c12LongRunResets

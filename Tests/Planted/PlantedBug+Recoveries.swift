@@ -5,7 +5,7 @@ import HoldfastPaxos
 import HoldfastRecords
 import HoldfastSimulation
 
-/// Mistakes on the way on after a majority was lost (R1 to R8, C11).
+/// Mutants of recovery after the loss of a majority (R1 to R8, C11).
 extension PlantedBug {
     static var aboutRecoveries: [PlantedBug] {
         Self.inRecovering + Self.aboutReplicas + Self.afterRecovery + Self.inBackups

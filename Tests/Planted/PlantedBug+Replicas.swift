@@ -3,7 +3,7 @@ import HoldfastNode
 import HoldfastPaxos
 import HoldfastSimulation
 
-/// Mistakes in replicas, and in recoveries on hosts without a vote (M14, R10 to R12).
+/// Mutants of replicas, and of recoveries on hosts without a vote (M14, R10 to R12).
 extension PlantedBug {
     static var aboutReplicas: [PlantedBug] {
         [
