@@ -35,7 +35,7 @@ extension RecordSamples {
             },
             self.keyRecord("ended-with-leftovers") {
                 $0.lastOutcome = self.runOutcome()
-                $0.lastOutcome?.orphanCount = 7
+                $0.lastOutcome?.details.orphanCount = 7
             },
         ]
         for (name, how) in self.outcomes {
@@ -179,7 +179,7 @@ extension RecordSamples {
         TickRunResult(
             host: self.host, token: 9, termination: how, cause: .timedOut, attempts: 3,
             startedAt: self.time(10), endedAt: self.time(11), wasReplaced: how == .lost,
-            orphanCount: how == .lost ? 0 : 2)
+            details: .init(orphanCount: how == .lost ? 0 : 2))
     }
 
     private func holder(_ phase: Holder.Phase) -> Holder {

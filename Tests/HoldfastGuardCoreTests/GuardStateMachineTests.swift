@@ -283,7 +283,8 @@ struct GuardStateMachineTests {
                 orphanCount: 3))
         simulated.receive(.emptied(slot: 0))
         let runExit = RunExit(
-            status: .exited(code: 0), cause: .natural, duration: .zero, orphanCount: 3)
+            status: .exited(code: 0), cause: .natural, duration: .zero,
+            details: .init(orphanCount: 3))
         #expect(simulated.popReports() == [.exited(GuardSamples.name, runExit)])
     }
 
@@ -308,7 +309,7 @@ struct GuardStateMachineTests {
         simulated.receive(.emptied(slot: 0))
         let runExit = RunExit(
             status: .exited(code: 0), cause: isStopped ? .stopped : .natural, duration: .zero,
-            orphanCount: isStopped ? 1 : 0)
+            details: .init(orphanCount: isStopped ? 1 : 0))
         #expect(simulated.popReports() == [.exited(GuardSamples.name, runExit)])
     }
 

@@ -330,7 +330,7 @@ struct KeyDocumentBuilder {
         }
         document.failed = last.status == .failed
         if last.status == .interrupted { document.interrupted = true }
-        if last.orphanCount > 0 { document.leftovers = last.orphanCount }
+        if last.details.orphanCount > 0 { document.leftovers = last.details.orphanCount }
         switch last.cause {
         case .spontaneous, .stopped: break
         case .fenced:
@@ -338,6 +338,10 @@ struct KeyDocumentBuilder {
         case .outOfMemory: document.message = "out of memory"
         case .hostShutdown: document.message = "host shut down"
         case .timedOut: document.message = "timed out"
+        case .notReady: document.message = "not ready"
+        case .unhealthy: document.message = "unhealthy"
+        case .preStartFailed: document.message = "pre_start failed"
+        case .daemonExited: document.message = "daemon died"
         case .moved: document.message = "moved to another host"
         }
         return document

@@ -223,7 +223,7 @@ struct ScheduleTickDocumentBuilder {
     }
 
     private func describe(_ run: TickRunResult, of tick: WallTime) -> ScheduleTickDocument {
-        let result = Self.result(run) + OrphanProcessPolicy.text(stopped: run.orphanCount)
+        let result = Self.result(run) + OrphanProcessPolicy.text(stopped: run.details.orphanCount)
         let duration = DurationFormat.format(
             .milliseconds(max(0, run.endedAt.milliseconds - run.startedAt.milliseconds)))
         let ran = "ran on \(run.host) from \(self.text(run.startedAt))"
@@ -282,6 +282,10 @@ struct ScheduleTickDocumentBuilder {
         case .stopped: "\(how), stopped on request"
         case .fenced: run.termination == .lost ? how : "\(how), host lost quorum"
         case .outOfMemory: "\(how), out of memory"
+        case .notReady: "\(how), not ready"
+        case .unhealthy: "\(how), unhealthy"
+        case .preStartFailed: "\(how), pre_start failed"
+        case .daemonExited: "\(how), daemon died"
         case .hostShutdown: "\(how), host shut down"
         case .timedOut: "\(how), timed out"
         case .moved: "\(how), moved to another host"

@@ -62,7 +62,7 @@ extension ByteReader {
         run.mainExit = runExit.map { runExit, ranOutOfMemory in
             GuardRun.MainExit(
                 status: runExit.status, duration: runExit.duration, ranOutOfMemory: ranOutOfMemory,
-                orphanCount: runExit.orphanCount)
+                orphanCount: runExit.details.orphanCount)
         }
         run.cause = try self.value(.cause)
         guard runExit?.0.cause ?? run.cause == run.cause else {

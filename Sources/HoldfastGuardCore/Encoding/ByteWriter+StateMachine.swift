@@ -67,7 +67,7 @@ extension ByteWriter {
             try self.runExit(
                 RunExit(
                     status: mainExit.status, cause: run.cause, duration: mainExit.duration,
-                    orphanCount: mainExit.orphanCount))
+                    details: RunDetails(orphanCount: mainExit.orphanCount)))
             self.write(mainExit.ranOutOfMemory)
         }
         self.write(run.cause.rawValue)

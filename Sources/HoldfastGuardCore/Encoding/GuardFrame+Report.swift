@@ -19,6 +19,8 @@ enum GuardReportOpcode: UInt8 {
     case helloRuns = 12
     case attachment = 13
     case stuck = 20
+    case status = 21
+    case controlled = 22
 }
 
 extension GuardFrame {
@@ -66,6 +68,15 @@ extension GuardFrame {
             writer.write(UInt8(names.count))
             for name in names { try writer.runName(name) }
             return [try writer.finished()]
+        case .status(let name, let status):
+            return [try Self.frame(.status, name) { ByteCodec.runStatus.write(&$0, status) }]
+        case .controlled(let name, let request, let result):
+            return [
+                try Self.frame(.controlled, name) { writer in
+                    writer.write(request)
+                    ByteCodec.controlResult.write(&writer, result)
+                }
+            ]
         }
     }
 
@@ -101,21 +112,22 @@ extension GuardFrame {
         writer.write(UInt32(hello.runs.count))
         var frames: [[UInt8]] = []
         for run in hello.runs {
-            // An encoded run takes at most 4 + 255 + 8 + 4 bytes.
-            if writer.bytes.count + Limits.keyBytes + 16 > Limits.guardFrameBytes {
+            // An encoded run takes at most 4 + 255 + 8 + 4 + 1 bytes.
+            if writer.bytes.count + Limits.keyBytes + 17 > Limits.guardFrameBytes {
                 frames.append(try writer.finished())
                 writer = Self.makeWriter(GuardReportOpcode.helloRuns.rawValue)
             }
             try writer.runName(run.name)
             writer.write(run.processID)
+            writer.write(run.isReady)
         }
         return frames + [try writer.finished()]
     }
 }
 
 extension ByteWriter {
-    mutating func runExit(_ runExit: RunExit) throws(GuardFrameError) {
-        switch runExit.status {
+    mutating func write(_ status: RunExit.Status) {
+        switch status {
         case .exited(let code):
             self.write(UInt8(1))
             self.write(code)
@@ -124,22 +136,30 @@ extension ByteWriter {
             self.write(signal)
             self.write(dumpedCore)
         }
+    }
+
+    mutating func runExit(_ runExit: RunExit) throws(GuardFrameError) {
+        self.write(runExit.status)
         self.write(runExit.cause.rawValue)
         try self.guardDuration(runExit.duration)
-        self.write(runExit.orphanCount)
+        self.write(runExit.details)
     }
 }
 
 extension ByteReader {
-    mutating func runExit() throws -> RunExit {
-        let status: RunExit.Status
+    /// Reads an exit status, and returns `nil` if its kind is unknown.
+    mutating func exitStatus() throws(WireFormatError) -> RunExit.Status? {
         switch try self.byte() {
-        case 1: status = .exited(code: try self.byte())
-        case 2: status = .signaled(try self.byte(), dumpedCore: try self.bool())
-        default: throw GuardFrameError.invalid(.status)
+        case 1: .exited(code: try self.byte())
+        case 2: .signaled(try self.byte(), dumpedCore: try self.bool())
+        default: nil
         }
+    }
+
+    mutating func runExit() throws -> RunExit {
+        guard let status = try self.exitStatus() else { throw GuardFrameError.invalid(.status) }
         return RunExit(
             status: status, cause: try self.value(.cause), duration: try self.guardDuration(),
-            orphanCount: try self.integer())
+            details: try self.runDetails())
     }
 }

@@ -13,6 +13,7 @@ extension GuardFrame {
         case acknowledge = 6
         case retire = 7
         case attachment = 8
+        case control = 9
     }
 
     /// Encodes a request as one frame.
@@ -59,6 +60,13 @@ extension GuardFrame {
             var writer = Self.makeWriter(RequestOpcode.attachment.rawValue)
             try writer.attachment(request)
             return try writer.finished()
+        case .control(let name, let request, let control):
+            var writer = Self.makeWriter(RequestOpcode.control.rawValue)
+            try writer.runName(name)
+            writer.write(request)
+            ByteCodec.control.write(&writer, control)
+            _ = try Self.decodeRequest(writer.bytes)
+            return try writer.finished()
         }
     }
 
@@ -78,6 +86,10 @@ extension GuardFrame {
             case .acknowledge: .acknowledge(try reader.runName())
             case .retire: .retire(epoch: try reader.integer())
             case .attachment: .attachment(try reader.attachmentRequest())
+            case .control:
+                .control(
+                    try reader.runName(), request: try reader.integer(),
+                    try ByteCodec.control.read(&reader))
             }
         }
     }

@@ -56,6 +56,11 @@ package struct GuardReportDecoder: Equatable, Sendable {
             var names: [RunID] = []
             for _ in 0..<count { names.append(try reader.runName()) }
             report = .stuck(names)
+        case .status: report = .status(try reader.runName(), try ByteCodec.runStatus.read(&reader))
+        case .controlled:
+            report = .controlled(
+                try reader.runName(), request: try reader.integer(),
+                try ByteCodec.controlResult.read(&reader))
         }
         return report
     }
@@ -88,7 +93,8 @@ package struct GuardReportDecoder: Equatable, Sendable {
         var partial = initial
         while partial.missingRunCount > 0, reader.remaining > 0 {
             let name = try reader.runName()
-            partial.hello.runs.append(LiveRun(name: name, processID: try reader.integer()))
+            partial.hello.runs.append(
+                LiveRun(name: name, processID: try reader.integer(), isReady: try reader.bool()))
             partial.missingRunCount -= 1
         }
         guard partial.missingRunCount > 0 else {

@@ -16,6 +16,8 @@ extension LaunchSpec {
         .init(3, \.programRules, .programRules, default: ExecRestrictions()),
         .init(4, \.stdinEntryIndex, .integer()),
         .init(5, \.attributes, .attributes, default: [:]),
+        .init(6, \.plan, .list(of: .integer(), limit: Limits.guardFrameBytes), default: []),
+        .init(7, \.allowsRoot, .bool, default: false),
     ]
 
     /// The highest number of an optional field in this release.

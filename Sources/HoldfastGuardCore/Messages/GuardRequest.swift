@@ -33,6 +33,10 @@ package enum GuardRequest: Hashable, Sendable {
     case retire(epoch: Epoch)
     /// A request about a lock-holding process that the guard did not start.
     case attachment(ProcessAttachmentRequest)
+    /// Signals or reloads exactly this run.
+    ///
+    /// The response is `controlled`, with the same request number.
+    case control(RunID, request: UInt64, RunControl)
 }
 
 /// A message from the guard to the agent.
@@ -77,6 +81,11 @@ package enum GuardReport: Hashable, Sendable {
     ///
     /// The list replaces the previous one on this connection, and has at most `stuckLimit` names.
     case stuck([RunID])
+    /// The latest state that the runner of a launch with a plan has reported.
+    ///
+    /// The report follows `launched`, and is repeated on every new connection.
+    case status(RunID, RunStatus)
+    case controlled(RunID, request: UInt64, RunControl.Result)
 
     package static let stuckLimit = 16
 }
@@ -198,8 +207,11 @@ package struct GuardHello: Hashable, Sendable {
 package struct LiveRun: Hashable, Sendable {
     package var name: RunID
     package var processID: Int32
+    /// Whether the run is ready, which a run without a plan always is.
+    package var isReady: Bool
 
-    package init(name: RunID, processID: Int32) {
+    package init(name: RunID, processID: Int32, isReady: Bool = true) {
+        self.isReady = isReady
         self.name = name
         self.processID = processID
     }
@@ -269,6 +281,14 @@ package struct LaunchSpec: Hashable, Sendable {
     ///
     /// If `nil`, the standard input is /dev/null.
     package var stdinEntryIndex: UInt16?
+    /// The instructions for the runner, which the guard does not interpret.
+    ///
+    /// If they are not empty, the guard starts `holdfast-run` in place of `executable`.
+    package var plan: [UInt8] = []
+    /// Whether this host would let the job run as root, so that the plan may use root's rights.
+    ///
+    /// A guard that does not trust its agent replaces the value (G16).
+    package var allowsRoot = false
 
     package init(
         name: RunID, epoch: Epoch, executable: String, arguments: [String],
@@ -341,19 +361,29 @@ package struct RunExit: Hashable, Sendable {
         case outOfMemory = 4
         /// The guard was shutting down.
         case guardShutdown = 5
+        /// The runner could not prepare the job's process, so the job's command was not executed.
+        ///
+        /// The runner reports this cause and the following ones.
+        case setupFailed = 6
+        case preStartFailed = 7
+        case notReady = 8
+        case unhealthy = 9
+        /// The job's command left a daemon behind, which could not be supervised or has died.
+        case daemonExited = 10
     }
 
     package var status: Status
     package var cause: Cause
     /// The time from the exec until the main process exited.
     package var duration: Duration
-    /// The number of processes that the guard stopped after the main process had exited on its own.
-    package var orphanCount: UInt32
+    package var details: RunDetails
 
-    package init(status: Status, cause: Cause, duration: Duration, orphanCount: UInt32 = 0) {
+    package init(
+        status: Status, cause: Cause, duration: Duration, details: RunDetails = RunDetails()
+    ) {
         self.status = status
         self.cause = cause
         self.duration = duration
-        self.orphanCount = orphanCount
+        self.details = details
     }
 }

@@ -129,6 +129,6 @@ struct GuardRun: Hashable, Sendable {
         let orphanCount = self.stopState == .notRequested ? 0 : mainExit.orphanCount
         return RunExit(
             status: mainExit.status, cause: cause, duration: mainExit.duration,
-            orphanCount: orphanCount)
+            details: RunDetails(orphanCount: orphanCount))
     }
 }

@@ -230,7 +230,9 @@ extension GuardRun {
     /// The reason to report when the attachment's processes have exited.
     var detachReason: ProcessDetachReason {
         switch self.cause {
-        case .natural, .outOfMemory: .exited
+        case .natural, .outOfMemory, .setupFailed, .preStartFailed, .notReady, .unhealthy,
+            .daemonExited:
+            .exited
         case .stopped: .requested
         case .fenced: .fenced
         case .guardShutdown: .guardShutdown

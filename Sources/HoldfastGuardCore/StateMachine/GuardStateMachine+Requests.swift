@@ -13,6 +13,8 @@ extension GuardStateMachine {
         case .acknowledge(let name): self.acknowledge(name, at: now)
         case .retire(let epoch): self.retire(through: epoch, at: now)
         case .attachment(let request): self.receive(request, at: now)
+        case .control(let name, let request, _):
+            [.report(.controlled(name, request: request, .refused(.unsupervised)))]
         }
     }
 

@@ -35,6 +35,7 @@ extension Node {
         case .attachment(let report): self.receive(report)
         // Only `status` uses this report.
         case .stuck: break
+        case .status, .controlled: break
         }
     }
 
@@ -103,15 +104,24 @@ extension Node {
             }
         let cause: RunOutcome.Cause =
             switch end.cause {
-            case .natural: .spontaneous
+            case .natural, .setupFailed: .spontaneous
+            case .preStartFailed: .preStartFailed
+            case .notReady: .notReady
+            case .unhealthy: .unhealthy
+            case .daemonExited: .daemonExited
             case .stopped: .stopped
             case .fenced: .fenced
             case .outOfMemory: .outOfMemory
             case .guardShutdown: .hostShutdown
             }
+        if end.cause == .setupFailed {
+            return KeyRecordChange.ExitReport(
+                termination: .refused(end.details.message ?? "cannot prepare its process"),
+                cause: cause, endedAt: now, duration: .zero)
+        }
         return KeyRecordChange.ExitReport(
             termination: how, cause: cause, endedAt: now, duration: end.duration,
-            orphanCount: end.orphanCount)
+            details: end.details)
     }
 
     private static func runExit(

@@ -95,13 +95,17 @@ extension Node {
             case .outOfMemory: ", out of memory"
             case .hostShutdown: ", host shutting down"
             case .timedOut: ", timed out"
+            case .notReady: ", not ready"
+            case .unhealthy: ", unhealthy"
+            case .preStartFailed: ", pre_start failed"
+            case .daemonExited: ", daemon died"
             case .moved: ", moving to another host"
             }
         let restart =
             record.holder == nil && record.shouldRun && record.delay > .zero
                 && record.canStart(at: last.endedAt)
             ? "; restarting in \(Self.seconds(record.delay))" : ""
-        return how + cause + OrphanProcessPolicy.text(stopped: last.orphanCount) + restart
+        return how + cause + OrphanProcessPolicy.text(stopped: last.details.orphanCount) + restart
     }
 
     private static func seconds(_ duration: Duration) -> String {

@@ -217,6 +217,10 @@ extension RunOutcome.Termination {
         switch cause {
         case .timedOut: "timed out"
         case .outOfMemory: "ran out of memory"
+        case .notReady: "did not become ready"
+        case .unhealthy: "was unhealthy"
+        case .preStartFailed: "failed in pre_start"
+        case .daemonExited: "lost its daemon"
         case .hostShutdown: "stopped by a host shutdown"
         case .fenced where self != .lost: "terminated because the host lost quorum"
         case .spontaneous, .stopped, .moved, .fenced: self.text
@@ -235,12 +239,15 @@ extension RunOutcome.Termination {
 }
 
 extension JobSpec {
-    /// Returns whether two specifications differ at most in their alert hooks.
-    ///
-    /// Changing the hooks does not restart a job.
+    /// Returns whether two specifications differ only in fields that need no restart.
     package func isRunEquivalent(to other: JobSpec) -> Bool {
         var other = other
         other.alertHooks = self.alertHooks
+        other.summary = self.summary
+        other.successCodes = self.successCodes
+        other.dependencies = self.dependencies
+        other.reload = self.reload
+        other.restart.moveAfter = self.restart.moveAfter
         return self == other
     }
 }

@@ -6,6 +6,8 @@ extension Limits {
     /// The rest of `recordBytes` is reserved for the holder, the last outcome and the tick history.
     /// An accepted job can therefore always be started, stopped and deleted.
     package static let jobBytes = 192 * 1024
+    /// The maximum number of jobs in `depends_on`.
+    package static let dependencyCount = 64
 }
 
 extension JobSpec {
@@ -49,6 +51,12 @@ extension JobSpec {
         .init(26, \.port, .port),
         .init(27, \.queue, .fields(QueuePolicy.fields, of: QueuePolicy())),
         .init(28, \.task, .task),
+        .init(29, \.restart.moveAfter, .moveAfter, default: 3),
+        .init(30, \.summary, .text()),
+        .init(31, \.successCodes, .list(of: .integer(), limit: 256), default: [0]),
+        .init(32, \.dependencies, .list(of: .key, limit: Limits.dependencyCount), default: []),
+        .init(33, \.reload, .control),
+        .init(34, \.plan, .plan, default: RunPlan()),
     ]
 }
 
@@ -61,16 +69,24 @@ extension ByteWriter {
 
 extension ByteReader {
     mutating func jobSpec() throws(WireFormatError) -> JobSpec {
-        let command = try ByteCodec.command.read(&self)
-        guard !command.isEmpty else { throw .unknown }
+        let command = try ByteCodec.nonEmptyCommand.read(&self)
         return try self.read(JobSpec.fields, into: JobSpec(command: command))
     }
 }
 
-extension ByteCodec<[String]> {
-    /// Encodes a program and its arguments.
-    static let command = Self.list(
-        of: .text(limit: Limits.commandBytes), limit: Limits.argumentCount)
+extension ByteCodec<Key> {
+    fileprivate static let key = Self(
+        write: { $0.write($1.text) }, read: { (r) throws(WireFormatError) in try r.key() })
+}
+
+extension ByteCodec<UInt32?> {
+    /// Encodes `restart.move_after`, with 0 for "never".
+    fileprivate static let moveAfter = Self {
+        $0.write($1 ?? 0)
+    } read: { (r) throws(WireFormatError) in
+        let count: UInt32 = try r.integer(in: 0...100)
+        return count == 0 ? nil : count
+    }
 }
 
 extension ByteCodec<[EnvironmentVariable]> {

@@ -43,6 +43,35 @@ package struct JobSpec: Hashable, Sendable {
     @Indirect package var queue: QueuePolicy?
     /// The task attempt, if this specification runs in a queue's slot.
     @Indirect package var task: TaskAttempt?
+    /// A one-line summary of the job for operators.
+    @ByteEqual package var summary: String?
+    /// The exit codes that count as success, sorted and without duplicates.
+    package var successCodes: [UInt8] = [0]
+    /// The jobs that must be ready or have succeeded before this job starts, in sorted order.
+    package var dependencies: [Key] = []
+    /// The action of `holdfast reload`, or `nil` if the job cannot be reloaded.
+    @Indirect package var reload: RunControl?
+    /// The value of `plan`, or `nil` if that is empty.
+    @Indirect private(set) var storedPlan: RunPlan?
+
+    /// The fields that `holdfast-run` implements.
+    package var plan: RunPlan {
+        get { self.storedPlan ?? RunPlan() }
+        set { self.storedPlan = newValue == RunPlan() ? nil : newValue }
+    }
+
+    /// Whether the job is started through `holdfast-run`, which then reports when it is ready.
+    ///
+    /// Any other job is ready as soon as its command has been executed.
+    package var needsRunner: Bool {
+        if case .command = self.reload { return true }
+        return self.storedPlan != nil || self.port != nil || self.isDaemon
+    }
+
+    /// Whether the job is a service whose command may exit and leave a daemon running.
+    package var isDaemon: Bool {
+        self.orphanPolicy == .wait && self.schedule == nil && self.task == nil
+    }
 
     package init(
         command: [String], environment: [EnvironmentVariable] = [], directory: String? = nil,
@@ -145,6 +174,10 @@ package struct RestartPolicy: Hashable, Sendable {
     package var maximumDelay: Duration
     /// The limit on exits after which the job is no longer restarted, or `nil` for no limit.
     package var limit: Limit?
+    /// The number of consecutive failures on one host after which the job moves to another.
+    ///
+    /// The range is 1 to 100. If `nil`, a failure never moves the job.
+    package var moveAfter: UInt32? = 3
 
     /// A restart limit: the job is not restarted after `count` exits within the given duration.
     package struct Limit: Hashable, Sendable {

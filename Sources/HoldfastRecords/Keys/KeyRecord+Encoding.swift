@@ -4,7 +4,7 @@ package import HoldfastCore
 ///
 /// A host that finds an unknown format does not interpret the record, and applies no change to it.
 extension KeyRecord {
-    private static let format: UInt8 = 6
+    private static let format: UInt8 = 7
 
     package var bytes: [UInt8] {
         var out = ByteWriter(reserving: 256)
@@ -66,6 +66,8 @@ extension ByteWriter {
         }
         self.write(holder.generation)
         self.write(holder.since.milliseconds)
+        self.write(holder.isAwaitingReadiness)
+        self.write(holder.statusText) { $0.write($1) }
     }
 
     mutating func write(_ job: JobDefinition) {
@@ -101,25 +103,14 @@ extension ByteWriter {
         self.write(outcome.token)
         self.write(outcome.session)
         self.write(outcome.termination)
-        self.write(outcome.cause, orphanCount: outcome.orphanCount)
+        self.write(outcome.cause.rawValue)
+        self.write(outcome.details)
         self.write(outcome.endedAt.milliseconds)
         self.write(outcome.duration)
-    }
-
-    /// Writes the cause of an exit, followed by the number of orphaned processes.
-    mutating func write(_ cause: RunOutcome.Cause, orphanCount: UInt32) {
-        self.write(cause.rawValue)
-        self.writeVarint(UInt64(orphanCount))
     }
 }
 
 extension ByteReader {
-    mutating func cause() throws(WireFormatError) -> (RunOutcome.Cause, orphanCount: UInt32) {
-        let cause = try self.tag(RunOutcome.Cause.self)
-        guard let orphanCount = UInt32(exactly: try self.varint()) else { throw .tooLarge }
-        return (cause, orphanCount)
-    }
-
     mutating func holder() throws(WireFormatError) -> Holder {
         let session = try self.session()
         let nonce = try self.identifier()
@@ -129,9 +120,12 @@ extension ByteReader {
         case 2: phase = .running(processID: try self.integer())
         default: throw .unknown
         }
-        return Holder(
+        var holder = Holder(
             session: session, nonce: nonce, phase: phase, generation: try self.counter(),
             since: try self.wallTime())
+        holder.isAwaitingReadiness = try self.bool()
+        holder.statusText = try self.runMessage()
+        return holder
     }
 
     mutating func jobDefinition() throws(WireFormatError) -> JobDefinition {
@@ -156,10 +150,10 @@ extension ByteReader {
         let (token, session, termination) = (
             try self.counter(), try self.session(), try self.termination()
         )
-        let (cause, orphanCount) = try self.cause()
+        let (cause, details) = (try self.tag(RunOutcome.Cause.self), try self.runDetails())
         return RunOutcome(
             token: token, session: session, termination: termination, cause: cause,
             endedAt: try self.wallTime(),
-            duration: try self.elapsedDuration(), orphanCount: orphanCount)
+            duration: try self.elapsedDuration(), details: details)
     }
 }

@@ -22,19 +22,20 @@ extension KeyRecord {
         self.lastOutcome = RunOutcome(
             token: self.token, session: holder.session, termination: report.termination,
             cause: report.cause,
-            endedAt: report.endedAt, duration: report.duration, orphanCount: report.orphanCount)
+            endedAt: report.endedAt, duration: report.duration, details: report.details)
         let attempt = AttemptResult(
             host: holder.session.host, generation: holder.generation,
             termination: report.termination,
             cause: report.cause, endedAt: report.endedAt, duration: report.duration,
-            orphanCount: report.orphanCount)
+            details: report.details)
         if self.endTick(attempt) { return }
         guard let job = self.job else { return }
         if job.spec.schedule != nil { return self.resumeAfterUnscheduledRun(at: report.endedAt) }
         switch report.cause {
         case .spontaneous where report.termination == .neverStarted:
             self.delay = max(Self.refusalDelay, job.spec.restart.delay)
-        case .spontaneous, .outOfMemory, .timedOut:
+        case .spontaneous, .outOfMemory, .timedOut, .notReady, .unhealthy, .preStartFailed,
+            .daemonExited:
             self.decideRestart(job, report)
         case .stopped, .moved:
             self.delay = .zero

@@ -94,6 +94,13 @@ package struct Holder: Hashable, Sendable {
     package var generation: UInt64
     /// The time at which the current phase started, by the holder's wall clock.
     package var since: WallTime
+    /// Whether the run has been launched and has yet to become ready.
+    package var isAwaitingReadiness = false
+    /// The latest `RunStatus.text`.
+    package var statusText: String?
+
+    /// Whether the run has been launched and has become ready.
+    package var isReady: Bool { self.phase != .starting && !self.isAwaitingReadiness }
 
     package init(
         session: SessionID, nonce: Nonce, phase: Phase, generation: UInt64, since: WallTime
@@ -183,6 +190,13 @@ package struct RunOutcome: Hashable, Sendable {
         case timedOut = 6
         /// The run's host handed the key over to another host (C9).
         case moved = 7
+        /// The run did not become ready within its timeout.
+        case notReady = 8
+        /// The run failed its health check.
+        case unhealthy = 9
+        case preStartFailed = 10
+        /// The job's command left a daemon behind, which could not be supervised or has died.
+        case daemonExited = 11
     }
 
     /// The classification of a finished run as successful, failed or interrupted.
@@ -203,15 +217,14 @@ package struct RunOutcome: Hashable, Sendable {
     /// The time at which the run ended, by the wall clock of the reporting host.
     package var endedAt: WallTime
     package var duration: Duration
-    /// The number of orphaned processes that were stopped after the main process exited by itself.
-    package var orphanCount: UInt32
+    package var details: RunDetails
 
     package init(
         token: Token, session: SessionID, termination: Termination, cause: Cause, endedAt: WallTime,
         duration: Duration,
-        orphanCount: UInt32 = 0
+        details: RunDetails = RunDetails()
     ) {
-        self.orphanCount = orphanCount
+        self.details = details
         self.token = token
         self.session = session
         self.termination = termination
@@ -234,7 +247,7 @@ extension RunOutcome.Termination {
         return switch cause {
         case .fenced, .hostShutdown: .interrupted
         case .stopped, .moved: .none
-        case .timedOut, .outOfMemory: .failed
+        case .timedOut, .outOfMemory, .notReady, .unhealthy, .preStartFailed, .daemonExited: .failed
         case .spontaneous: self == .exited(code: 0) ? .succeeded : .failed
         }
     }

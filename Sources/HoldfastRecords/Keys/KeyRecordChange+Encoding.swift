@@ -24,7 +24,8 @@ extension ByteWriter {
         case .free(let nonce, let report):
             self.writeHeader(9, nonce)
             self.write(report.termination)
-            self.write(report.cause, orphanCount: report.orphanCount)
+            self.write(report.cause.rawValue)
+            self.write(report.details)
             self.write(report.endedAt.milliseconds)
             self.write(report.duration)
         case .reap(let now):
@@ -77,13 +78,13 @@ extension ByteReader {
                 nonce: nonce, processID: try self.integer(), at: try self.wallTime())
         case 9:
             let termination = try self.termination()
-            let (cause, orphanCount) = try self.cause()
+            let (cause, details) = (try self.tag(RunOutcome.Cause.self), try self.runDetails())
             return .free(
                 nonce: nonce,
                 KeyRecordChange.ExitReport(
                     termination: termination, cause: cause, endedAt: try self.wallTime(),
                     duration: try self.elapsedDuration(),
-                    orphanCount: orphanCount))
+                    details: details))
         default: throw .unknown
         }
     }

@@ -44,15 +44,14 @@ package enum KeyRecordChange: Hashable, Sendable {
         package var cause: RunOutcome.Cause
         package var endedAt: WallTime
         package var duration: Duration
-        /// The number of orphaned processes that were stopped after the main process exited.
-        package var orphanCount: UInt32
+        package var details: RunDetails
 
         package init(
             termination: RunOutcome.Termination, cause: RunOutcome.Cause, endedAt: WallTime,
             duration: Duration,
-            orphanCount: UInt32 = 0
+            details: RunDetails = RunDetails()
         ) {
-            self.orphanCount = orphanCount
+            self.details = details
             self.termination = termination
             self.cause = cause
             self.endedAt = endedAt

@@ -10,7 +10,7 @@ package struct RunHistoryRecord: Hashable, Sendable {
     ///
     /// This covers two days of a job that runs every ten minutes, in 15 KB.
     private static let maximumRunCount = 300
-    private static let version: UInt8 = 1
+    private static let version: UInt8 = 2
 
     /// The outcomes of the runs, sorted by fencing token.
     package private(set) var runs: [RunOutcome] = []

@@ -20,7 +20,7 @@ extension KeyRecord {
         var cause: RunOutcome.Cause
         var endedAt: WallTime
         var duration: Duration
-        var orphanCount: UInt32 = 0
+        var details = RunDetails()
     }
 
     /// Records the outcome of the tick that the current holding ran, or schedules another attempt.
@@ -40,7 +40,7 @@ extension KeyRecord {
             host: attempt.host, token: self.token, termination: attempt.termination.truncated,
             cause: attempt.cause,
             attempts: run.attempt, startedAt: started, endedAt: attempt.endedAt,
-            wasReplaced: run.isReplaced, orphanCount: attempt.orphanCount)
+            wasReplaced: run.isReplaced, details: attempt.details)
         run.token = nil
         self.delay = .zero
         self.restarts = 0
@@ -135,7 +135,8 @@ extension KeyRecord {
         switch attempt.cause {
         case .stopped: return isRestarted ? .retry(after: .zero) : .finish
         case .moved: return .retry(after: .zero)
-        case .spontaneous, .outOfMemory, .timedOut, .fenced, .hostShutdown:
+        case .spontaneous, .outOfMemory, .timedOut, .fenced, .hostShutdown, .notReady, .unhealthy,
+            .preStartFailed, .daemonExited:
             guard attempt.termination != .exited(code: 0) || attempt.cause == .timedOut,
                 run.attempt - run.losses <= policy.retries.count
             else { return .finish }

@@ -38,7 +38,8 @@ extension ByteWriter {
         self.write(result.host.text)
         self.write(result.token)
         self.write(result.termination)
-        self.write(result.cause, orphanCount: result.orphanCount)
+        self.write(result.cause.rawValue)
+        self.write(result.details)
         self.write(result.attempts)
         self.write(result.startedAt)
         self.write(result.endedAt)
@@ -128,12 +129,12 @@ extension ByteReader {
         let (host, token, termination) = (
             try self.hostName(), try self.counter(), try self.termination()
         )
-        let (cause, orphanCount) = try self.cause()
+        let (cause, details) = (try self.tag(RunOutcome.Cause.self), try self.runDetails())
         return TickRunResult(
             host: host, token: token, termination: termination, cause: cause,
             attempts: try self.integer(),
             startedAt: try self.wallTime(), endedAt: try self.wallTime(),
-            wasReplaced: try self.bool(), orphanCount: orphanCount)
+            wasReplaced: try self.bool(), details: details)
     }
 
     mutating func scheduleChange() throws(WireFormatError) -> ScheduleChange {

@@ -173,15 +173,15 @@ package struct TickRunResult: Hashable, Sendable {
     package var endedAt: WallTime
     /// Whether the run was stopped so that a newer tick could start.
     package var wasReplaced: Bool
-    /// The number of orphaned processes that were stopped after the main process exited.
-    package var orphanCount: UInt32
+    package var details: RunDetails
 
     package init(
         host: HostName, token: Token, termination: RunOutcome.Termination, cause: RunOutcome.Cause,
         attempts: UInt32,
-        startedAt: WallTime, endedAt: WallTime, wasReplaced: Bool, orphanCount: UInt32 = 0
+        startedAt: WallTime, endedAt: WallTime, wasReplaced: Bool,
+        details: RunDetails = RunDetails()
     ) {
-        self.orphanCount = orphanCount
+        self.details = details
         self.host = host
         self.token = token
         self.termination = termination

@@ -38,7 +38,7 @@ private struct TickOutcomeDeltaState {
 
 extension TickRunResult {
     fileprivate var isCleanExit: Bool {
-        self.termination == .exited(code: 0) && self.cause == .spontaneous && self.orphanCount == 0
+        self.termination == .exited(code: 0) && self.cause == .spontaneous
     }
 }
 
@@ -102,8 +102,9 @@ extension ByteWriter {
         if result.attempts != 1 { self.writeVarint(UInt64(result.attempts)) }
         if !result.isCleanExit {
             self.write(result.termination)
-            self.write(result.cause, orphanCount: result.orphanCount)
+            self.write(result.cause.rawValue)
         }
+        self.write(result.details)
     }
 
     /// Writes a signed varint with zigzag encoding, so that small values of either sign are short.
@@ -168,9 +169,10 @@ extension ByteReader {
         }
         if flags & TickOutcomeFlags.isCleanExit == 0 {
             result.termination = try self.termination()
-            (result.cause, result.orphanCount) = try self.cause()
+            result.cause = try self.tag()
             guard !result.isCleanExit else { throw .unknown }
         }
+        result.details = try self.runDetails()
         return result
     }
 

@@ -190,7 +190,7 @@ struct JobLimitTests {
                 host: try HostName(Self.text(Limits.hostNameBytes - 4) + "\(1000 + number)"),
                 token: Limits.counter >> (number % 2), termination: .refused(Self.text(80)),
                 cause: .spontaneous, attempts: .max, startedAt: WallTime(milliseconds: 1 << 48),
-                endedAt: time, wasReplaced: false, orphanCount: .max)
+                endedAt: time, wasReplaced: false, details: .init(orphanCount: .max))
             return TickOutcome(time, .ended(result))
         }
         record.schedule = state

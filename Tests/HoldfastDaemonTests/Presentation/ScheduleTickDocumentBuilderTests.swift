@@ -88,7 +88,7 @@ struct ScheduleTickDocumentBuilderTests {
     @Test("The description mentions processes that a run left behind")
     func orphans() throws {
         var result = try Self.runResult(.exited(code: 0))
-        result.orphanCount = 1
+        result.details.orphanCount = 1
         let tick = try Self.makeBuilder().describe(TickOutcome(Self.time(90), .ended(result)))
         #expect(tick.result == "exited 0; 1 leftover process was stopped")
         #expect(tick.text.hasSuffix("exited 0; 1 leftover process was stopped"))

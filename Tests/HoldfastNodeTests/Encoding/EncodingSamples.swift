@@ -79,7 +79,7 @@ enum EncodingSamples {
                 record.lastOutcome = RunOutcome(
                     token: 5, session: Self.session, termination: how, cause: .outOfMemory,
                     endedAt: Self.time,
-                    duration: .milliseconds(1), orphanCount: how == .lost ? 0 : 7)
+                    duration: .milliseconds(1), details: .init(orphanCount: how == .lost ? 0 : 7))
                 return record
             }
     }
@@ -161,7 +161,7 @@ enum EncodingSamples {
                 KeyRecordChange.ExitReport(
                     termination: .exited(code: 0), cause: .spontaneous, endedAt: time,
                     duration: .seconds(3),
-                    orphanCount: .max))
+                    details: .init(orphanCount: .max)))
         ]
 
     static let bindings = EntryLifetimeBindings(

@@ -26,7 +26,7 @@ enum ScheduleSamples {
     static let runResult = TickRunResult(
         host: EncodingSamples.session.host, token: 9, termination: .signalled(9, dumpedCore: false),
         cause: .timedOut, attempts: 3, startedAt: now, endedAt: now, wasReplaced: true,
-        orphanCount: 2)
+        details: .init(orphanCount: 2))
 
     static var state: ScheduleState {
         var state = ScheduleState(since: now)

@@ -213,7 +213,7 @@ struct ClusterLimitTests {
                 termination: .refused(String(repeating: "x", count: 80)), cause: .spontaneous,
                 attempts: .max,
                 startedAt: WallTime(milliseconds: -time.milliseconds), endedAt: time,
-                wasReplaced: true, orphanCount: .max)
+                wasReplaced: true, details: .init(orphanCount: .max))
         }
         var state = ScheduleState(since: time)
         state.outcomes = (0..<Limits.keptTickCount).map {
@@ -238,7 +238,7 @@ struct ClusterLimitTests {
             token: 1, session: session,
             termination: .refused(String(repeating: "x", count: Limits.textBytes)),
             cause: .spontaneous,
-            endedAt: time, duration: .zero, orphanCount: 1)
+            endedAt: time, duration: .zero, details: .init(orphanCount: 1))
         record.recentExitTimes = Array(repeating: time, count: 100)
         (record.lastRequest, record.destination) = (nonce, host(1))
         #expect(try KeyRecord(bytes: record.bytes) == record)

@@ -90,6 +90,8 @@ struct FakeGuard {
             self.unacknowledgedExits[name] = nil
             return []
         case .retire(let epoch): return self.retire(epoch)
+        case .control(let name, let request, _):
+            return [.controlled(name, request: request, .done)]
         case .attachment(let request): return self.receive(request, at: now).map { .attachment($0) }
         }
     }

@@ -235,12 +235,12 @@ struct GuardProcessTests: GuardSuite {
             let runExit = try agent.waitForExit(of: spec.name)
             #expect(runExit.status == .exited(code: 5))
             #expect(runExit.cause == .natural)
-            #expect(runExit.orphanCount == 2)
+            #expect(runExit.details.orphanCount == 2)
             let stoppedRun = LaunchSpecs.shell("b", "sleep 100 & echo on; sleep 100")
             try agent.send(.launch(stoppedRun))
             _ = try agent.output(of: stoppedRun.name, until: "on")
             try agent.send(.stop(stoppedRun.name, immediately: false))
-            #expect(try agent.waitForExit(of: stoppedRun.name).orphanCount == 0)
+            #expect(try agent.waitForExit(of: stoppedRun.name).details.orphanCount == 0)
         }
     }
 
@@ -251,7 +251,7 @@ struct GuardProcessTests: GuardSuite {
             let spec = LaunchSpecs.shell("a", "sleep 100 & exit 5")
             try first.send(.launch(spec))
             let runExit = try first.waitForExit(of: spec.name)
-            #expect(runExit.orphanCount == 1)
+            #expect(runExit.details.orphanCount == 1)
             let second = try harness.connect()
             defer { second.close() }
             #expect(try second.waitForExit(of: spec.name) == runExit)
@@ -270,7 +270,7 @@ struct GuardProcessTests: GuardSuite {
             try agent.send(.launch(spec))
             let runExit = try agent.waitForExit(of: spec.name)
             #expect(runExit.status == .exited(code: 5))
-            #expect(runExit.orphanCount == 0)
+            #expect(runExit.details.orphanCount == 0)
             #expect(try agent.output(of: spec.name, until: "\n") == "late\n")
             var endless = LaunchSpecs.shell("b", "echo $$; sleep 100 & exit 0")
             endless.waitsForOrphans = true
@@ -281,7 +281,7 @@ struct GuardProcessTests: GuardSuite {
             let stopped = try agent.waitForExit(of: endless.name)
             #expect(stopped.status == .exited(code: 0))
             #expect(stopped.cause == .stopped)
-            #expect(stopped.orphanCount == 1)
+            #expect(stopped.details.orphanCount == 1)
         }
     }
 

@@ -176,7 +176,7 @@ struct HostileUserTests: GuardSuite {
                 try agent.startSession()
                 try agent.send(.launch(service))
                 try agent.send(.launch(parent))
-                #expect(try agent.waitForExit(of: parent.name).orphanCount == 1)
+                #expect(try agent.waitForExit(of: parent.name).details.orphanCount == 1)
                 try agent.renew(sequence: 2, hard: .milliseconds(100))
                 try agent.wait { $0 == .fenced(epoch: 1) }
                 _ = Self.drainOutput(agent, service.name)

@@ -71,7 +71,9 @@ extension ClaimModelHost {
                 self.phase = .retired
                 self.runs.discardClaims()
             }
-        case .adopted, .renewed, .fenced, .shuttingDown, .attachment, .stuck: break
+        case .adopted, .renewed, .fenced, .shuttingDown, .attachment, .stuck, .status,
+            .controlled:
+            break
         }
     }
 

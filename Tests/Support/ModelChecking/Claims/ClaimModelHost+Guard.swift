@@ -119,7 +119,9 @@ extension ClaimModelHost {
     /// Queues a report for the agent, unless the agent makes no decision based on it.
     private mutating func report(_ report: GuardReport) {
         switch report {
-        case .adopted, .renewed, .fenced, .shuttingDown, .attachment, .stuck: break
+        case .adopted, .renewed, .fenced, .shuttingDown, .attachment, .stuck, .status,
+            .controlled:
+            break
         case .hello, .launched, .refused, .launchFailed, .exited, .revoked, .retired:
             self.toAgent.append(report)
         }

@@ -244,6 +244,7 @@ extension GuardRequest {
         case .revoke(let name): "revoke \(name)"
         case .acknowledge(let name): "acknowledge \(name)"
         case .retire(let epoch): "retire \(epoch)"
+        case .control(let name, _, let control): "control \(name): \(control)"
         case .attachment(let request): "\(request)"
         }
     }
@@ -267,6 +268,8 @@ extension GuardReport {
         case .fenced(let epoch): "fenced \(epoch)"
         case .shuttingDown: "ending"
         case .stuck(let names): "stuck \(names)"
+        case .status(let name, let status): "\(name) is \(status.isReady ? "ready" : "starting")"
+        case .controlled(let name, _, let result): "controlled \(name): \(result)"
         case .attachment(let report): "\(report)"
         }
     }

@@ -1,0 +1,104 @@
+/// The fields of a job that `holdfast-run` implements inside the run's cgroup.
+///
+/// Hooks and probes are part of the run, so they are frozen and killed with the job.
+package struct RunPlan: Hashable, Sendable {
+    /// A file of `NAME=value` lines that is read at each launch.
+    package struct EnvironmentFile: Hashable, Sendable {
+        @ByteEqual package var path: String
+        /// Whether the launch continues if the file does not exist.
+        package var isOptional: Bool
+
+        package init(path: String, isOptional: Bool = false) {
+            self.path = path
+            self.isOptional = isOptional
+        }
+    }
+
+    /// A command that must succeed before the job's own command starts.
+    package struct PreStartHook: Hashable, Sendable {
+        @ByteEqual package var command: [String]
+        package var runsAsRoot: Bool
+
+        package init(command: [String], runsAsRoot: Bool = false) {
+            self.command = command
+            self.runsAsRoot = runsAsRoot
+        }
+    }
+
+    /// A per-process resource limit (setrlimit(2)).
+    ///
+    /// The value `UInt64.max` means unlimited.
+    package struct Ulimit: Hashable, Sendable {
+        package enum Resource: UInt8, Hashable, Sendable, CaseIterable {
+            case nofile = 1
+            case memlock = 2
+            case core = 3
+            case nproc = 4
+        }
+
+        package var resource: Resource
+        package var soft: UInt64
+        package var hard: UInt64
+
+        package init(_ resource: Resource, soft: UInt64, hard: UInt64) {
+            self.resource = resource
+            self.soft = soft
+            self.hard = hard
+        }
+    }
+
+    /// The cgroup v2 limits that apply to all processes of a run together.
+    package struct ResourceLimits: Hashable, Sendable {
+        package var memoryBytes: UInt64?
+        /// The CPU bandwidth in thousandths of a core.
+        package var milliCPUs: UInt32?
+        /// The maximum number of processes and threads.
+        package var pids: UInt32?
+
+        package init(memoryBytes: UInt64? = nil, milliCPUs: UInt32? = nil, pids: UInt32? = nil) {
+            self.memoryBytes = memoryBytes
+            self.milliCPUs = milliCPUs
+            self.pids = pids
+        }
+    }
+
+    /// A sandboxing option.
+    ///
+    /// Each case has the effect of the named setting of systemd.exec(5).
+    package enum Protection: UInt8, Hashable, Sendable, CaseIterable {
+        /// `PrivateTmp=yes`.
+        case tmp = 1
+        /// `ProtectSystem=full`.
+        case system = 2
+        /// `ProtectHome=yes`.
+        case home = 3
+        /// `NoNewPrivileges=yes`.
+        case privileges = 4
+    }
+
+    /// The readiness condition, or `nil` for the default.
+    package var ready: ReadinessCheck?
+    package var health: HealthCheck?
+    /// The environment files, in the order in which they are read.
+    package var environmentFiles: [EnvironmentFile] = []
+    package var preStart: [PreStartHook] = []
+    /// The command that replaces the stop signal, or an empty list.
+    @ByteEqual package var stopCommand: [String] = []
+    /// The path of the file in which a daemon writes its PID.
+    @ByteEqual package var pidFile: String?
+    /// The name of a directory below /run that is emptied at each start.
+    @ByteEqual package var runtimeDirectory: String?
+    /// The name of a directory below /var/lib.
+    @ByteEqual package var stateDirectory: String?
+    /// The per-process limits, in ascending order of resource.
+    package var ulimits: [Ulimit] = []
+    package var limits = ResourceLimits()
+    /// The job's only capabilities, as sorted lowercase names without `cap_`.
+    ///
+    /// If `nil`, the job has the usual capabilities of its user.
+    package var capabilities: [String]?
+    /// The sandboxing options, in ascending order.
+    package var protections: [Protection] = []
+
+    package init() {}
+}

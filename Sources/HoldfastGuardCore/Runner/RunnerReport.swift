@@ -1,0 +1,61 @@
+package import HoldfastCore
+
+/// A message from `holdfast-run`, called the runner, to the guard.
+///
+/// The guard starts the runner for a launch that has a plan. Each message is one packet.
+package enum RunnerReport: Hashable, Sendable {
+    /// The run's state has changed.
+    case status(RunStatus)
+    /// The run has failed.
+    ///
+    /// The guard records the first cause and starts the stop sequence.
+    case failed(RunExit.Cause, RunDetails)
+    /// The job's main process has exited.
+    ///
+    /// This status replaces that of the runner, which exits next.
+    case exited(RunExit.Status)
+    case controlled(request: UInt64, RunControl.Result)
+
+    /// The maximum size of an encoded report.
+    package static let byteLimit = 1024
+
+    package var bytes: [UInt8] {
+        var writer = ByteWriter()
+        switch self {
+        case .status(let status):
+            writer.write(UInt8(1))
+            ByteCodec.runStatus.write(&writer, status)
+        case .failed(let cause, let details):
+            writer.write(UInt8(2))
+            writer.write(cause.rawValue)
+            writer.write(details)
+        case .exited(let status):
+            writer.write(UInt8(3))
+            writer.write(status)
+        case .controlled(let request, let result):
+            writer.write(UInt8(4))
+            writer.write(request)
+            ByteCodec.controlResult.write(&writer, result)
+        }
+        return writer.bytes
+    }
+
+    /// Decodes a report.
+    ///
+    /// - Throws: `WireFormatError` unless `bytes` is exactly one report.
+    package init(bytes: [UInt8]) throws(WireFormatError) {
+        var reader = ByteReader(bytes)
+        switch try reader.byte() {
+        case 1: self = .status(try ByteCodec.runStatus.read(&reader))
+        case 2: self = .failed(try reader.tag(), try reader.runDetails())
+        case 3:
+            guard let status = try reader.exitStatus() else { throw .unknown }
+            self = .exited(status)
+        case 4:
+            self = .controlled(
+                request: try reader.integer(), try ByteCodec.controlResult.read(&reader))
+        default: throw .unknown
+        }
+        try reader.finish()
+    }
+}
