@@ -57,6 +57,7 @@ extension JobSpec {
         .init(32, \.dependencies, .list(of: .key, limit: Limits.dependencyCount), default: []),
         .init(33, \.reload, .control),
         .init(34, \.plan, .plan, default: RunPlan()),
+        .init(35, \.container, .container),
     ]
 }
 

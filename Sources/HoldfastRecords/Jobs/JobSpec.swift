@@ -51,6 +51,8 @@ package struct JobSpec: Hashable, Sendable {
     package var dependencies: [Key] = []
     /// The action of `holdfast reload`, or `nil` if the job cannot be reloaded.
     @Indirect package var reload: RunControl?
+    /// The container that runs the job, in which case `command` is `JobContainer.hostCommand`.
+    @Indirect package var container: JobContainer?
     /// The value of `plan`, or `nil` if that is empty.
     @Indirect private(set) var storedPlan: RunPlan?
 
@@ -65,7 +67,7 @@ package struct JobSpec: Hashable, Sendable {
     /// Any other job is ready as soon as its command has been executed.
     package var needsRunner: Bool {
         if case .command = self.reload { return true }
-        return self.storedPlan != nil || self.port != nil || self.isDaemon
+        return self.storedPlan != nil || self.port != nil || self.container != nil || self.isDaemon
     }
 
     /// Whether the job is a service whose command may exit and leave a daemon running.
