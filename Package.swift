@@ -130,7 +130,7 @@ let package = Package(
             [
                 "HoldfastCore", "HoldfastAddresses", "HoldfastJSON", "HoldfastSessions",
                 "HoldfastCalendar",
-                "HoldfastRecords", "HoldfastAPI", "CYAML", "HoldfastSystem", system,
+                "HoldfastRecords", "HoldfastAPI", "CCap", "CYAML", "HoldfastSystem", system,
             ]),
         module(
             "HoldfastStorage",

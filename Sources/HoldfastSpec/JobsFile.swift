@@ -58,10 +58,12 @@ package struct JobsFile: Sendable {
         var diagnostics = DiagnosticCollector(file: file)
         var parser = JobsFileParser()
         parser.parse(bytes, &diagnostics)
+        let result = Self(file: file, jobs: parser.jobs, warnings: parser.warnings)
+        result.report(result.dependencyGraph.problems, to: &diagnostics)
         let errors = diagnostics.sortedErrors()
         guard errors.isEmpty else {
             throw InvalidConfigFileError(file: file, errors: errors, exitStatus: .badData)
         }
-        return Self(file: file, jobs: parser.jobs, warnings: parser.warnings)
+        return result
     }
 }

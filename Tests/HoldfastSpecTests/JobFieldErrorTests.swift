@@ -63,7 +63,12 @@ struct JobFieldErrorTests {
                 "grase: 1s\ncommand: [a]",
                 ["f:4:5: unknown field 'grase' in a job (did you mean 'grace' under 'stop'?)"]
             ),
-            ("watchdg: 1s\ncommand: [a]", ["f:4:5: unknown field 'watchdg' in a job"]),
+            (
+                "watchdg: 1s\ncommand: [a]",
+                [
+                    "f:4:5: unknown field 'watchdg' in a job (did you mean 'watchdog' under 'health'?)"
+                ]
+            ),
             ("comand: [a]", ["f:4:5: unknown field 'comand' in a job (did you mean 'command'?)"]),
         ])
     func commandErrors(body: String, expected: [String]) {
@@ -76,11 +81,7 @@ struct JobFieldErrorTests {
             ("wibble: 1", ["f:5:5: unknown field 'wibble' in a job"]),
             ("cwd: /", ["f:5:5: unknown field 'cwd' in a job (did you mean 'directory'?)"]),
             ("grace: 1s", ["f:5:5: 'grace' belongs under 'stop'"]),
-            ("ready: {}", ["f:5:5: 'ready' is not supported by this version"]),
-            ("health: {}", ["f:5:5: 'health' is not supported by this version"]),
-            ("watchdog: 20s", ["f:5:5: 'watchdog' is not supported by this version"]),
-            ("limits: {}", ["f:5:5: 'limits' is not supported by this version"]),
-            ("capabilities: []", ["f:5:5: 'capabilities' is not supported by this version"]),
+            ("watchdog: 20s", ["f:5:5: 'watchdog' belongs under 'health'"]),
             ("user: a\nuser: b", ["f:6:5: 'user' is given twice"]),
             ("? [a]\n: b", ["f:5:7: a field name must be a string, not a list"]),
             (

@@ -167,6 +167,65 @@ private struct RandomJobGenerator {
         if self.next(2) == 0 { job.attributes[.nice] = Int32(self.next(40)) - 20 }
         job.logs.fileBytes = UInt64(4_096 + self.next(1_000_000))
         job.logs.fileCount = UInt32(self.next(100) + 1)
+        if self.next(4) > 0 { self.addSupervision(to: &job) }
         return job
+    }
+
+    private mutating func command() -> [String] {
+        switch self.next(4) {
+        case 0: ["/bin/sh", "-c", self.text()]
+        case 1: ["/bin/sh", "-c", ["none", "HUP", "notify", "x"][self.next(4)]]
+        default: ["/" + self.text()] + (0..<self.next(3)).map { _ in self.text() }
+        }
+    }
+
+    private mutating func probe() -> Probe {
+        let port = UInt16(self.next(1000) + 1)
+        switch self.next(3) {
+        case 0: return .command(self.command())
+        case 1: return .http(path: "/a?b=%\(self.next(100))#", port: port)
+        default: return .tcp(port: port)
+        }
+    }
+
+    private mutating func addSupervision(to job: inout JobSpec) {
+        job.summary = "d" + self.text(allowsControl: false)
+        job.restart.moveAfter = [nil, 1, 3, 100][self.next(4)]
+        job.successCodes = [[0], [3], [0, 1, 255]][self.next(3)]
+        job.dependencies = ["1", "db", "none"].prefix(self.next(4)).compactMap { try? Key($0) }
+        job.reload = [nil, .signal(1), .signal(40), .command(self.command())][self.next(4)]
+        var plan = RunPlan()
+        plan.ready =
+            [
+                nil, ReadinessCheck(waitsForNotification: true),
+                ReadinessCheck(timeout: .seconds(5)),
+                ReadinessCheck(probe: self.probe(), after: .seconds(2)),
+            ][self.next(4)]
+        plan.health =
+            [nil, HealthCheck(watchdog: .seconds(3)), HealthCheck(probe: self.probe())][
+                self.next(3)]
+        if plan.health?.probe != nil { plan.health?.retries = UInt32(self.next(100) + 1) }
+        plan.environmentFiles = (0..<self.next(3)).map {
+            .init(path: "/\(self.text(allowsControl: false))e", isOptional: $0 == 1)
+        }
+        plan.preStart = (0..<self.next(4)).map {
+            .init(command: self.command(), runsAsRoot: $0 == 1)
+        }
+        if self.next(2) == 0 { plan.stopCommand = self.command() }
+        if self.next(2) == 0 { plan.pidFile = "/\(self.text(allowsControl: false))p" }
+        plan.runtimeDirectory = [nil, "run", "a/b", "1"][self.next(4)]
+        plan.stateDirectory = [nil, "none", "var/lib/x"][self.next(3)]
+        plan.ulimits = RunPlan.Ulimit.Resource.allCases.dropFirst(self.next(5)).map {
+            let soft = UInt64(self.next(60)) << (self.next(2) * 20)
+            return .init($0, soft: soft, hard: [soft, soft + 1, .max][self.next(3)])
+        }
+        if self.next(2) == 0 {
+            plan.limits = .init(
+                memoryBytes: UInt64(self.next(3) + 1 << 20),
+                milliCPUs: UInt32(self.next(5000) + 10), pids: [nil, 1, 1 << 22][self.next(3)])
+        }
+        plan.capabilities = [nil, [], ["chown", "net_raw"]][self.next(3)]
+        plan.protections = Array(RunPlan.Protection.allCases.dropFirst(self.next(5)))
+        job.plan = plan
     }
 }

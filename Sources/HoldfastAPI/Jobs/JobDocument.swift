@@ -16,9 +16,12 @@ public struct JobDocument: Codable, Sendable {
 
     /// The fields that may contain passwords or their locations, in the order of a jobs file.
     ///
-    /// `number` is included because it can contain a command.
+    /// `number` is included because it can contain a command, and `http` because a path can
+    /// contain a token.
     private static let sensitiveFields = [
-        "command", "shell", "env", "number", "on_failure", "on_recovery",
+        "command", "shell", "env", "env_file", "number", "pre_start", "ready.command",
+        "ready.http", "health.command", "health.http", "reload", "stop.command", "on_failure",
+        "on_recovery",
     ]
 
     package private(set) var fields: JSON
@@ -60,10 +63,22 @@ public struct JobDocument: Codable, Sendable {
 
     /// Returns the document without its sensitive fields, and the names of the removed fields.
     package func withoutSecrets() -> (document: JobDocument, withheld: [String]) {
-        guard case .object(let fields) = self.fields else { return (self, []) }
-        let withheld = fields.map(\.name).filter(Self.sensitiveFields.contains)
-        let rest = fields.filter { !withheld.contains($0.name) }
-        return (JobDocument(fields: .object(rest)), withheld)
+        var withheld: [String] = []
+        func redacted(_ value: JSON, at prefix: String) -> JSON {
+            guard case .object(let fields) = value else { return value }
+            return .object(
+                fields.compactMap { field in
+                    let path = prefix + field.name
+                    guard Self.sensitiveFields.contains(path) else {
+                        return prefix.isEmpty
+                            ? JSON.Field(field.name, redacted(field.value, at: path + ".")) : field
+                    }
+                    withheld.append(path)
+                    return nil
+                })
+        }
+        let rest = redacted(self.fields, at: "")
+        return (JobDocument(fields: rest), withheld)
     }
 
     /// Returns the document with every value in `env` replaced by `hiddenValue`.

@@ -37,6 +37,10 @@ extension Limits {
     package static let alertCommandBytes = 40 * 1024
     /// The maximum length of a variable name in `env`, in bytes.
     package static let variableNameBytes = 255
+    /// The maximum length of a job's `description`, in bytes.
+    static let descriptionBytes = 1024
+    /// The maximum length of `runtime_directory` and `state_directory`, in bytes.
+    static let directoryNameBytes = 255
     package static let labelNameBytes = 63
     package static let labelValueBytes = 255
     /// The maximum number of job ports and sockets in a cluster, and therefore in one jobs file.

@@ -22,13 +22,18 @@ enum ByteSizeFormat {
         return unit.map { "\(bytes / $0.bytes)\($0.letter)" } ?? "\(bytes)"
     }
 
-    /// Returns the valid spelling of a size such as `10MB`, `10 m` or `10MiB`, or `nil` if there is
+    /// Returns the valid spelling of a size such as `10MB`, `10 m` or `1.5Gi`, or `nil` if there is
     /// none.
     static func correction(of text: String) -> String? {
         var compact = text.uppercased().filter { $0 != " " }
-        for suffix in ["IB", "B"] where compact.hasSuffix(suffix) {
+        for suffix in ["IB", "B", "I"] where compact.hasSuffix(suffix) {
             compact.removeLast(suffix.count)
         }
-        return Self.parse(compact) == nil ? nil : compact
+        guard Self.parse(compact) == nil else { return compact }
+        guard let unit = Self.units.first(where: { $0.letter == compact.last }),
+            let count = Double(compact.dropLast()),
+            let bytes = UInt64(exactly: count * Double(unit.bytes))
+        else { return nil }
+        return Self.format(bytes)
     }
 }

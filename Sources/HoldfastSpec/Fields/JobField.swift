@@ -6,21 +6,36 @@ internal import HoldfastRecords
 /// The raw value is the field's name in a jobs file. `codec` defines how each field is parsed,
 /// validated, merged and serialized.
 package enum JobField: String, Hashable, Sendable, CaseIterable {
+    case description
     case command
     case shell
     case queue
     case env
+    case envFile = "env_file"
     case directory
+    case runtimeDirectory = "runtime_directory"
+    case stateDirectory = "state_directory"
     case user
     case group
     case umask
     case nice
+    case ulimits
+    case limits
+    case capabilities
+    case protect
     case number
     case port
     case socket
     case hosts
     case start
     case schedule
+    case dependsOn = "depends_on"
+    case preStart = "pre_start"
+    case pidFile = "pid_file"
+    case ready
+    case health
+    case reload
+    case successCodes = "success_codes"
     case restart
     case stop
     case onQuorumLoss = "on_quorum_loss"
@@ -33,21 +48,36 @@ package enum JobField: String, Hashable, Sendable, CaseIterable {
 
     var codec: JobFieldCodec {
         switch self {
+        case .description: .summary
         case .command: .command
         case .shell: .shell
         case .queue: .queue
         case .env: .environment
+        case .envFile: .environmentFiles
+        case .runtimeDirectory: .managedDirectory(self, \.runtimeDirectory, below: "/run")
+        case .stateDirectory: .managedDirectory(self, \.stateDirectory, below: "/var/lib")
         case .directory: .string(self, \.directory) { $0.checkDirectory($1) }
         case .user: .string(self, \.user) { $0.checkAccount($1, of: "user") }
         case .group: .string(self, \.group) { $0.checkAccount($1, of: "group") }
         case .umask: .attribute(.umask)
         case .nice: .attribute(.nice)
+        case .ulimits: .ulimits
+        case .limits: .limits
+        case .capabilities: .capabilities
+        case .protect: .protections
         case .number: .number
         case .port: .port
         case .socket: .socket
         case .hosts: .hosts
         case .start: .choice(self, \.start, by: \.keyword)
         case .schedule: .schedule
+        case .dependsOn: .dependencies
+        case .preStart: .preStart
+        case .pidFile: .string(self, \.plan.pidFile) { $0.checkFilePath($1, of: "pid_file") }
+        case .ready: .ready
+        case .health: .health
+        case .reload: .reload
+        case .successCodes: .successCodes
         case .restart: .restart
         case .stop: .stop
         case .onQuorumLoss: .choice(self, \.onQuorumLoss, by: \.keyword)
@@ -66,9 +96,10 @@ package enum JobField: String, Hashable, Sendable, CaseIterable {
         "a job runs as a single instance; for more, define a template 'NAME@' and the jobs "
             + "'NAME@1', 'NAME@2'")
 
-    static let rejectedFields: [String: YAMLFieldRejection] = [
-        "ready": .unsupported, "health": .unsupported,
-        "watchdog": .unsupported, "limits": .unsupported, "capabilities": .unsupported,
+    /// The names that users may try, each with the field to use instead.
+    static let rejectedFields = Self.commonMistakes.merging(Self.foreignFields) { own, _ in own }
+
+    private static let commonMistakes: [String: YAMLFieldRejection] = [
         "policy": .belongs(under: "restart"), "delay": .belongs(under: "restart"),
         "max_delay": .belongs(under: "restart"), "give_up": .synonymFor("restart: {limit: …}"),
         "signal": .belongs(under: "stop"), "grace": .belongs(under: "stop"),

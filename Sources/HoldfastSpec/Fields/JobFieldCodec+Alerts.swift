@@ -9,31 +9,13 @@ extension JobFieldCodec {
     ) -> Self {
         Self(
             read: { node, job, diagnostics in
-                if case .scalar = node.content {
-                    guard let line = diagnostics.parseString(node, of: field.rawValue) else {
-                        return
-                    }
-                    if line.value.allSatisfy(\.isWhitespace) {
-                        diagnostics.report(line.position, "'\(field.rawValue)' is empty")
-                    }
-                    job.spec.alertHooks[keyPath: path] = Self.shellPrefix + [line.value]
-                    return
-                }
-                guard
-                    let words = Self.parseArguments(
-                        node, of: field.rawValue, atMost: Limits.hookArgumentCount, &diagnostics)
-                else { return }
-                Self.checkProgram(words[0], of: field.rawValue, &diagnostics)
-                job.spec.alertHooks[keyPath: path] = words.map(\.value)
+                job.spec.alertHooks[keyPath: path] =
+                    diagnostics.parseCommand(
+                        node, of: field.rawValue, atMost: Limits.hookArgumentCount) ?? []
             },
             write: { spec, _ in
                 let command = spec.alertHooks[keyPath: path]
-                guard !command.isEmpty else { return nil }
-                // Write a blank script as a list, because the parser rejects a blank string.
-                let isShellScript =
-                    command.count == 3 && Array(command.prefix(2)) == Self.shellPrefix
-                    && !command[2].allSatisfy(\.isWhitespace)
-                return isShellScript ? .string(command[2]) : .list(command.map { .string($0) })
+                return command.isEmpty ? nil : .command(command)
             }, expandsInstance: true, overrides: [field])
     }
 

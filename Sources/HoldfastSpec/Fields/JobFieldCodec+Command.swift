@@ -24,7 +24,8 @@ extension JobFieldCodec {
                 job.fieldPositions[.command] = words[0].position
             },
             write: { spec, _ in
-                Self.shellScript(of: spec) == nil ? .list(spec.command.map { .string($0) }) : nil
+                Self.shellScript(of: spec.command) == nil
+                    ? .list(spec.command.map { .string($0) }) : nil
             },
             expandsInstance: true, overrides: [.command, .shell])
     }
@@ -39,17 +40,17 @@ extension JobFieldCodec {
                 job.spec.command = Self.shellPrefix + [line.value]
                 job.commandPosition = node.position
             },
-            write: { spec, _ in Self.shellScript(of: spec).map { .string($0) } },
+            write: { spec, _ in Self.shellScript(of: spec.command).map { .string($0) } },
             expandsInstance: true, overrides: [.command, .shell])
     }
 
-    /// Returns the script if the job's command can be written as a `shell` field, or `nil`
+    /// Returns the script if a command can be written as a shell script, or `nil`
     /// otherwise.
-    private static func shellScript(of spec: JobSpec) -> String? {
-        guard spec.command.count == 3, Array(spec.command.prefix(2)) == Self.shellPrefix,
-            !spec.command[2].allSatisfy(\.isWhitespace)
+    static func shellScript(of command: [String]) -> String? {
+        guard command.count == 3, Array(command.prefix(2)) == Self.shellPrefix,
+            !command[2].allSatisfy(\.isWhitespace)
         else { return nil }
-        return spec.command[2]
+        return command[2]
     }
 
     /// Parses a command that is given as a list of arguments.

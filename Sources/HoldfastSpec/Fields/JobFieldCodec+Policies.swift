@@ -40,24 +40,50 @@ extension JobFieldCodec {
                     }
                     job.spec.restart.condition = word
                 }
+                job.hasRestartPolicy = true
                 if case .scalar = node.content { return condition(node, of: "restart") }
                 let restart = YAMLFieldTable(
-                    node, of: "restart", known: ["policy", "delay", "max_delay", "limit"],
+                    node, of: "restart", known: Self.restartPolicySubfields + ["move_after"],
                     renamed: .restart, &diagnostics)
                 if let policy = restart["policy"] { condition(policy, of: "policy") }
                 Self.parseDelays(restart, &job, &diagnostics)
                 job.spec.restart.limit = restart["limit"].flatMap {
                     diagnostics.parseRestartLimit($0)
                 }
+                if let node = restart["move_after"] {
+                    job.spec.restart.moveAfter = Self.parseMoveAfter(node, &diagnostics)
+                }
+                job.hasRestartPolicy = Self.restartPolicySubfields.contains { restart[$0] != nil }
             },
             write: { spec, includeDefaults in
-                guard spec.schedule == nil, includeDefaults || spec.restart != RestartPolicy()
-                else {
-                    return nil
-                }
-                return spec.restart.yaml
+                var policy = spec.restart
+                let defaults = RestartPolicy()
+                let moveAfter: YAMLNode? =
+                    policy.moveAfter == defaults.moveAfter
+                    ? nil : .plain(policy.moveAfter.map { "\($0)" } ?? "never")
+                policy.moveAfter = defaults.moveAfter
+                let hasPolicy = spec.schedule == nil && (includeDefaults || policy != defaults)
+                return .mapping(
+                    omittingNil: (hasPolicy ? policy.subfields : []) + [("move_after", moveAfter)])
             },
             shorthandKey: "policy")
+    }
+
+    /// The subfields of `restart` that do not apply to a scheduled job.
+    private static let restartPolicySubfields = ["policy", "delay", "max_delay", "limit"]
+
+    /// Parses `move_after`, and returns `nil` for `never` or after reporting an error.
+    private static func parseMoveAfter(_ node: YAMLNode, _ diagnostics: inout DiagnosticCollector)
+        -> UInt32?
+    {
+        guard let text = diagnostics.parseString(node, of: "move_after"), text.value != "never"
+        else { return nil }
+        if let count = UInt32(text.value), (1...100).contains(count) { return count }
+        diagnostics.report(
+            text.position,
+            "'move_after' is \(quoted(text.value)), which is not 'never' or a number of failures "
+                + "from 1 to 100")
+        return nil
     }
 
     /// Parses the `delay` and `max_delay` of a restart policy.
@@ -95,7 +121,13 @@ extension JobFieldCodec {
         Self(
             read: { node, job, diagnostics in
                 let stop = YAMLFieldTable(
-                    node, of: "stop", known: ["signal", "grace"], &diagnostics)
+                    node, of: "stop", known: ["signal", "command", "grace"],
+                    rejected: ["timeout": .synonymFor("grace"), "shell": .synonymFor("command")],
+                    &diagnostics)
+                if let command = stop["command"], !command.isNone {
+                    job.spec.plan.stopCommand =
+                        diagnostics.parseCommand(command, of: "stop.command") ?? []
+                }
                 if let signal = stop["signal"].flatMap({ diagnostics.parseSignal($0, of: "signal") }
                 ) {
                     job.spec.stop.signal = signal
@@ -106,12 +138,16 @@ extension JobFieldCodec {
                 }
             },
             write: { spec, includeDefaults in
-                guard includeDefaults || spec.stop != StopPolicy() else { return nil }
-                return .mapping([
+                let command = spec.plan.stopCommand
+                guard includeDefaults || spec.stop != StopPolicy() || !command.isEmpty else {
+                    return nil
+                }
+                return .mapping(omittingNil: [
                     ("signal", .plain(SignalName.text(spec.stop.signal))),
-                    ("grace", .plain(DurationFormat.format(spec.stop.grace))),
+                    ("command", command.isEmpty ? nil : .command(command)),
+                    ("grace", .duration(spec.stop.grace)),
                 ])
-            })
+            }, expandsInstance: true)
     }
 
     static var logs: Self {
@@ -149,13 +185,11 @@ extension LogPolicy {
 }
 
 extension RestartPolicy {
-    fileprivate var yaml: YAMLNode {
+    fileprivate var subfields: [(String, YAMLNode?)] {
         let limit = self.limit.map { "\($0.count) in \(DurationFormat.format($0.within))" }
-        return .mapping(
-            [
-                ("policy", .plain(self.condition.keyword)),
-                ("delay", .plain(DurationFormat.format(self.delay))),
-                ("max_delay", .plain(DurationFormat.format(self.maximumDelay))),
-            ] + (limit.map { [("limit", .plain($0))] } ?? []))
+        return [
+            ("policy", .plain(self.condition.keyword)), ("delay", .duration(self.delay)),
+            ("max_delay", .duration(self.maximumDelay)), ("limit", limit.map { .plain($0) }),
+        ]
     }
 }

@@ -20,6 +20,11 @@ struct JobFieldCodec {
     ///
     /// For example, `restart: never` means `restart: {policy: never}`.
     var shorthandKey: String?
+    /// The subfields that replace each other.
+    ///
+    /// A job that sets one of them inherits none of them. The name of one as the field's value is
+    /// shorthand for setting it to `true`, as in `ready: notify`.
+    var alternatives: [String] = []
 }
 
 extension JobFieldCodec {

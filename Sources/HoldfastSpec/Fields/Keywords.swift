@@ -1,3 +1,4 @@
+package import HoldfastCore
 internal import HoldfastRecords
 
 // The keywords that represent a job's enumerated settings in a jobs file.
@@ -36,6 +37,29 @@ extension QuorumLossAction {
         case .freeze: "freeze"
         case .stop: "stop"
         case .kill: "kill"
+        }
+    }
+}
+
+extension RunPlan.Protection {
+    var keyword: String {
+        switch self {
+        case .tmp: "tmp"
+        case .system: "system"
+        case .home: "home"
+        case .privileges: "privileges"
+        }
+    }
+}
+
+extension RunPlan.Ulimit.Resource {
+    /// The name of the limit in `ulimits`.
+    package var keyword: String {
+        switch self {
+        case .nofile: "nofile"
+        case .memlock: "memlock"
+        case .core: "core"
+        case .nproc: "nproc"
         }
     }
 }

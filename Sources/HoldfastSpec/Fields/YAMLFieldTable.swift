@@ -53,9 +53,8 @@ struct YAMLFieldTable {
             }
             return
         }
-        switch rejected[name] {
-        case .unsupported?:
-            diagnostics.report(position, "\(quoted(name)) is not supported by this version")
+        // Names from systemd and Kubernetes are in mixed case.
+        switch rejected[name.lowercased()] {
         case .belongs(under: let parent)?:
             diagnostics.report(position, "\(quoted(name)) belongs under '\(parent)'")
         case .notApplicable(let advice)?:
@@ -84,7 +83,17 @@ extension YAMLFieldTable {
         switch rejected[nearest] {
         case .synonymFor(let other)?: return "'\(other)'"
         case .belongs(under: let parent)?: return "'\(nearest)' under '\(parent)'"
-        case .notApplicable?, .unsupported?, nil: return "'\(nearest)'"
+        case .notApplicable?, nil: return "'\(nearest)'"
+        }
+    }
+}
+
+extension [String: YAMLFieldRejection] {
+    /// Creates a table from groups of lowercase names, separated by spaces, that share a reason.
+    init(groups: KeyValuePairs<String, YAMLFieldRejection>) {
+        self = [:]
+        for (names, rejection) in groups {
+            for name in names.split(separator: " ") { self[String(name)] = rejection }
         }
     }
 }
@@ -95,8 +104,6 @@ enum YAMLFieldRejection: Equatable {
     ///
     /// The text explains how to get the same effect in Holdfast.
     case notApplicable(String)
-    /// The field is planned but not supported by this version.
-    case unsupported
     case belongs(under: String)
     /// Other tools use this name for the Holdfast field with the given name.
     case synonymFor(String)
@@ -104,7 +111,7 @@ enum YAMLFieldRejection: Equatable {
     /// Whether an equivalent field exists under another name or parent.
     fileprivate var hasReplacement: Bool {
         switch self {
-        case .notApplicable, .unsupported: false
+        case .notApplicable: false
         case .belongs, .synonymFor: true
         }
     }

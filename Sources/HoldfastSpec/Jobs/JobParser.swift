@@ -7,6 +7,10 @@ struct JobParser {
     /// The position of the value of `command` or `shell`, or `nil` if the job has neither.
     var commandPosition: SourcePosition?
     var schedule: ParsedSchedule?
+    /// Whether `restart` sets more than `move_after`.
+    var hasRestartPolicy = false
+    /// Whether this definition is the `defaults` section.
+    var isDefaults = false
     /// The source position of each field that is set.
     var fieldPositions: [JobField: SourcePosition] = [:]
     /// The job, template and defaults that were merged to form this definition, each already
@@ -41,10 +45,18 @@ struct JobParser {
             guard let position = self.fieldPositions[field] else { continue }
             diagnostics.report(
                 position,
-                "a queue cannot have '\(field.rawValue)': it runs the tasks added with "
-                    + "'holdfast queue add'")
+                "a queue cannot have '\(field.rawValue)': "
+                    + (field == .runtimeDirectory
+                        ? "each task would empty it while others run; use 'protect: [tmp]'"
+                        : "it runs the tasks added with 'holdfast queue add'"))
         }
         self.isValid = diagnostics.count == initialErrorCount
+    }
+
+    /// Returns whether the job has a field only because the `defaults` section sets it.
+    func inheritsFromDefaults(_ field: JobField) -> Bool {
+        !self.layers.isEmpty
+            && self.layers.allSatisfy { $0.isDefaults || $0.fieldPositions[field] == nil }
     }
 
     /// Reports fields of one definition that are mutually exclusive.
@@ -53,7 +65,7 @@ struct JobParser {
             diagnostics.report(shell.position, "a job cannot have both 'command' and 'shell'")
         }
         guard table[JobField.schedule.rawValue] != nil else { return }
-        if let restart = table[JobField.restart.rawValue] {
+        if let restart = table[JobField.restart.rawValue], self.hasRestartPolicy {
             diagnostics.report(
                 restart.position,
                 "a scheduled job cannot have 'restart'; to retry failed runs, set "
@@ -74,12 +86,15 @@ struct JobParser {
             diagnostics.report(position, "the job requires 'command' or 'shell'")
         }
         self.checkSizeLimits(at: position, &diagnostics)
-        guard self.isValid, diagnostics.count == initialErrorCount else { return nil }
+        guard self.isValid else { return nil }
         var spec = self.spec
+        self.finishProbes(of: &spec, &diagnostics)
+        guard diagnostics.count == initialErrorCount else { return nil }
         if spec.queue != nil { spec.command = QueuePolicy.placeholderCommand }
         if spec.schedule != nil {
             spec.start = .automatic
             spec.restart = RestartPolicy()
+            spec.restart.moveAfter = self.spec.restart.moveAfter
         }
         // Normalize the value, so that an explicit default and an omitted field give equal specs.
         if spec.orphanPolicy == spec.defaultOrphanPolicy { spec.orphanPolicy = nil }
@@ -140,11 +155,15 @@ extension JobSpec {
 
     /// The size that counts toward `Limits.jobCommandBytes`, in bytes.
     ///
-    /// It includes the NUL terminator that execve(2) requires after each string.
+    /// It includes the NUL terminator that execve(2) requires after each string, and the encoded
+    /// plan, which travels in the same frame to the guard.
     var commandBytes: Int {
         var words = self.command + self.alertHooks.onFailure + self.alertHooks.onRecovery
         if case .run(let command) = self.number?.onRenumber { words += command.map(\.text) }
-        return self.launchBytes(of: words)
+        if case .command(let command) = self.reload { words += command }
+        var plan = ByteWriter()
+        if self.plan != RunPlan() { ByteCodec.plan.write(&plan, self.plan) }
+        return self.launchBytes(of: words) + plan.bytes.count
     }
 
     /// Returns the size of `words` and the job's environment in bytes, as execve(2) counts it.

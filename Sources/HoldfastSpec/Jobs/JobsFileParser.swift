@@ -13,11 +13,6 @@ struct JobsFileParser {
     private struct InheritedBlock {
         var block: YAMLNode
         var job: JobParser
-
-        init(_ block: YAMLNode, of subject: String, _ diagnostics: inout DiagnosticCollector) {
-            self.block = block
-            self.job = JobParser(block, of: subject, &diagnostics)
-        }
     }
 
     private(set) var jobs: [JobsFile.Definition] = []
@@ -47,7 +42,9 @@ struct JobsFileParser {
             root, of: "a jobs file", known: ["version", "defaults", "jobs", "queues"], &diagnostics)
         guard Self.checkVersion(table["version"], root: root, &diagnostics) else { return }
         if let node = table["defaults"] {
-            self.defaults = InheritedBlock(node, of: "defaults", &diagnostics)
+            var job = JobParser(node, of: "defaults", &diagnostics)
+            job.isDefaults = true
+            self.defaults = InheritedBlock(block: node, job: job)
         }
         defer { if let node = table["queues"] { self.parseQueues(node, &diagnostics) } }
         guard let node = table["jobs"] else {
@@ -127,20 +124,25 @@ struct JobsFileParser {
         _ blocks: [JobBlock], _ diagnostics: inout DiagnosticCollector
     ) {
         var names: [(name: String, position: SourcePosition)] = []
-        var used: Set<ByteEqualString> = []
-        for block in blocks {
-            guard let (template, instance) = JobTemplate.split(block.key.text) else {
+        var instances: [ByteEqualString: String] = [:]
+        for block in blocks.reversed() {
+            guard let name = JobTemplate.split(block.key.text), !name.instance.isEmpty else {
                 continue
             }
-            if instance.isEmpty {
-                self.templates[ByteEqualString(template)] = InheritedBlock(
-                    block.body, of: "a job", &diagnostics)
-                names.append((template, block.position))
-            } else {
-                used.insert(ByteEqualString(template))
-            }
+            instances[ByteEqualString(name.template)] = name.instance
         }
-        for (name, position) in names where !used.contains(ByteEqualString(name)) {
+        for block in blocks {
+            guard JobsFile.isTemplate(block.key) else { continue }
+            // A value such as the port `80%i` is valid only after it is expanded.
+            let name = ByteEqualString(block.key.text)
+            let sample = block.body.instantiated(for: instances[name] ?? "1")
+            var ignored = DiagnosticCollector(file: diagnostics.file)
+            var job = JobParser(sample, of: "a job", &ignored)
+            if !job.isValid { job = JobParser(block.body, of: "a job", &diagnostics) }
+            self.templates[name] = InheritedBlock(block: block.body, job: job)
+            names.append((block.key.text, block.position))
+        }
+        for (name, position) in names where instances[ByteEqualString(name)] == nil {
             self.warnings.append(
                 diagnostics.makeDiagnostic(
                     at: position,
@@ -189,9 +191,11 @@ extension JobsFileParser {
     private func mergedJob(_ block: JobBlock, _ diagnostics: inout DiagnosticCollector)
         -> JobParser?
     {
-        let unmerged = JobParser(block.body, of: "a job", &diagnostics)
         let name = JobTemplate.split(block.key.text)
         let template = name.flatMap { self.templates[ByteEqualString($0.template)] }
+        var body = block.body
+        if template != nil, let name { body = body.instantiated(for: name.instance) }
+        let unmerged = JobParser(body, of: "a job", &diagnostics)
         let layers = [unmerged] + [template, self.defaults].compactMap { $0?.job }
         guard layers.dropFirst().allSatisfy(\.isValid) else { return nil }
         guard unmerged.isValid, layers.count > 1 else { return unmerged }

@@ -28,6 +28,7 @@ struct ScheduleParser {
         "oncalendar": .synonymFor("calendar"),
         "retry": .synonymFor("retries"), "concurrency": .synonymFor("overlap"),
         "history": .synonymFor("history_limit"), "max_age": .belongs(under: "overlap"),
+        "move_after": .belongs(under: "restart"),
     ]
     /// A placeholder for the job's key, which is not known yet.
     ///

@@ -35,6 +35,7 @@ extension YAMLNode {
         case .scalar(let text, let isString):
             if self.isNull { return .null }
             if !isString, let number = Int64(text) { return .integer(number) }
+            if !isString, text.contains("."), Double(text) != nil { return .number(text) }
             if !isString, let flag = Bool(text) { return .bool(flag) }
             return .string(text)
         case .sequence(let items):

@@ -14,10 +14,12 @@ extension YAMLNode {
             return self.isNull ? base : self
         }
         let overridden = fields.compactMap { $0.field?.codec.overrides }.joined().map(\.rawValue)
-        let inherited = baseFields.filter { !overridden.contains($0.name) }
-        let top = Self(.mapping(fields.map(\.expandingShorthand)), at: self.position)
-        return top.merged(
-            over: Self(.mapping(inherited.map(\.expandingShorthand)), at: base.position))
+        let own = fields.map(\.expandingShorthand)
+        let inherited = baseFields.filter { !overridden.contains($0.name) }.map { pair in
+            pair.expandingShorthand.removingAlternatives(to: own.first { $0.name == pair.name })
+        }
+        return Self(.mapping(own), at: self.position)
+            .merged(over: Self(.mapping(inherited), at: base.position))
     }
 
     private func merged(over base: Self) -> Self {
@@ -76,13 +78,28 @@ extension YAMLNode.Pair {
 
     /// The field with a scalar shorthand expanded to the equivalent mapping.
     fileprivate var expandingShorthand: Self {
-        guard case .scalar = self.value.content, let subfield = self.field?.codec.shorthandKey
+        guard case .scalar(let text, _) = self.value.content, let codec = self.field?.codec,
+            let subfield = codec.shorthandKey ?? codec.alternatives.first(where: { $0 == text })
         else {
             return self
         }
-        let key = YAMLNode(.scalar(subfield, isString: true), at: self.value.position)
-        let value = YAMLNode(
-            .mapping([Self(key: key, value: self.value)]), at: self.value.position)
-        return Self(key: self.key, value: value)
+        let position = self.value.position
+        let pair = Self(
+            key: YAMLNode(.scalar(subfield, isString: true), at: position),
+            value: codec.shorthandKey == nil
+                ? YAMLNode(.scalar("true", isString: false), at: position) : self.value)
+        return Self(key: self.key, value: YAMLNode(.mapping([pair]), at: position))
+    }
+
+    /// Returns this inherited field without the subfields that the job's `own` field replaces.
+    fileprivate func removingAlternatives(to own: Self?) -> Self {
+        guard case .mapping(let ownPairs)? = own?.value.content,
+            case .mapping(let pairs) = self.value.content,
+            let alternatives = self.field?.codec.alternatives,
+            ownPairs.contains(where: { alternatives.contains($0.name) })
+        else { return self }
+        var result = self
+        result.value.content = .mapping(pairs.filter { !alternatives.contains($0.name) })
+        return result
     }
 }

@@ -35,6 +35,17 @@ struct YAMLNode: Sendable {
         return Double(text) != nil || ["true", "false"].contains(text.lowercased())
     }
 
+    /// Whether this is the keyword `none`, which removes an inherited setting.
+    var isNone: Bool {
+        if case .scalar("none", _) = self.content { true } else { false }
+    }
+
+    /// The items of a list, nothing for a null node, or else the node itself.
+    var asList: [YAMLNode] {
+        if case .sequence(let items) = self.content { return items }
+        return self.isNull ? [] : [self]
+    }
+
     /// A description of the node's type for error messages, such as "a list".
     var kind: String {
         switch self.content {

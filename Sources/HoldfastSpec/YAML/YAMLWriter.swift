@@ -37,12 +37,14 @@ struct YAMLWriter {
                 self.lines.append(head + space + "{}")
                 return
             }
-            if !head.isEmpty { self.lines.append(head) }
-            for pair in pairs {
+            // The first field of a list item goes on the line of the dash.
+            let isListItem = head.hasSuffix("-")
+            if !head.isEmpty, !isListItem { self.lines.append(head) }
+            for (index, pair) in pairs.enumerated() {
                 guard case .scalar(let name, _) = pair.key.content else { continue }
+                let start = isListItem && index == 0 ? head + " " : Self.indentation(indent)
                 self.writeValue(
-                    pair.value, after: Self.indentation(indent) + Self.inlineScalar(name) + ":",
-                    indent: indent + 1)
+                    pair.value, after: start + Self.inlineScalar(name) + ":", indent: indent + 1)
             }
         }
     }

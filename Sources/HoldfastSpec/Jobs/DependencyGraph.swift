@@ -1,0 +1,140 @@
+package import HoldfastAPI
+package import HoldfastCore
+internal import HoldfastJSON
+package import HoldfastRecords
+
+/// The `depends_on` relation of the jobs that are being applied, and of the jobs that they reach.
+///
+/// The caller looks up each key in `unresolvedKeys` and passes the result to `resolve`, until none
+/// remain. A key that was not looked up causes no problem.
+package struct DependencyGraph: Sendable {
+    /// The facts about a job that determine whether others can depend on it.
+    package struct Vertex: Sendable {
+        fileprivate var dependencies: [Key] = []
+        /// Why no job can depend on this key, and what to do, or `nil` if jobs can.
+        fileprivate var objection: (reason: String, remedy: String)?
+
+        /// A key that is not a job.
+        package static let missing = Self(
+            objection: ("does not exist", "define that job, or remove it from 'depends_on'"))
+
+        private init(objection: (reason: String, remedy: String)?) { self.objection = objection }
+
+        private init(dependencies: [Key], isQueue: Bool) {
+            self.dependencies = dependencies
+            guard isQueue else { return }
+            self.objection = (
+                "is a queue", "a queue is never ready or finished, so remove it from 'depends_on'"
+            )
+        }
+
+        package init(_ spec: JobSpec) {
+            self.init(
+                dependencies: spec.dependencies, isQueue: spec.queue != nil)
+        }
+
+        /// Reads the facts from a definition, which may be redacted.
+        package init(_ document: JobDocument) {
+            var keys: [Key] = []
+            if case .array(let items)? = document.fields[JobField.dependsOn.rawValue] {
+                for case .string(let name) in items { keys += (try? [Key(name)]) ?? [] }
+            }
+            self.init(
+                dependencies: keys, isQueue: document.fields[JobField.queue.rawValue] != nil)
+        }
+    }
+
+    /// A reason why a job cannot be applied.
+    package struct Problem: Equatable, Sendable {
+        package var key: Key
+        package var reason: String
+        package var remedy: String
+    }
+
+    /// The maximum number of jobs that the description of a cycle names.
+    private static let shownCycleLength = 20
+
+    /// The jobs that are being applied, in their original order.
+    private let roots: [Key]
+    private var vertices: [Key: Vertex] = [:]
+    /// The dependencies that are not among the applied jobs and were not looked up yet.
+    package private(set) var unresolvedKeys: Set<Key> = []
+
+    package init(_ jobs: [(Key, JobSpec)]) {
+        self.roots = jobs.map(\.0)
+        for (key, spec) in jobs { self.resolve(key, as: Vertex(spec)) }
+    }
+
+    package mutating func resolve(_ key: Key, as vertex: Vertex) {
+        self.vertices[key] = vertex
+        self.unresolvedKeys.remove(key)
+        for other in vertex.dependencies where self.vertices[other] == nil {
+            self.unresolvedKeys.insert(other)
+        }
+    }
+
+    /// The dependencies of the applied jobs that can never be met, and the first cycle.
+    package var problems: [Problem] {
+        var problems: [Problem] = []
+        for key in self.roots {
+            for other in self.vertices[key]?.dependencies ?? [] {
+                guard let (reason, remedy) = self.vertices[other]?.objection else { continue }
+                problems.append(
+                    Problem(
+                        key: key,
+                        reason: "\(quoted(key.text)) depends on \(quoted(other.text)), which "
+                            + reason, remedy: remedy))
+            }
+        }
+        return problems + (self.search().cycle.map { [$0] } ?? [])
+    }
+
+    /// The indices of the applied jobs in groups, each of which depends only on earlier groups.
+    package var stages: [[Int]] {
+        let depths = self.search().depths
+        return Dictionary(grouping: self.roots.indices) { depths[self.roots[$0]] ?? 0 }
+            .sorted { $0.key < $1.key }.map(\.value)
+    }
+
+    /// Searches depth first, without recursion, because a chain can have 100,000 jobs.
+    ///
+    /// - Returns: The length of the longest chain from each key, which is incomplete if there is
+    ///   a cycle.
+    private func search() -> (depths: [Key: Int], cycle: Problem?) {
+        var depths: [Key: Int] = [:]
+        for root in self.roots where depths[root] == nil {
+            var path = [(key: root, next: 0)]
+            var visited: Set = [root]
+            while let (key, next) = path.last {
+                let dependencies = self.vertices[key]?.dependencies ?? []
+                guard next < dependencies.count else {
+                    depths[key] = dependencies.map { (depths[$0] ?? 0) + 1 }.max() ?? 0
+                    path.removeLast()
+                    continue
+                }
+                path[path.count - 1].next += 1
+                let other = dependencies[next]
+                guard depths[other] == nil else { continue }
+                guard visited.insert(other).inserted else {
+                    return (depths, self.problem(path.map(\.key).drop { $0 != other }, from: root))
+                }
+                path.append((other, 0))
+            }
+        }
+        return (depths, nil)
+    }
+
+    /// Describes a cycle, beginning at one of the applied jobs if it contains any.
+    private func problem(_ cycle: ArraySlice<Key>, from root: Key) -> Problem {
+        let applied = Set(self.roots)
+        let first = cycle.firstIndex(where: applied.contains)
+        let start = first ?? cycle.startIndex
+        let names = (cycle[start...] + cycle[..<start]).map { quoted($0.text) }
+        let shown =
+            names.prefix(Self.shownCycleLength) + (names.count > Self.shownCycleLength ? ["…"] : [])
+        return Problem(
+            key: first.map { cycle[$0] } ?? root,
+            reason: "'depends_on' forms a cycle: " + (shown + [names[0]]).joined(separator: " -> "),
+            remedy: "remove one of these dependencies")
+    }
+}
