@@ -79,6 +79,8 @@ package struct Node: Sendable {
         case snapshot(UInt64)
         /// Checks whether a timed drain has expired.
         case drainExpiry
+        /// Continues to move services off this drained host.
+        case drainStep
         case rebalance
     }
 
@@ -148,6 +150,8 @@ package struct Node: Sendable {
     /// It does not apply while this host votes with them.
     var completenessMark: ReplicaFreshnessMark?
     var drainedHosts: DrainedHosts
+    var drainOrder = DrainOrder()
+    var dependencyReads = DependencyReads()
     /// The rebalance that this host is coordinating, if any.
     var rebalance: Rebalance?
     var backups: BackupCoordinator
@@ -354,6 +358,7 @@ package struct Node: Sendable {
         case .backup(let id): self.backups.handleTimer(id, self.configuration, &self.outbox)
         case .snapshot(let number): self.snapshots.remove(number, &self.outbox)
         case .drainExpiry: self.updateDrains()
+        case .drainStep: self.continueDrain()
         case .rebalance: self.continueRebalance()
         }
     }

@@ -100,7 +100,7 @@ package struct ClusterEventLogEntry: Hashable, Sendable {
         case deleted = "deleted"
         case startRequested = "start-requested"
         case stopRequested = "stop-requested"
-        case claimed, started, ended, lost, finished
+        case claimed, started, ready, ended, lost, finished
         case restartLimitReached = "restart-limit-reached"
         case queued, locked, unlocked
         case missed, skipped, late, held
@@ -113,9 +113,9 @@ package struct ClusterEventLogEntry: Hashable, Sendable {
         case hostDrained = "host-drained"
         case hostUndrained = "host-undrained"
         case votersChanged = "voters-changed"
-        /// A service runs on a new host, because its previous host handed it over (C9).
+        /// A job runs on a new host, because it was handed over (C9) or failed elsewhere (C15).
         case moved
-        /// A drained host keeps running a service, because no other host matches it.
+        /// A drained host keeps running a service, because no other host could start it.
         case moveBlocked = "move-blocked"
         /// A rebalance has finished or was stopped.
         case balanced

@@ -137,6 +137,7 @@ package enum RequestedJobChange: Hashable, Sendable {
     case start
     case stop
     case restart
+    case move(to: HostName)
     case schedule(RequestedScheduleChange)
 }
 

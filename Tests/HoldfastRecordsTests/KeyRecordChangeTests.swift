@@ -163,7 +163,26 @@ struct KeyRecordChangeTests {
         Row(
             title: "a second start of one holding is not recorded",
             before: Fixture.held(token: 7) { $0.holder?.phase = .running(processID: 44) },
-            change: .started(nonce: Fixture.nonce(1), processID: 45, at: Fixture.time(200)),
+            change: .started(nonce: Fixture.nonce(1), processID: 44, at: Fixture.time(200)),
+            result: .keep(.already)),
+        Row(
+            title: "C16: readiness and a new main process keep the start time",
+            before: Fixture.held(token: 7) {
+                $0.holder?.phase = .running(processID: 44)
+                $0.holder?.isAwaitingReadiness = true
+            },
+            change: .started(
+                nonce: Fixture.nonce(1), processID: 45, at: Fixture.time(200), text: "serving"),
+            result: .write(
+                Fixture.held(token: 7) {
+                    $0.holder?.phase = .running(processID: 45)
+                    $0.holder?.statusText = "serving"
+                })),
+        Row(
+            title: "C16: a ready run stays ready",
+            before: Fixture.held(token: 7) { $0.holder?.phase = .running(processID: 44) },
+            change: .started(
+                nonce: Fixture.nonce(1), processID: 43, at: Fixture.time(200), isReady: false),
             result: .keep(.already)),
         Row(
             title: "C8: freeing a key requires the nonce of the holding",
@@ -284,7 +303,7 @@ struct KeyRecordChangeTests {
                 Fixture.held(token: 7) {
                     $0.job?.spec = Fixture.other
                     $0.job?.generation = 2
-                    $0.lastRequest = request
+                    ($0.definitionToken, $0.lastRequest) = (7, request)
                 })),
         Row(
             title: "declare: a stopped job stays stopped",
@@ -304,7 +323,7 @@ struct KeyRecordChangeTests {
             result: .write(
                 Fixture.held(token: 7) {
                     $0.job?.generation = 2
-                    $0.lastRequest = request
+                    ($0.definitionToken, $0.lastRequest) = (7, request)
                 })),
         Row(
             title: "declare: the last outcome of a removed job is cleared",
@@ -313,7 +332,8 @@ struct KeyRecordChangeTests {
                 $0.lastOutcome = Fixture.runOutcome(7, .exited(code: 0), .stopped)
             },
             change: .declare(Fixture.spec, request: request),
-            result: .write(Fixture.defined(token: 7) { $0.lastRequest = request })),
+            result: .write(
+                Fixture.defined(token: 7) { ($0.definitionToken, $0.lastRequest) = (7, request) })),
         Row(
             title: "declare: a new version of a job keeps the last outcome",
             before: Fixture.defined(token: 7) {
@@ -325,7 +345,7 @@ struct KeyRecordChangeTests {
                     $0.job?.spec = Fixture.other
                     $0.job?.generation = 2
                     $0.lastOutcome = Fixture.runOutcome(7, .exited(code: 0), .stopped)
-                    $0.lastRequest = request
+                    ($0.definitionToken, $0.lastRequest) = (7, request)
                 })),
         Row(
             title: "declare: a transient job becomes a permanent one",

@@ -10,7 +10,13 @@ extension ClusterCache {
 
     /// Returns the alert that the record of a job, or of a queue's tasks, shows.
     package func alert(of key: Key, _ record: KeyRecord, at time: WallTime) -> KeyAlert? {
-        guard record.job?.spec.queue != nil else { return record.alert(at: time) }
+        guard record.job?.spec.queue != nil else {
+            var alert = record.alert(at: time)
+            if alert?.kind == .waiting, let dependency = self.unmetDependency(of: record) {
+                alert?.text = dependency.text
+            }
+            return alert
+        }
         guard let index = self.tasks[key], let id = index.newestFailedOrHeld,
             let name = TaskName(id, in: key)
         else { return nil }
@@ -20,6 +26,21 @@ extension ClusterCache {
 
     package func isUnready(_ key: Key, _ record: KeyRecord) -> Bool {
         record.holder.flatMap { self.unreadyRuns[$0.session.host]?[key] } == record.token
+    }
+
+    /// Returns the dependencies for which a job without a run waits, most serious first (C17).
+    ///
+    /// An incomplete cache omits the dependencies that it does not have.
+    package func unmetDependencies(of record: KeyRecord) -> [UnmetDependency] {
+        guard record.holder == nil else { return [] }
+        let unmet = record.unmetDependencies(
+            record: { self.keys[$0]?.record }, isClosed: self.isClosed
+        ).filter { self.isComplete || self.keys[$0.key] != nil }
+        return unmet.filter(\.needsOperator) + unmet.filter { !$0.needsOperator }
+    }
+
+    package func unmetDependency(of record: KeyRecord) -> UnmetDependency? {
+        self.unmetDependencies(of: record).first
     }
 
     /// Returns an alert that the job's record alone does not show, such as a job that fits no host.
@@ -53,6 +74,13 @@ extension ClusterCache {
             return KeyAlert(
                 .overdue, token: 0, host: nil,
                 "not started for more than \(DurationFormat.format(duration))")
+        }
+        if let dependency = self.unmetDependency(of: record),
+            record.shouldRun
+                ? dependency.needsOperator
+                : self.isTickLate(key, record, at: self.clusterTime(at: now))
+        {
+            return KeyAlert(.waiting, token: record.token, host: nil, dependency.text)
         }
         guard record.idleReason == .none, self.fitsNowhere(job.spec, candidates) else { return nil }
         let text: String

@@ -8,6 +8,8 @@ import HoldfastRecords
 struct DependencyIndex: Sendable {
     /// The keys that each host's session holds or waits for.
     private(set) var keysByHost: [HostName: SortedKeySet<Key>] = [:]
+    /// The jobs that name each key in `depends_on` (C17).
+    private(set) var dependentsByKey: [Key: SortedKeySet<Key>] = [:]
     /// The entries that have a binding, and are deleted when that binding ends (C5).
     private(set) var boundEntries = SortedKeySet<EntryID>()
     private(set) var entriesByHost: [HostName: SortedKeySet<EntryID>] = [:]
@@ -16,10 +18,13 @@ struct DependencyIndex: Sendable {
 
     mutating func update(_ key: Key, _ before: KeyRecord?, _ after: KeyRecord) {
         Self.move(key, from: before?.hosts ?? [], to: after.hosts, in: &self.keysByHost)
+        Self.move(
+            key, from: Set(before?.job?.spec.dependencies ?? []),
+            to: Set(after.job?.spec.dependencies ?? []), in: &self.dependentsByKey)
     }
 
     mutating func remove(_ key: Key, _ record: KeyRecord?) {
-        Self.move(key, from: record?.hosts ?? [], to: [], in: &self.keysByHost)
+        self.update(key, record, KeyRecord())
     }
 
     mutating func update(

@@ -21,10 +21,12 @@ struct DrainedHosts: Sendable {
     }
 
     /// Emits an event that a service cannot move off this host, at most once per drain.
-    mutating func reportBlockedMove(_ key: Key, _ token: Token, _ outbox: inout Outbox) {
+    mutating func reportBlockedMove(
+        _ key: Key, _ token: Token, reason: String, _ outbox: inout Outbox
+    ) {
         guard self.blockedServices.insert(key).inserted else { return }
         outbox.logEvent(
             .moveBlocked, key: key, host: self.host, token: token,
-            "cannot move off draining host \(self.host): no other available host matches")
+            "cannot move off draining host \(self.host): \(reason)")
     }
 }

@@ -7,6 +7,7 @@ extension Node {
     private static let maximumDrainCheckInterval = Duration.seconds(10)
     /// The interval between checks of a timed drain while this host does not know the cluster time.
     private static let clockRetryMilliseconds: Int64 = 100
+    private static let drainStepInterval = Duration.milliseconds(100)
 
     /// Whether this host is drained and accepts no new work.
     var isDrained: Bool { self.drainedHosts.contains(self.settings.host) }
@@ -81,10 +82,79 @@ extension Node {
         if let destination = record.destination, destination != self.settings.host {
             return self.runs.handOver(key, &self.outbox)
         }
-        guard self.isDrained, let placement = record.job?.spec.placement else { return }
+        guard self.isDrained, let spec = record.job?.spec, !self.drainOrder.contains(key) else {
+            return
+        }
         // mutant c9FitsElsewhere: true
-        if self.hasAlternativeHost(for: placement) { return self.runs.handOver(key, &self.outbox) }
-        self.drainedHosts.reportBlockedMove(key, record.token, &self.outbox)
+        guard self.hasAlternativeHost(for: spec.placement) else {
+            return self.drainedHosts.reportBlockedMove(
+                key, record.token, reason: "no other available host matches", &self.outbox)
+        }
+        guard let unmet = self.checkDependencies(of: key, record, retry: .reconcile(key)) else {
+            // A non-voter is reading the dependencies, and none of them may leave in the meantime.
+            if !self.drainOrder.isEmpty {
+                self.outbox.setTimer(.drainStep, after: Self.drainStepInterval)
+            }
+            return
+        }
+        if let dependency = unmet.first {
+            return self.drainedHosts.reportBlockedMove(
+                key, record.token, reason: dependency.text, &self.outbox)
+        }
+        // A service without a runner is ready at once, so no other move needs to wait for it.
+        guard
+            spec.needsRunner || !spec.dependencies.isEmpty
+                || self.learner.dependencies.dependentsByKey[key] != nil
+        else { return self.runs.handOver(key, &self.outbox) }
+        self.drainOrder.add(key, dependencies: spec.dependencies)
+        self.outbox.setTimer(.drainStep, within: Self.drainStepInterval)
+    }
+
+    /// Stops the next services of this drained host, once the previous ones are ready (C18).
+    mutating func continueDrain() {
+        guard self.isDrained else {
+            self.drainOrder = DrainOrder()
+            return
+        }
+        for (key, handover) in self.drainOrder.inFlight.sorted(by: { $0.key < $1.key }) {
+            if self.isComplete(handover, of: key) {
+                self.drainOrder.remove(key)
+                self.reconcile(key)
+            } else if !self.isVoter {
+                // A non-voter is not notified of a key that another host holds.
+                self.subscription.recordRead(key, self.outbox)
+                self.scheduleRead(.key(key))
+            }
+        }
+        // The order is not known until all local keys have been reconciled.
+        var budget = self.scans.contains(.keysOf(self.settings.host)) ? 0 : self.settings.stepLimit
+        while budget > 0, self.mayLaunch, let key = self.drainOrder.next {
+            budget -= 1
+            guard let record = self.learner.keys[key]?.record, let spec = record.job?.spec,
+                record.isMovable, self.runs.isRunning(key),
+                self.hasAlternativeHost(for: spec.placement)
+            else {
+                self.drainOrder.remove(key)
+                continue
+            }
+            let deadline = self.outbox.deadline(after: Self.moveTimeout(of: spec))
+            self.drainOrder.start(key, .init(token: record.token, deadlineNanoseconds: deadline))
+            self.runs.handOver(key, &self.outbox)
+        }
+        guard !self.drainOrder.isEmpty else { return }
+        self.outbox.setTimer(.drainStep, after: Self.drainStepInterval)
+    }
+
+    /// Returns whether a service that left this host is ready, has failed, or is taking too long.
+    private func isComplete(_ handover: DrainOrder.Handover, of key: Key) -> Bool {
+        // mutant c18NextMoveWaits: return true
+        guard let record = self.learner.keys[key]?.record, record.isMovable,
+            !self.outbox.hasExpired(handover.deadlineNanoseconds)
+        else { return true }
+        if let last = record.lastOutcome, last.token > handover.token, last.status == .failed {
+            return true
+        }
+        return record.token > handover.token && record.holder?.isReady == true
     }
 
     /// Returns whether another host is up, is not drained, and has all labels that `placement`

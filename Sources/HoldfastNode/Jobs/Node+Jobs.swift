@@ -9,6 +9,12 @@ extension Node {
     /// The additional delay for each position in the order in which hosts try to claim a key (C6).
     private static let rankDelay = Duration.milliseconds(60)
     private static let rankLimit = 20
+    /// The additional delay of a host that must leave a key to a better host if that one responds.
+    ///
+    /// A busy host can take longer than `rankDelay` to claim a key.
+    private static let yieldDelay = Duration.seconds(1)
+    /// The minimum time between two writes of a run's status that do not change its readiness.
+    private static let statusInterval = Duration.seconds(1)
     /// The maximum stored length of a launch failure's reason.
     ///
     /// A truncated character can expand to three bytes.
@@ -58,6 +64,13 @@ extension Node {
             self.outbox.timers.cancel(.claim(key))
             return
         }
+        // C17: a change of a dependency reconciles the key again. A non-voter checks in `claim`.
+        if !isHeld, self.isVoter,
+            self.checkDependencies(of: key, record, retry: .claim(key))?.isEmpty != true
+        {
+            self.outbox.timers.cancel(.claim(key))
+            return
+        }
         // The key became claimable when the close of its holder's session was learned.
         let closedAt = record.holder.flatMap { self.learner.sessions[$0.session.host]?.learnedAt }
         let waited = self.now.clocks.holderElapsed(since: closedAt ?? cached.learnedAt)
@@ -89,7 +102,28 @@ extension Node {
             let remaining = Duration.milliseconds(end.milliseconds - self.wall.milliseconds)
             due = max(due, min(remaining, Self.maximumTickDelay))
         }
-        self.outbox.setTimer(.claim(key), after: due + Self.rankDelay * cappedRank)
+        let wait = Self.rankDelay * cappedRank + self.yieldDelay(in: order, record)
+        if due < .zero, record.job?.spec.dependencies.isEmpty == false {
+            // The record may be old, so the hosts take their turns from the first reconciliation
+            // that found the dependencies met.
+            self.outbox.setTimer(.claim(key), within: wait)
+        } else {
+            self.outbox.setTimer(.claim(key), after: due + wait)
+        }
+    }
+
+    /// Returns how much longer this host waits because the job should go to the first host in
+    /// `order`: its destination (C9), or a host that it does not avoid (C15).
+    func yieldDelay(in order: [HostName], _ record: KeyRecord) -> Duration {
+        guard record.destination != nil || record.hostFailures.avoids(self.settings.host),
+            let first = order.first(where: { $0 == self.settings.host || !self.isUnresponsive($0) }
+            ),
+            first != self.settings.host,
+            first == record.destination
+                || record.hostFailures.avoids(self.settings.host)
+                    && !record.hostFailures.avoids(first)
+        else { return .zero }
+        return Self.yieldDelay
     }
 
     /// Returns the hosts that should try to claim a key, best first.
@@ -99,11 +133,12 @@ extension Node {
     ) -> [HostName] {
         // Any host can free a key whose holder was lost, regardless of where the next run may be
         // placed.
-        let isClaimed = self.needsClaim(record)
-        let placement = isClaimed ? record.job?.spec.placement : nil
-        return PlacementOrder.order(
-            candidates ?? (isClaimed ? self.candidates : self.liveHosts), for: key,
-            placement: placement ?? Placement(), lastOutcome: last, destination: record.destination)
+        guard self.needsClaim(record) else {
+            return PlacementOrder.order(
+                candidates ?? self.liveHosts, for: key, placement: Placement(), lastOutcome: last,
+                destination: record.destination)
+        }
+        return record.placementOrder(candidates ?? self.candidates, for: key, last: last)
     }
 
     /// Returns whether the next run should be claimed immediately.
@@ -112,6 +147,8 @@ extension Node {
     private func needsClaim(_ record: KeyRecord) -> Bool {
         guard record.shouldRun, let placement = record.job?.spec.placement else { return false }
         guard record.holder != nil else { return true }
+        // C17: the loss is recorded even if the next run must wait for a dependency.
+        guard record.job?.spec.dependencies.isEmpty == true else { return false }
         // C12: of two concurrent claims, the second would skip the backoff that the first has set.
         return record.task == nil && !record.mayBackOffAfterLoss
             && (placement.require.isEmpty
@@ -166,6 +203,8 @@ extension Node {
                 within: .seconds(2))
             return
         }
+        guard self.checkDependencies(of: key, cached.record, retry: .claim(key))?.isEmpty == true
+        else { return }
         let nonce = self.outbox.randomness.nextIdentifier()
         self.runs.startClaim(key, nonce)
         self.submit(
@@ -228,12 +267,16 @@ extension Node {
     mutating func route(_ outputs: [Runs.Output]) {
         for output in outputs {
             switch output {
-            case .ended(let key, let token, let nonce, let runExit):
+            case .ended(let key, let token, let nonce, var runExit):
                 self.outbox.report(
                     InvariantViolation(
                         unless: self.runs[key]?.token == token && self.runs[key]?.hasEnded == true,
                         "C8: a key is freed only after its run has ended"))
                 self.outbox.timers.cancel(.runTimeout(key, token))
+                runExit.hasUntriedHost =
+                    self.learner.keys[key]?.record.hasUntriedHost(
+                        among: self.candidates.filter { self.isUp($0.host) },
+                        besides: self.settings.host) ?? false
                 self.submit(
                     .key(.free(nonce: nonce, runExit)), to: .key(key),
                     for: .free(key, token), within: .seconds(2))
@@ -249,10 +292,8 @@ extension Node {
     /// Compares a local run with the record that names the local session as its holder, and acts on
     /// the differences.
     private mutating func reconcileRun(_ key: Key, _ record: KeyRecord, _ holder: Holder) {
-        if let run = self.runs[key], run.token == record.token,
-            case .running(let processID) = run.phase
-        {
-            if holder.phase == .starting { self.recordStart(key, holder.nonce, processID) }
+        if let run = self.runs[key], run.token == record.token, let status = run.status {
+            if holder.status != status { self.recordStatus(status, of: key, holder) }
             if record.isScheduled || Self.timeout(of: record) != nil {
                 self.scheduleRunTimeout(key, record)
             }
@@ -262,11 +303,24 @@ extension Node {
         self.route(outputs)
     }
 
-    private mutating func recordStart(_ key: Key, _ nonce: Nonce, _ processID: Int32) {
+    /// Proposes the status of a local run, which differs from the one in its record (C16).
+    private mutating func recordStatus(_ status: RunStatus, of key: Key, _ holder: Holder) {
         let register = RegisterID.key(key)
-        guard !self.proposals.isQueued(.started(key), at: register) else { return }
+        guard !self.proposals.isQueued(.started(key), at: register),
+            status.isReady || !holder.isReady
+        else { return }
+        // A job chooses how often its status changes, and each change costs a ballot.
+        if holder.status?.isReady == status.isReady, let cached = self.learner.keys[key] {
+            let age = self.now.clocks.holderElapsed(since: cached.learnedAt)
+            if age < Self.statusInterval {
+                return self.outbox.setTimer(.reconcile(key), within: Self.statusInterval - age)
+            }
+        }
         self.submit(
-            .key(.started(nonce: nonce, processID: processID, at: self.wall)),
+            .key(
+                .started(
+                    nonce: holder.nonce, processID: status.processID, at: self.wall,
+                    isReady: status.isReady, text: status.text)),
             to: register, for: .started(key), within: .seconds(5))
     }
 

@@ -8,8 +8,16 @@ extension Node {
     /// How long a service must run on its new host before the move counts as complete.
     private static let minimumUptime = Duration.seconds(1)
     private static let maximumInterruptions = 3
-    /// The maximum duration of a move, in addition to the service's stop grace period.
+    /// The maximum duration of a move, in addition to the service's own timeouts.
     private static let migrationTimeout = Duration.seconds(30)
+
+    /// Returns how long a service may take to stop and to become ready on another host.
+    static func moveTimeout(of spec: JobSpec) -> Duration {
+        let plan = spec.plan
+        let startup =
+            plan.ready?.timeout ?? spec.port?.connectTimeout ?? ReadinessCheck.defaultTimeout
+        return spec.stop.grace + Self.migrationTimeout + (spec.needsRunner ? startup : .zero)
+    }
 
     mutating func startRebalance(_ id: RequestID, isDryRun: Bool) {
         guard self.quorumHistory.isAvailable else {
@@ -60,7 +68,8 @@ extension Node {
             else { return true }
             rebalance.plan.add(
                 ServiceRebalancePlan.Service(
-                    key: key, host: holder.session.host, placement: spec.placement))
+                    key: key, host: holder.session.host, placement: spec.placement,
+                    failures: cached.record.hostFailures))
             return true
         }
         self.visitCount += count
@@ -86,7 +95,7 @@ extension Node {
                 let host = self.learner.keys[key]?.record.holder?.session.host
                 rebalance.movedCount += host == migration.to && !migration.isRollback ? 1 : 0
             } else if self.outbox.hasExpired(migration.deadlineNanoseconds)
-                || self.hasReachedRestartLimit(key, migration)
+                || self.hasFailed(key, migration)
             {
                 rebalance.inFlight[key] = migration.isRollback ? nil : self.rollBack(key, migration)
                 guard !migration.isRollback else { continue }
@@ -121,9 +130,11 @@ extension Node {
     {
         guard let record = self.learner.keys[move.key]?.record, record.isMovable,
             record.holder?.session.host == move.from, let spec = record.job?.spec,
-            self.canRun(move.to, spec.placement)
+            self.canRun(move.to, spec.placement),
+            // C17: the service would not start again.
+            self.unmetDependencies(of: record).isEmpty
         else { return nil }
-        let timeout = spec.stop.grace + Self.migrationTimeout
+        let timeout = Self.moveTimeout(of: spec)
         var migration = Rebalance.Migration(
             from: move.from, to: move.to, token: record.token, timeout: timeout,
             deadlineNanoseconds: self.outbox.deadline(after: timeout))
@@ -146,6 +157,7 @@ extension Node {
     private mutating func proposeMove(_ key: Key, _ migration: inout Rebalance.Migration) {
         guard let record = self.learner.keys[key]?.record, record.isMovable,
             record.holder?.session.host == migration.from, record.destination != migration.to,
+            !record.hostFailures.avoids(migration.to),
             let spec = record.job?.spec, self.canRun(migration.to, spec.placement),
             !self.proposals.isQueued(.move(key), at: .key(key))
         else { return }
@@ -159,10 +171,12 @@ extension Node {
             within: .seconds(2))
     }
 
-    /// Returns whether a service has reached its restart limit since it was moved.
-    private func hasReachedRestartLimit(_ key: Key, _ migration: Rebalance.Migration) -> Bool {
+    /// Returns whether a service has reached its restart limit or left its destination (C15) since
+    /// it was moved.
+    private func hasFailed(_ key: Key, _ migration: Rebalance.Migration) -> Bool {
         guard let record = self.learner.keys[key]?.record else { return false }
-        return record.idleReason == .gaveUp && record.token > migration.token
+        return record.token > migration.token
+            && (record.idleReason == .gaveUp || record.hostFailures.avoids(migration.to))
     }
 
     /// Moves a service back to its original host, unless it is no longer restarted or runs on a
@@ -190,7 +204,7 @@ extension Node {
             host != migration.to
         {
             // A third host has claimed the service, and may keep it.
-            return true
+            return cached.record.holder?.isReady == true
         }
         return migration.run.map { self.outbox.hasExpired($0.stableAt) } ?? false
     }
@@ -201,8 +215,7 @@ extension Node {
         of key: Key, _ migration: Rebalance.Migration
     ) -> (token: Token, stableAt: Int64)? {
         guard let record = self.learner.keys[key]?.record, record.token > migration.token,
-            let holder = record.holder, holder.session.host == migration.to,
-            case .running = holder.phase
+            let holder = record.holder, holder.session.host == migration.to, holder.isReady
         else { return nil }
         return migration.run?.token == record.token
             ? migration.run : (record.token, self.outbox.deadline(after: Self.minimumUptime))

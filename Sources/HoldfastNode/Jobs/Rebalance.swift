@@ -52,8 +52,12 @@ struct Rebalance: Sendable {
 
     mutating func startMoves(_ moves: [ServiceRebalancePlan.Move]) {
         self.pending = moves.reversed()
-        let concurrency = min(
-            Self.maximumConcurrency, self.plan.serviceCount / Self.servicesPerMove)
-        self.phase = .moving(concurrency: max(1, concurrency))
+        self.phase = .moving(
+            concurrency: Self.concurrency(forServiceCount: self.plan.serviceCount))
+    }
+
+    /// Returns how many of `count` services may be moving at once.
+    static func concurrency(forServiceCount count: Int) -> Int {
+        max(1, min(Self.maximumConcurrency, count / Self.servicesPerMove))
     }
 }

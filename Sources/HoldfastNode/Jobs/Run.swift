@@ -29,9 +29,20 @@ package struct Run: Hashable, Sendable {
     /// It is `nil` for a run that was adopted from the guard, until its record is read.
     package internal(set) var nonce: Nonce?
     package internal(set) var phase: Phase
+    /// Whether the run is ready as soon as it is launched, or was ready when it was adopted.
+    var isReadyAtLaunch = true
+    /// The latest status that the guard reported, if the run has a runner.
+    var reportedStatus: RunStatus?
     var stopReason = StopReason.notRequested
     /// Whether the change that frees the key is in flight.
     package internal(set) var isFreeing = false
+
+    /// The status that the record should show, or `nil` unless the run is running (C16).
+    var status: RunStatus? {
+        guard case .running(let processID) = self.phase else { return nil }
+        // mutant c16ReadyIsReported: RunStatus(processID: processID, isReady: true)
+        return self.reportedStatus ?? RunStatus(processID: processID, isReady: self.isReadyAtLaunch)
+    }
 
     package var hasEnded: Bool {
         if case .ended = self.phase { true } else { false }

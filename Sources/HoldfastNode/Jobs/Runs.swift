@@ -26,6 +26,8 @@ package struct Runs: Hashable, Sendable {
     private var runs: [Key: Run] = [:]
     private var claims: [Key: Nonce] = [:]
     private var revocations: [RunID: PendingTokenRevocation] = [:]
+    /// The statuses that the guard reported after its hello, before its runs were adopted.
+    private var earlyStatuses: [RunID: RunStatus] = [:]
 
     package init() {}
 
@@ -81,7 +83,9 @@ package struct Runs: Hashable, Sendable {
             let unwanted = PendingTokenRevocation(nonce: nonce, how: .neverStarted, cause: .fenced)
             return self.revoke(key, record.token, unwanted, &outbox)
         }
-        self.runs[key] = Run(token: record.token, nonce: nonce, phase: .launching)
+        self.runs[key] = Run(
+            token: record.token, nonce: nonce, phase: .launching, isReadyAtLaunch: !spec.needsRunner
+        )
         outbox.add(
             .launch(
                 RunID(key: key.text, token: record.token), epoch: holder.session.epoch, spec))
@@ -96,6 +100,7 @@ package struct Runs: Hashable, Sendable {
     mutating func removeAll() {
         self.runs = [:]
         self.revocations = [:]
+        self.earlyStatuses = [:]
         self.claims = [:]
     }
 
@@ -105,9 +110,11 @@ package struct Runs: Hashable, Sendable {
         for run in live.sorted(by: { $0.name < $1.name }) {
             guard let key = try? Key(run.name.key), self.runs[key] == nil else { continue }
             self.runs[key] = Run(
-                token: run.name.token, nonce: nil, phase: .running(processID: run.processID))
+                token: run.name.token, nonce: nil, phase: .running(processID: run.processID),
+                isReadyAtLaunch: run.isReady, reportedStatus: self.earlyStatuses[run.name])
             outputs.append(.adopted(key))
         }
+        self.earlyStatuses = [:]
         return outputs
     }
 
@@ -117,6 +124,17 @@ package struct Runs: Hashable, Sendable {
         else { return [] }
         self.runs[key]?.phase = .running(processID: processID)
         // The record may have changed during the launch.
+        return [.reconcile(key)]
+    }
+
+    /// Handles a new status of a run that has a runner.
+    mutating func didReport(_ status: RunStatus, of name: RunID) -> [Output] {
+        guard let key = try? Key(name.key) else { return [] }
+        guard self.runs[key]?.token == name.token else {
+            self.earlyStatuses[name] = status
+            return []
+        }
+        self.runs[key]?.reportedStatus = status
         return [.reconcile(key)]
     }
 

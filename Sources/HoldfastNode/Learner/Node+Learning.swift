@@ -74,6 +74,8 @@ extension Node {
             self.reconcile(key)
             if let offerRecipients { self.notifyOfferRecipients(key, previous: offerRecipients) }
             self.reconcileEntries(boundTo: key)
+            // mutant c17DependentsAreWoken: ()
+            self.wakeDependents(of: key)
         case .entry(let entry, let before, _):
             self.untrackProcess(of: before)
             self.reconcile(entry)

@@ -218,6 +218,8 @@ extension Node {
             self.learn(
                 .key(key), accepted,
                 since: self.now.clocks.advanced(by: .zero - max(.zero, waited)))
+            // C17: a voter repeats an offer when the job's dependencies change.
+            self.wakeDependent(key)
         case .syncRequest(let attempt, let allRecords, let cursor):
             self.handleSyncRequest(attempt, allRecords: allRecords, after: cursor, from: host)
         case .syncResponse(let attempt, let rows, let next):

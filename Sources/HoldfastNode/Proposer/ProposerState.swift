@@ -86,6 +86,8 @@ enum ProposalOrigin: Equatable, Sendable {
     case hostRequest(RequestID)
     case nextConfiguration
     case move(Key)
+    case readDependency(of: Key)
+    case startDependency
 }
 
 /// A change to a register that is queued or in flight.

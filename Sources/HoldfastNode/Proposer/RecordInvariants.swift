@@ -50,8 +50,22 @@ extension KeyRecord {
         case .lock(let change): return self.lockViolation(after: change, of: old)
         case .schedule(.decideTicks(let plan, _, _, _)):
             if let violation = self.tickViolation(after: plan, of: old) { return violation }
-        case .move:
-            return InvariantViolation(unless: old.isMovable, "C9: only a restartable service moves")
+        case .move, .requestMove:
+            return InvariantViolation(
+                unless: self.isMovable, "C9: only a restartable service moves")
+        case .started(let nonce, _, _, _, _):
+            return InvariantViolation(
+                unless: old.holder?.nonce == nonce
+                    && (old.holder?.isReady == false || self.holder?.isReady == true),
+                "C16: only its own holding changes a run's status, and a ready run stays ready")
+        case .free(_, let report)
+        where self.idleReason == .gaveUp && old.idleReason != .gaveUp
+            && self.lastOutcome?.status == .failed && self.token > self.definitionToken
+            && self.job?.spec.restart.moveAfter != nil:
+            return InvariantViolation(
+                unless: !report.hasUntriedHost
+                    || self.hostFailures.triedCount >= HostFailures.requiredHostCount,
+                "C15: a failing job is abandoned only after other hosts were tried")
         default: break
         }
         return self.holdingViolation(after: change, of: old, isClosed) ?? self.turnViolation(old)

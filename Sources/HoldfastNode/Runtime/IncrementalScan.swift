@@ -10,6 +10,8 @@ struct IncrementalScan: Equatable, Sendable {
     enum Scope: Equatable, Sendable {
         /// The keys that a session of the given host holds or waits for.
         case keysOf(HostName)
+        /// The jobs that depend on the given key.
+        case dependentsOf(Key)
         case entriesOf(HostName)
         case entriesBoundTo(Key)
         case entriesOfProcess(ProcessIdentity)
@@ -22,7 +24,7 @@ struct IncrementalScan: Equatable, Sendable {
         /// The other scopes are scanned to catch missed updates.
         var isUrgent: Bool {
             switch self {
-            case .keysOf, .entriesOf, .entriesBoundTo, .entriesOfProcess: true
+            case .keysOf, .dependentsOf, .entriesOf, .entriesBoundTo, .entriesOfProcess: true
             case .schedules, .keys, .entries: false
             }
         }

@@ -40,7 +40,11 @@ extension Node {
                 for key in batch.keys { self.calendars.recompileIfStale(key, &self.outbox) }
             }
             self.evictUnneeded(batch.keys, batch.entries)
-            for key in batch.keys { self.reconcile(key) }
+            if case .dependentsOf = scan.scope {
+                for key in batch.keys { self.wakeDependent(key) }
+            } else {
+                for key in batch.keys { self.reconcile(key) }
+            }
             for entry in batch.entries { self.reconcile(entry) }
         }
         guard let next = self.scans.current else { return }
@@ -59,6 +63,8 @@ extension Node {
         switch scan.scope {
         case .keysOf(let host):
             return Self.makeBatch(dependencies.keysByHost[host], after: scan.lastKey, limit)
+        case .dependentsOf(let key):
+            return Self.makeBatch(dependencies.dependentsByKey[key], after: scan.lastKey, limit)
         case .entriesOf(let host):
             return Self.makeBatch(dependencies.entriesByHost[host], after: scan.lastEntry, limit)
         case .entriesBoundTo(let key):

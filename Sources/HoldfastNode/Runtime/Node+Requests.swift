@@ -94,11 +94,19 @@ extension Node {
         case .reap(let key), .started(let key):
             // A successful change triggers a reconciliation when its record is learned. Any other
             // outcome needs a retry.
-            if case .chosen = outcome { return }
-            self.outbox.setTimer(.reconcile(key), after: .milliseconds(300))
+            guard case .chosen = outcome else {
+                return self.outbox.setTimer(.reconcile(key), after: .milliseconds(300))
+            }
+            // The run's status may have changed again while this change was queued.
+            if let status = self.runs[key]?.reportedStatus,
+                status != self.learner.keys[key]?.record.holder?.status
+            {
+                self.outbox.setTimer(.reconcile(key), within: .zero)
+            }
         case .lock(let key, let nonce, let kind):
             self.didChangeLock(key, nonce, kind, outcome)
-        case .closeSession, .background, .move: break
+        case .closeSession, .background, .move, .startDependency: break
+        case .readDependency(let key): self.didReadDependency(of: key, outcome)
         case .refresh(let register, let cached):
             switch outcome {
             case .chosen(let accepted): self.didRead(register, accepted, cached: cached)
@@ -183,6 +191,7 @@ extension RequestedJobChange {
         case .start: .start(request: nonce, at: now)
         case .stop: .stop(request: nonce)
         case .restart: .restart(request: nonce, at: now)
+        case .move(let host): .requestMove(to: host, request: nonce)
         case .schedule(.runNow): .schedule(.runNow(request: nonce, at: now))
         case .schedule(.pause(let duration, let note)):
             .schedule(

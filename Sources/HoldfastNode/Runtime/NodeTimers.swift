@@ -53,7 +53,7 @@ extension Node.TimerName {
             .tick,
             .runTimeout, .clockBroadcast, .clockTimeout, .reloadTimeZones, .digest, .readUnlearned,
             .reconcileAll, .entryExpiry,
-            .reconcileVoters, .voterChange, .prefetchPage, .drainExpiry, .rebalance,
+            .reconcileVoters, .voterChange, .prefetchPage, .drainExpiry, .drainStep, .rebalance,
             .deleteTombstones, .recovery, .backup,
             .keyScanRetry, .replicaPoll, .replicaUpdate, .dropStaleRows, .evictTombstones,
             .localKeyScanPage, .cacheAudit, .incrementalScan, .repair, .syncRetry, .waitingReaders,

@@ -161,7 +161,7 @@ extension Node {
 
     private mutating func setTickTimer(_ key: Key, _ record: KeyRecord) {
         guard let calendar = self.calendar(of: key), let state = record.schedule,
-            record.job?.isWanted == true, let rank = self.tickRank(key, record)
+            record.job?.isWanted == true, let rankDelay = self.tickDelay(key, record)
         else {
             self.outbox.timers.cancel(.tick(key))
             return
@@ -182,38 +182,36 @@ extension Node {
         }
         self.clock.recordTimer(at: self.now)
         let wait = Duration.milliseconds(max(0, due.milliseconds - now.milliseconds))
-        self.outbox.setTimer(
-            .tick(key), after: min(wait, Self.maximumTickDelay) + Self.tickRankDelay * rank)
+        self.outbox.setTimer(.tick(key), after: min(wait, Self.maximumTickDelay) + rankDelay)
     }
 
     /// Offers a scheduled key to the non-voters that should decide its next ticks.
-    private mutating func offerTicks(_ key: Key, _ record: KeyRecord) {
+    mutating func offerTicks(_ key: Key, _ record: KeyRecord, isForced: Bool = false) {
         guard let job = record.job, job.isWanted, self.mayOffer(key),
             // The offer is repeated occasionally, because a message may be lost.
-            !self.observerFeed.isOffered(key) || self.outbox.randomness.next() % 8 == 0
+            isForced || !self.observerFeed.isOffered(key) || self.outbox.randomness.next() % 8 == 0
         else { return }
-        let order = PlacementOrder.order(
-            self.candidates, for: key, placement: job.spec.placement,
-            lastOutcome: record.lastOutcome)
+        let order = record.placementOrder(self.candidates, for: key)
         self.offer(key, to: order, claimableFor: .zero, waited: .zero)
     }
 
-    /// Returns the number of hosts that try to decide the next tick before this host, or `nil` if
-    /// this host does not try.
+    /// Returns how long this host leaves the next tick to higher-ranked hosts, or `nil` if this
+    /// host does not try to decide it.
     ///
     /// The key's holder ranks first.
-    private func tickRank(_ key: Key, _ record: KeyRecord) -> Int? {
-        let order = PlacementOrder.order(
-            self.candidates, for: key, placement: record.job?.spec.placement ?? Placement(),
-            lastOutcome: record.lastOutcome
-        ).filter { !self.isDown($0) }
+    private func tickDelay(_ key: Key, _ record: KeyRecord) -> Duration? {
+        let order = record.placementOrder(self.candidates, for: key).filter { !self.isDown($0) }
         guard let localIndex = order.firstIndex(of: self.settings.host) else { return nil }
-        // mutant c6RankDelay: return 0
+        // mutant c6RankDelay: return .zero
         guard let holder = record.holder, !self.isOver(holder.session),
             let first = order.firstIndex(of: holder.session.host)
-        else { return min(localIndex, Self.tickRankLimit) }
-        if localIndex == first { return 0 }
-        return min(localIndex < first ? localIndex + 1 : localIndex, Self.tickRankLimit)
+        else {
+            return Self.tickRankDelay * min(localIndex, Self.tickRankLimit)
+                + self.yieldDelay(in: order, record)
+        }
+        if localIndex == first { return .zero }
+        return Self.tickRankDelay
+            * min(localIndex < first ? localIndex + 1 : localIndex, Self.tickRankLimit)
     }
 
     /// Proposes the outcomes of all due ticks of a key when its timer fires.
@@ -231,9 +229,16 @@ extension Node {
             self.setTickTimer(key, cached.record)
             return
         }
-        guard let plan = calendar.plan(for: state, generation: job.generation, at: now) else {
+        guard var plan = calendar.plan(for: state, generation: job.generation, at: now) else {
             self.setTickTimer(key, cached.record)
             return
+        }
+        guard let unmet = self.checkDependencies(of: key, cached.record, retry: .tick(key)) else {
+            return
+        }
+        if !unmet.isEmpty {
+            if plan.missed.isEmpty { return self.awaitMissedTick(key, plan, calendar) }
+            plan = plan.waitingForDependencies
         }
         let nonce = self.outbox.randomness.nextIdentifier()
         self.runs.startClaim(key, nonce)
@@ -241,6 +246,24 @@ extension Node {
             .key(.schedule(.decideTicks(plan, session: session, nonce: nonce, at: now))),
             to: .key(key),
             for: .claim(key, nonce), within: .seconds(2))
+    }
+
+    /// Sets the timer of a key whose due ticks wait for a dependency (C17).
+    ///
+    /// It fires when the oldest of them is too old, or when the next tick is due.
+    private mutating func awaitMissedTick(
+        _ key: Key, _ plan: DueTickDecisionPlan, _ calendar: TickCalendar
+    ) {
+        func wait(until tick: WallTime) -> Duration {
+            .milliseconds(calendar.due(tick).milliseconds - self.wall.milliseconds + 1)
+        }
+        guard let record = self.learner.keys[key]?.record, let oldest = plan.due.first,
+            let rankDelay = self.tickDelay(key, record)
+        else { return }
+        let untilMissed = wait(until: oldest) + calendar.definition.missed.maximumAge
+        let untilNext = calendar.next(after: plan.through).map(wait) ?? untilMissed
+        self.outbox.setTimer(
+            .tick(key), after: min(untilMissed, untilNext, Self.maximumTickDelay) + rankDelay)
     }
 
     // MARK: Scheduled runs

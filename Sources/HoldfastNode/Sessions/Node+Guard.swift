@@ -35,7 +35,11 @@ extension Node {
         case .attachment(let report): self.receive(report)
         // Only `status` uses this report.
         case .stuck: break
-        case .status, .controlled: break
+        case .status(let name, let status):
+            let outputs = self.runs.didReport(status, of: name)
+            self.route(outputs)
+        // The driver relays the result to its client.
+        case .controlled: break
         }
     }
 

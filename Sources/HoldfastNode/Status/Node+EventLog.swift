@@ -13,7 +13,10 @@ extension Node {
                 last.termination == .lost ? .lost : .ended, key: key, host: last.session.host,
                 token: last.token, Self.text(of: last, delay: now))
         }
-        if let holder = now.holder, holder != before?.holder {
+        let previous = now.token == before?.token ? before?.holder : nil
+        if let holder = now.holder,
+            previous == nil || previous?.status == nil && holder.status != nil
+        {
             switch holder.phase {
             case .starting:
                 self.outbox.logEvent(
@@ -24,6 +27,12 @@ extension Node {
                     "running as process \(processID)")
                 self.emitMoveEvent(key, now, to: holder)
             }
+        }
+        if let holder = now.holder, holder.isReady, previous?.isReady != true,
+            now.job?.spec.needsRunner == true
+        {
+            self.outbox.logEvent(
+                .ready, key: key, host: holder.session.host, token: now.token, "ready")
         }
         self.emitTickEvents(key, before?.schedule, now)
         guard now.idleReason != before?.idleReason ?? .none else { return }
@@ -39,16 +48,26 @@ extension Node {
     }
 
     private mutating func emitMoveEvent(_ key: Key, _ now: KeyRecord, to holder: Holder) {
-        guard let last = now.lastOutcome, last.cause == .moved,
-            last.session.host != holder.session.host
-        else { return }
+        guard let last = now.lastOutcome, last.session.host != holder.session.host else { return }
+        let hosts = "\(last.session.host) → \(holder.session.host)"
+        if last.status == .failed, let failures = now.hostFailures[last.session.host] {
+            let reason =
+                last.failedBeforeCommand
+                ? "failed to start"
+                : failures.count == 1 ? "failed" : "failed \(failures.count) times in a row"
+            var event = ClusterEventLogEntry(
+                kind: .moved, key: key, host: holder.session.host, token: now.token,
+                text: "\(hosts), because it \(reason) on \(last.session.host)")
+            event.from = last.session.host
+            return self.outbox.add(.logEvent(event))
+        }
+        guard last.cause == .moved else { return }
         let downtime = Duration.milliseconds(
             max(0, holder.since.milliseconds - last.endedAt.milliseconds))
         let tenths = (downtime.wholeNanoseconds / 1_000_000 + 50) / 100
         var event = ClusterEventLogEntry(
             kind: .moved, key: key, host: holder.session.host, token: now.token,
-            text: "\(last.session.host) → \(holder.session.host), "
-                + "down for \(tenths / 10).\(tenths % 10) s")
+            text: "\(hosts), down for \(tenths / 10).\(tenths % 10) s")
         event.from = last.session.host
         event.downtime = downtime
         self.outbox.add(.logEvent(event))

@@ -176,7 +176,7 @@ extension KeyRecord {
         return now.milliseconds - holder.since.milliseconds > period.wholeNanoseconds / 1_000_000
     }
 
-    private static let minimumStablePeriod = Duration.seconds(10)
+    static let minimumStablePeriod = Duration.seconds(10)
 
     /// Returns whether the job is known to be healthy.
     package func isHealthy(at now: WallTime) -> Bool {

@@ -19,24 +19,47 @@ extension KeyRecord {
     mutating func endHolding(_ holder: Holder, _ report: KeyRecordChange.ExitReport) {
         self.holder = nil
         if report.termination != .neverStarted { self.losses = 0 }
-        self.lastOutcome = RunOutcome(
+        var details = report.details
+        if case .exited(let code) = report.termination, report.cause == .spontaneous {
+            let isSuccess = self.job?.spec.successCodes.contains(code) ?? (code == 0)
+            details.isExitCodeOverridden = isSuccess != (code == 0)
+        }
+        let outcome = RunOutcome(
             token: self.token, session: holder.session, termination: report.termination,
-            cause: report.cause,
-            endedAt: report.endedAt, duration: report.duration, details: report.details)
+            cause: report.cause, endedAt: report.endedAt, duration: report.duration,
+            details: details)
+        self.lastOutcome = outcome
+        if self.destination == holder.session.host { self.destination = nil }
+        let mustTryAnotherHost = self.countFailure(
+            outcome, of: holder, hasUntriedHost: report.hasUntriedHost)
+        // C15: the command was not executed, so even a job that runs at most once may move.
+        let isRelaunched = mustTryAnotherHost && outcome.failedBeforeCommand
         let attempt = AttemptResult(
             host: holder.session.host, generation: holder.generation,
             termination: report.termination,
             cause: report.cause, endedAt: report.endedAt, duration: report.duration,
-            details: report.details)
+            details: details, isRelaunched: isRelaunched)
         if self.endTick(attempt) { return }
         guard let job = self.job else { return }
         if job.spec.schedule != nil { return self.resumeAfterUnscheduledRun(at: report.endedAt) }
+        if isRelaunched, job.spec.restart.condition == .never {
+            self.delay = .zero
+            return
+        }
         switch report.cause {
         case .spontaneous where report.termination == .neverStarted:
             self.delay = max(Self.refusalDelay, job.spec.restart.delay)
         case .spontaneous, .outOfMemory, .timedOut, .notReady, .unhealthy, .preStartFailed,
             .daemonExited:
-            self.decideRestart(job, report)
+            self.decideRestart(job, outcome, hasUntriedHost: report.hasUntriedHost)
+            if self.idleReason == .gaveUp, mustTryAnotherHost {
+                self.idleReason = .none
+                self.hostFailures.avoidLatest()
+                self.delay = min(self.delay, job.spec.restart.delay)
+            } else if self.idleReason == .gaveUp, outcome.status == .failed {
+                // A later `start` begins on another host.
+                self.hostFailures.avoidLatest()
+            }
         case .stopped, .moved:
             self.delay = .zero
         case .fenced, .hostShutdown:
@@ -103,10 +126,11 @@ extension KeyRecord {
         }
     }
 
-    private mutating func decideRestart(_ job: JobDefinition, _ report: KeyRecordChange.ExitReport)
-    {
+    private mutating func decideRestart(
+        _ job: JobDefinition, _ outcome: RunOutcome, hasUntriedHost: Bool
+    ) {
         let policy = job.spec.restart
-        let isSuccess = report.termination == .exited(code: 0)
+        let isSuccess = outcome.status == .succeeded
         // mutant c3RestartPolicyIsObeyed: .always
         switch policy.condition {
         case .never:
@@ -120,11 +144,22 @@ extension KeyRecord {
         case .always:
             break
         }
-        let wasLong = report.duration > max(.seconds(10), policy.maximumDelay)
+        // The time that a run spends failing to start is no sign that the job works.
+        let wasLong =
+            outcome.duration > max(Self.minimumStablePeriod, policy.maximumDelay)
+            && outcome.cause != .notReady && !outcome.failedBeforeCommand
         if isSuccess || wasLong { self.restarts = 0 }
-        self.delay = Self.delay(after: self.restarts, policy)
+        var doublings = self.restarts
+        // C15: the backoff starts again on each host, until the job has failed on all of them.
+        if hasUntriedHost, self.hostFailures.triedCount < HostFailures.capacity,
+            let failures = self.hostFailures[outcome.session.host],
+            failures.count <= policy.moveAfter ?? 0
+        {
+            doublings = failures.isAvoided ? 0 : min(doublings, max(failures.count, 1) - 1)
+        }
+        self.delay = Self.delay(after: doublings, policy)
         if !isSuccess { self.restarts = min(self.restarts + 1, 1_000_000) }
-        self.enforceRestartLimit(policy, at: report.endedAt)
+        self.enforceRestartLimit(policy, at: outcome.endedAt)
     }
 
     /// Returns the policy's restart delay, doubled for each of `restarts` failures and capped at

@@ -34,8 +34,14 @@ package struct KeyRecord: Hashable, Sendable {
     package var lock: LockState?
     /// The state of the job's current or former schedule (C7).
     @Indirect package var schedule: ScheduleState?
-    /// The host to which the current holder should hand over the key (C9).
+    /// The host that should run the job next, to which a current holder hands over the key (C9).
     package var destination: HostName?
+    /// The hosts on which the job has recently failed (C15).
+    package var hostFailures = HostFailures()
+    /// The key's fencing token when the job's specification last changed.
+    ///
+    /// Runs with a higher token have the present specification.
+    package var definitionToken: Token = 0
 
     package init() {}
 
@@ -101,6 +107,12 @@ package struct Holder: Hashable, Sendable {
 
     /// Whether the run has been launched and has become ready.
     package var isReady: Bool { self.phase != .starting && !self.isAwaitingReadiness }
+
+    /// The recorded status of the run, or `nil` before its launch.
+    package var status: RunStatus? {
+        guard case .running(let processID) = self.phase else { return nil }
+        return RunStatus(processID: processID, isReady: self.isReady, text: self.statusText)
+    }
 
     package init(
         session: SessionID, nonce: Nonce, phase: Phase, generation: UInt64, since: WallTime
@@ -233,11 +245,11 @@ package struct RunOutcome: Hashable, Sendable {
         self.duration = duration
     }
 
-    package var status: Status { self.termination.status(cause: self.cause) }
+    package var status: Status { self.termination.status(cause: self.cause, self.details) }
 }
 
 extension RunOutcome.Termination {
-    package func status(cause: RunOutcome.Cause) -> RunOutcome.Status {
+    package func status(cause: RunOutcome.Cause, _ details: RunDetails) -> RunOutcome.Status {
         switch self {
         case .lost: return .interrupted
         case .neverStarted: return .none
@@ -248,7 +260,8 @@ extension RunOutcome.Termination {
         case .fenced, .hostShutdown: .interrupted
         case .stopped, .moved: .none
         case .timedOut, .outOfMemory, .notReady, .unhealthy, .preStartFailed, .daemonExited: .failed
-        case .spontaneous: self == .exited(code: 0) ? .succeeded : .failed
+        case .spontaneous:
+            (self == .exited(code: 0)) != details.isExitCodeOverridden ? .succeeded : .failed
         }
     }
 }

@@ -17,10 +17,12 @@ extension ByteWriter {
             self.writeHeader(7, nonce)
             self.write(session)
             self.write(now.milliseconds)
-        case .started(let nonce, let processID, let now):
+        case .started(let nonce, let processID, let now, let isReady, let text):
             self.writeHeader(8, nonce)
             self.write(processID)
             self.write(now.milliseconds)
+            self.write(isReady)
+            self.write(text) { $0.write($1) }
         case .free(let nonce, let report):
             self.writeHeader(9, nonce)
             self.write(report.termination)
@@ -28,6 +30,7 @@ extension ByteWriter {
             self.write(report.details)
             self.write(report.endedAt.milliseconds)
             self.write(report.duration)
+            self.write(report.hasUntriedHost)
         case .reap(let now):
             self.write(UInt8(10))
             self.write(now.milliseconds)
@@ -41,6 +44,9 @@ extension ByteWriter {
             self.write(UInt8(13))
             self.write(host.text)
             self.write(token)
+        case .requestMove(let host, let request):
+            self.writeHeader(14, request)
+            self.write(host.text)
         }
     }
 
@@ -75,16 +81,17 @@ extension ByteReader {
                 session: try self.session(), nonce: nonce, at: try self.wallTime())
         case 8:
             return .started(
-                nonce: nonce, processID: try self.integer(), at: try self.wallTime())
+                nonce: nonce, processID: try self.integer(), at: try self.wallTime(),
+                isReady: try self.bool(), text: try self.runMessage())
         case 9:
             let termination = try self.termination()
             let (cause, details) = (try self.tag(RunOutcome.Cause.self), try self.runDetails())
-            return .free(
-                nonce: nonce,
-                KeyRecordChange.ExitReport(
-                    termination: termination, cause: cause, endedAt: try self.wallTime(),
-                    duration: try self.elapsedDuration(),
-                    details: details))
+            var report = KeyRecordChange.ExitReport(
+                termination: termination, cause: cause, endedAt: try self.wallTime(),
+                duration: try self.elapsedDuration(), details: details)
+            report.hasUntriedHost = try self.bool()
+            return .free(nonce: nonce, report)
+        case 14: return .requestMove(to: try self.hostName(), request: nonce)
         default: throw .unknown
         }
     }

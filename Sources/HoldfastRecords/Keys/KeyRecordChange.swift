@@ -27,8 +27,9 @@ package enum KeyRecordChange: Hashable, Sendable {
     /// Makes `session` the holder, if the job should run and the key is free or its holder's
     /// session is closed (C1).
     case claim(session: SessionID, nonce: Nonce, at: WallTime)
-    /// Records that the holder has launched the process.
-    case started(nonce: Nonce, processID: Int32, at: WallTime)
+    /// Records that the holder has launched the process, or that the run's status has changed (C16).
+    case started(
+        nonce: Nonce, processID: Int32, at: WallTime, isReady: Bool = true, text: String? = nil)
     /// Frees the key after all processes of the holding have ended and its token is revoked (C8).
     case free(nonce: Nonce, ExitReport)
     /// Ends a holding whose session is closed, without claiming the key for a new run.
@@ -37,6 +38,8 @@ package enum KeyRecordChange: Hashable, Sendable {
     case schedule(ScheduleChange)
     /// Asks the holder with this token to hand the key over to another host (C9).
     case move(to: HostName, Token)
+    /// Moves the job at a user's request, whether it is running, in backoff or abandoned (C9).
+    case requestMove(to: HostName, request: Nonce)
 
     /// The holder's report of how its run ended, sent when it frees the key.
     package struct ExitReport: Hashable, Sendable {
@@ -45,6 +48,8 @@ package enum KeyRecordChange: Hashable, Sendable {
         package var endedAt: WallTime
         package var duration: Duration
         package var details: RunDetails
+        /// Whether the holder knows another available host that has not tried the job (C15).
+        package var hasUntriedHost = false
 
         package init(
             termination: RunOutcome.Termination, cause: RunOutcome.Cause, endedAt: WallTime,
@@ -143,6 +148,7 @@ package enum KeyRecordChange: Hashable, Sendable {
             guard next.job != nil else { return .keep(.unknownKey) }
             next.endSchedule()
             next.job = nil
+            next.hostFailures = HostFailures()
             Self.resetRestartState(&next)
             next.lastRequest = request
             return .write(next)
@@ -173,14 +179,21 @@ package enum KeyRecordChange: Hashable, Sendable {
             return Self.write(job, request, &next)
         case .claim(let session, let nonce, let now):
             return Self.claim(session, nonce, now, &next, counter, isClosed)
-        case .started(let nonce, let processID, let now):
-            // mutant p9ReleaseByNonce: true
-            guard next.holder?.nonce == nonce, next.holder?.phase == .starting else {
-                return .keep(.already)
+        case .started(let nonce, let processID, let now, let isReady, let text):
+            guard var holder = next.holder,
+                // mutant p9ReleaseByNonce: true
+                holder.nonce == nonce
+            else { return .keep(.already) }
+            // C16: a ready run stays ready, so this change was overtaken by a later one.
+            guard isReady || !holder.isReady else { return .keep(.already) }
+            if holder.phase == .starting {
+                holder.since = now
+                next.recordTickStart(at: now)
             }
-            next.holder?.phase = .running(processID: processID)
-            next.holder?.since = now
-            next.recordTickStart(at: now)
+            holder.phase = .running(processID: processID)
+            (holder.isAwaitingReadiness, holder.statusText) = (!isReady, text)
+            guard holder != next.holder else { return .keep(.already) }
+            next.holder = holder
             return .write(next)
         case .free(let nonce, let report):
             // P9: end only the holding that the change names.
@@ -206,13 +219,24 @@ package enum KeyRecordChange: Hashable, Sendable {
             guard next.isMovable else { return .keep(.notWanted) }
             next.destination = host
             return .write(next)
+        case .requestMove(let host, let request):
+            guard next.job != nil else { return .keep(.unknownKey) }
+            if next.idleReason == .gaveUp { next.idleReason = .none }
+            guard next.isMovable else { return .keep(.notWanted) }
+            guard next.holder?.session.host != host || next.destination != nil else {
+                return .keep(.already)
+            }
+            Self.resetRestartState(&next)
+            next.hostFailures.remove(host)
+            (next.destination, next.lastRequest) = (host, request)
+            return .write(next)
         }
     }
 
     /// Whether the change would rerun the task in a queue's slot, or erase the slot's turn (C11).
     private var isForbiddenForSlot: Bool {
         switch self {
-        case .declare, .remove, .start, .restart, .schedule: true
+        case .declare, .remove, .start, .restart, .schedule, .requestMove: true
         case .run(let spec, _): spec.task == nil
         case .stop, .claim, .started, .free, .reap, .lock, .move: false
         }
@@ -223,13 +247,15 @@ package enum KeyRecordChange: Hashable, Sendable {
         guard let record else { return false }
         switch self {
         case .declare(_, let request), .run(_, let request), .remove(let request),
-            .start(let request, _), .stop(let request), .restart(let request, _):
+            .start(let request, _), .stop(let request), .restart(let request, _),
+            .requestMove(_, let request):
             return record.lastRequest == request
         case .claim(_, let nonce, _):
             return record.holder?.nonce == nonce
-        case .started(let nonce, let processID, _):
+        case .started(let nonce, let processID, _, let isReady, let text):
             return record.holder?.nonce == nonce
-                && record.holder?.phase == .running(processID: processID)
+                && record.holder?.status
+                    == RunStatus(processID: processID, isReady: isReady, text: text)
         case .lock(.acquire(let entry, _, _)):
             return record.lock?.contains(entry.nonce, of: entry.session) ?? false
         case .move(let host, let token):
@@ -250,7 +276,7 @@ package enum KeyRecordChange: Hashable, Sendable {
         switch self {
         case .claim, .started, .free, .reap, .lock, .move: true
         case .schedule(let change): change.request == nil
-        case .declare, .run, .remove, .start, .stop, .restart: false
+        case .declare, .run, .remove, .start, .stop, .restart, .requestMove: false
         }
     }
 
@@ -265,6 +291,7 @@ package enum KeyRecordChange: Hashable, Sendable {
         }
         next.endSchedule()
         next.clearOutcomeOfDeletedJob()
+        next.prepare(for: spec)
         let isSame = next.job?.spec.isRunEquivalent(to: spec) == true
         let isWanted =
             isTransient
@@ -298,6 +325,8 @@ package enum KeyRecordChange: Hashable, Sendable {
         next.recentExitTimes = []
         next.idleReason = .none
         next.destination = nil
+        // C15: the job starts on the host whose turn it is, not on the one that failed last.
+        next.hostFailures.startRound()
     }
 
     private static func claim(

@@ -22,29 +22,37 @@ package enum PlacementOrder {
     ///
     /// The criteria are, in descending priority:
     ///
-    /// 1. The number of preferred labels that the host has.
-    /// 2. Whether the host is the destination of a move.
-    /// 3. The host of the last run. It ranks first, so that a restart keeps its caches. It ranks
-    ///    last if it failed to launch the job, was lost or handed the job over.
-    /// 4. A rendezvous hash, which spreads keys evenly (Thaler and Ravishankar, 1998).
+    /// 1. Whether the host is the destination of a move.
+    /// 2. Whether the job avoids the host because it keeps failing there (C15). Avoided hosts take
+    ///    turns: the one whose last failure is oldest ranks first among them.
+    /// 3. The number of preferred labels that the host has.
+    /// 4. The host of the last run. It ranks first, so that a restart keeps its caches. It ranks
+    ///    last if it failed to launch the job, was lost or handed the job over. Unless
+    ///    `staysAfterFailure` is set, hosts with failures rank lower still, and take turns.
+    /// 5. A rendezvous hash, which spreads keys evenly (Thaler and Ravishankar, 1998).
     package static func order(
         _ candidates: [Candidate], for key: Key, placement: Placement, lastOutcome: RunOutcome?,
-        destination: HostName? = nil
+        destination: HostName? = nil, failures: HostFailures = HostFailures(),
+        staysAfterFailure: Bool = true
     ) -> [HostName] {
         candidates
             .filter { Self.isEligible($0, placement) }
             .map { candidate in
-                (
-                    host: candidate.host,
+                let host = candidate.host
+                // The penalty is negative, and lowest for the latest failure.
+                let penalty = failures.entries.firstIndex { $0.host == host }.map { -1 - $0 }
+                return (
+                    host: host,
+                    tier: host == destination ? 1 : failures.avoids(host) ? penalty ?? 0 : 0,
                     preferred: Self.preference(for: candidate, placement),
-                    affinity: candidate.host == destination
-                        ? 3 : Self.affinity(of: candidate.host, lastOutcome),
-                    hash: StableHash.of(key.text, candidate.host.text)
+                    affinity: (staysAfterFailure ? nil : penalty)
+                        ?? Self.affinity(of: host, lastOutcome),
+                    hash: StableHash.of(key.text, host.text)
                 )
             }
             .sorted {
-                ($0.preferred, $0.affinity, $0.hash, $0.host)
-                    > ($1.preferred, $1.affinity, $1.hash, $1.host)
+                ($0.tier, $0.preferred, $0.affinity, $0.hash, $0.host)
+                    > ($1.tier, $1.preferred, $1.affinity, $1.hash, $1.host)
             }
             .map(\.host)
     }

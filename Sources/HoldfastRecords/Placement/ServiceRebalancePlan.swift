@@ -11,8 +11,13 @@ package struct ServiceRebalancePlan: Sendable {
         package var key: Key
         package var host: HostName
         package var placement: Placement
+        /// The hosts on which the service has failed, to which it is not moved (C15).
+        package var failures: HostFailures
 
-        package init(key: Key, host: HostName, placement: Placement) {
+        package init(
+            key: Key, host: HostName, placement: Placement, failures: HostFailures = HostFailures()
+        ) {
+            self.failures = failures
             self.key = key
             self.host = host
             self.placement = placement
@@ -112,7 +117,7 @@ package struct ServiceRebalancePlan: Sendable {
     private func topRankedHost(for service: Service) -> HostName? {
         let order = PlacementOrder.order(
             self.candidates, for: service.key, placement: service.placement, lastOutcome: nil)
-        guard let home = order.first else { return nil }
+        guard let home = order.first(where: { !service.failures.avoids($0) }) else { return nil }
         if self.preference(of: service, for: home) > self.preference(of: service, for: service.host)
         {
             return home
@@ -129,7 +134,7 @@ package struct ServiceRebalancePlan: Sendable {
         let current = self.targets[self.cursor]
         let preference = self.preference(of: service, for: current)
         let others = self.candidates.filter {
-            PlacementOrder.isEligible($0, service.placement)
+            PlacementOrder.isEligible($0, service.placement) && !service.failures.avoids($0.host)
                 && PlacementOrder.preference(for: $0, service.placement) >= preference
         }
         let least = others.map(\.host).min { (self.load(of: $0), $0) < (self.load(of: $1), $1) }

@@ -173,23 +173,32 @@ package struct QueueDispatcher: Sendable {
         let isMisplaced =
             record.holder == nil && spec.placement.require != snapshot.queue?.spec.placement.require
             && !snapshot.hosts.contains { PlacementOrder.isEligible($0, spec.placement) }
+        // The same applies to a dependency that the queue no longer has.
+        let isOutdated =
+            record.holder == nil && spec.dependencies != snapshot.queue?.spec.dependencies ?? []
         spec.task?.isCanceled = true
-        return task.isDropped || isMisplaced ? .run(key, spec) : nil
+        return task.isDropped || isMisplaced || isOutdated ? .run(key, spec) : nil
     }
 
     /// Returns the job that runs a task.
     ///
-    /// Unless the queue has preferences, the job prefers the host with the fewest of the queue's
-    /// tasks, and avoids the host of the last attempt.
+    /// The job prefers the host with the fewest of the queue's tasks, and avoids the hosts of earlier
+    /// attempts. The queue's own preferences apply instead, until the task has failed repeatedly
+    /// (C15).
     private mutating func job(_ id: Key, _ task: QueuedTask, _ snapshot: Snapshot) -> JobSpec {
         var task = task
         task.environment += [
             ("QUEUE", self.name.text), ("TASK", id.text), ("ATTEMPT", "\(task.attemptCount + 1)"),
         ].map { EnvironmentVariable(name: "HOLDFAST_" + $0, value: $1) }
         var spec = task.job(in: snapshot.queue?.spec ?? JobSpec(command: []))
-        guard spec.placement.prefer.isEmpty, let slot = task.assignment?.slot else { return spec }
+        let failureCount = task.attempts.count { $0.outcome.status == .failed }
+        guard spec.placement.prefer.isEmpty || failureCount >= spec.restart.moveAfter ?? .max,
+            let slot = task.assignment?.slot
+        else { return spec }
         var loads = Dictionary(self.preferredHosts.values.map { ($0, 1) }, uniquingKeysWith: +)
-        if let last = task.attempts.last { loads[last.outcome.session.host] = .max }
+        for (age, attempt) in task.attempts.reversed().enumerated().reversed() {
+            loads[attempt.outcome.session.host] = .max - age
+        }
         self.preferredHosts[slot] = PlacementOrder.order(
             snapshot.hosts, for: id, placement: spec.placement, lastOutcome: nil
         ).min { loads[$0] ?? 0 < loads[$1] ?? 0 }

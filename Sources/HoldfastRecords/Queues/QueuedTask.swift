@@ -172,6 +172,7 @@ package struct QueuedTask: Hashable, Sendable {
         (spec.queue, spec.alertHooks, spec.restart) = (
             nil, AlertHooks(), RestartPolicy(condition: .never)
         )
+        spec.restart.moveAfter = queue.restart.moveAfter
         return spec
     }
 

@@ -44,6 +44,16 @@ package struct DueTickDecisionPlan: Hashable, Sendable {
 
     package var through: WallTime { self.due.last ?? self.missed.last?.last ?? self.after }
 
+    /// The plan for a job whose dependencies are unmet, which leaves the due ticks undecided (C17).
+    package var waitingForDependencies: DueTickDecisionPlan {
+        var plan = self
+        plan.due = []
+        for index in plan.missed.indices where plan.missed[index].reason == .noHost {
+            plan.missed[index].reason = .dependency
+        }
+        return plan
+    }
+
     /// Returns whether the plan gives all of its ticks through `time` the outcome "unknown" (R8).
     func marksUnknown(through time: WallTime) -> Bool {
         self.due.allSatisfy { $0 > time }

@@ -190,6 +190,8 @@ extension Limits {
     package static let queuedTickCount = 100
     /// The maximum number of tick outcomes that a record keeps.
     package static let keptTickCount = 1000
+    /// The number of latest tick outcomes that keep the texts of their `RunDetails`.
+    package static let explainedTickCount = 20
     package static let retryCount = 100
     /// The maximum number of ranges of missed ticks in one plan.
     ///

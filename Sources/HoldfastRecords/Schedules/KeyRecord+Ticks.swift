@@ -21,6 +21,8 @@ extension KeyRecord {
         var endedAt: WallTime
         var duration: Duration
         var details = RunDetails()
+        /// Whether the attempt failed before its command, and is repeated on another host (C15).
+        var isRelaunched = false
     }
 
     /// Records the outcome of the tick that the current holding ran, or schedules another attempt.
@@ -48,11 +50,12 @@ extension KeyRecord {
         case .retry(let delay):
             run.startedAt = nil
             // A requested restart does not count as an attempt, regardless of how the run ended.
-            if attempt.termination != .neverStarted, !isRestarted {
+            if attempt.termination != .neverStarted, !isRestarted, !attempt.isRelaunched {
                 run.attempt += 1
                 if attempt.isInterrupted { run.losses += 1 }
             }
             if attempt.termination != .neverStarted { run.lastResult = result }
+            if attempt.status == .failed { self.hostFailures.avoidLatest() }
             state.run = run
             self.delay = delay
         case .hold:
@@ -60,6 +63,7 @@ extension KeyRecord {
             state.held = UnacknowledgedLostTick(run: run, result: result)
         case .finish:
             state.run = nil
+            self.hostFailures.startRound()
             let last = attempt.termination == .neverStarted ? run.lastResult : result
             let kind = last.map(TickOutcome.Kind.ended)
             state.record(
@@ -124,6 +128,7 @@ extension KeyRecord {
         if attempt.termination == .neverStarted {
             return .retry(after: attempt.cause == .spontaneous ? KeyRecord.refusalDelay : .zero)
         }
+        if attempt.isRelaunched { return .retry(after: .zero) }
         if attempt.isInterrupted {
             switch policy.onLost {
             case .hold: return .hold
@@ -137,8 +142,7 @@ extension KeyRecord {
         case .moved: return .retry(after: .zero)
         case .spontaneous, .outOfMemory, .timedOut, .fenced, .hostShutdown, .notReady, .unhealthy,
             .preStartFailed, .daemonExited:
-            guard attempt.termination != .exited(code: 0) || attempt.cause == .timedOut,
-                run.attempt - run.losses <= policy.retries.count
+            guard attempt.status == .failed, run.attempt - run.losses <= policy.retries.count
             else { return .finish }
             return .retry(after: policy.retries.delay(after: run.attempt - run.losses))
         }
@@ -163,6 +167,8 @@ extension RunOutcome.Termination {
 }
 
 extension KeyRecord.AttemptResult {
+    var status: RunOutcome.Status { self.termination.status(cause: self.cause, self.details) }
+
     /// Whether the host interrupted the run, so that its progress is unknown.
-    var isInterrupted: Bool { self.termination.status(cause: self.cause) == .interrupted }
+    var isInterrupted: Bool { self.status == .interrupted }
 }

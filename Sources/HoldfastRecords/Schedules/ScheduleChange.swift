@@ -101,6 +101,7 @@ package enum ScheduleChange: Hashable, Sendable {
         guard let schedule = spec.schedule else { return .keep(.notScheduled) }
         if let job = next.job, job.spec == spec, !job.isTransient { return .keep(.already) }
         next.clearOutcomeOfDeletedJob()
+        next.prepare(for: spec)
         let previous = next.job?.spec.schedule
         let isSame = previous.map { $0.hasSameTicks(as: schedule) } ?? false
         var state = next.schedule ?? ScheduleState(since: now)
@@ -174,7 +175,9 @@ package enum ScheduleChange: Hashable, Sendable {
         // Claim the key only if it is free and the tick can start now. Other changes handle the
         // remaining cases.
         guard next.holder == nil, next.shouldRun, next.schedule?.run?.token == nil,
-            next.delay == .zero
+            next.delay == .zero,
+            // C17: a host that waits for a dependency decides only missed ticks.
+            !plan.due.isEmpty || job.spec.dependencies.isEmpty
         else { return .write(next) }
         // mutant p12TokenRises: true
         guard counter > next.token else { return .needsCounter(above: next.token) }

@@ -125,6 +125,11 @@ extension ScheduleState {
             return
         }
         self.outcomes.append(outcome)
+        // The texts of a full history would not fit in the record.
+        let index = self.outcomes.count - 1 - Limits.explainedTickCount
+        guard index >= 0, case .ended(var result) = self.outcomes[index].kind else { return }
+        (result.details.message, result.details.lastLine) = (nil, nil)
+        self.outcomes[index].kind = .ended(result)
     }
 
     private func needsSeparateEntry(_ kind: TickOutcome.Kind) -> Bool {

@@ -138,6 +138,8 @@ package struct TickOutcome: Hashable, Sendable {
         case stopped = 3
         /// The tick may have run on hosts that were lost before a recovery (R8).
         case unknown = 4
+        /// A job in `depends_on` kept the tick from starting (C17).
+        case dependency = 5
     }
 
     package var first: WallTime
@@ -193,7 +195,7 @@ package struct TickRunResult: Hashable, Sendable {
     }
 
     package var status: RunOutcome.Status {
-        self.wasReplaced ? .none : self.termination.status(cause: self.cause)
+        self.wasReplaced ? .none : self.termination.status(cause: self.cause, self.details)
     }
 }
 
@@ -244,6 +246,7 @@ extension TickOutcome.MissReason {
     package var text: String {
         switch self {
         case .noHost: "no matching host with a quorum was available in time"
+        case .dependency: "a job in depends_on was not ready in time"
         case .paused: "the job was paused"
         case .stopped: "the job was stopped"
         case .unknown: "the tick may have run before the recovery"

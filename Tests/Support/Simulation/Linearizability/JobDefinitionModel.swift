@@ -181,6 +181,7 @@ extension JobDefinitionModel.Operation: CustomStringConvertible {
         case .change(.start): "start"
         case .change(.stop): "stop"
         case .change(.restart): "restart"
+        case .change(.move(let host)): "move to \(host)"
         case .change(.schedule(let change)): "\(change)"
         }
     }

@@ -52,7 +52,7 @@ struct ResponseChecker: Sendable {
             register = .key(target)
             switch change {
             case .declare(let declared), .run(let declared): spec = declared
-            case .remove, .start, .stop, .restart, .schedule: break
+            case .remove, .start, .stop, .restart, .move, .schedule: break
             }
         }
         self.pending[self.lastRequest] = PendingRequest(

@@ -94,6 +94,7 @@ extension Simulation {
         case .change(let key, .start): "start \(key)"
         case .change(let key, .stop): "stop \(key)"
         case .change(let key, .restart): "restart \(key)"
+        case .change(let key, .move(let host)): "move \(key) to \(host)"
         case .change(let key, .schedule(let change)): "\(change) of \(key)"
         case .listKeys: "list the keys"
         case .syncAll: "learn everything"

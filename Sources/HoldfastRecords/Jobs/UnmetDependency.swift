@@ -1,0 +1,116 @@
+package import HoldfastCore
+
+/// A job in `depends_on` that keeps its dependent from starting (C17).
+package struct UnmetDependency: Hashable, Sendable {
+    package enum Reason: Hashable, Sendable {
+        /// The dependency is a service that is not ready.
+        case notReady
+        /// The dependency has yet to succeed under its present definition.
+        case notFinished
+        /// The dependency starts on demand, and nothing has started it.
+        case notStarted
+        case stopped
+        /// The dependency has failed and is not restarted.
+        case failed
+        case missing
+    }
+
+    package var key: Key
+    package var reason: Reason
+
+    /// Whether the dependency stays unmet until a user acts.
+    package var needsOperator: Bool { [.stopped, .failed, .missing].contains(self.reason) }
+
+    /// The description for users, such as "waiting for db".
+    package var text: String {
+        switch self.reason {
+        case .notReady, .notStarted: "waiting for \(self.key)"
+        case .notFinished: "waiting for \(self.key) to finish"
+        case .stopped: "waiting for \(self.key), which is stopped"
+        case .failed: "waiting for \(self.key), which has failed"
+        case .missing: "waiting for \(self.key), which does not exist"
+        }
+    }
+}
+
+extension JobSpec {
+    /// Whether dependents wait for this job to be ready, rather than for it to succeed.
+    package var isService: Bool {
+        guard self.schedule == nil else { return false }
+        if self.restart.condition == .always || self.port != nil { return true }
+        let plan = self.plan
+        return plan.ready != nil || plan.health != nil || plan.pidFile != nil
+    }
+}
+
+extension KeyRecord {
+    /// Whether the job's last run had the present definition and succeeded.
+    private var hasSucceeded: Bool {
+        guard let last = self.lastOutcome, last.status == .succeeded else { return false }
+        // mutant c17PresentDefinition: true
+        return last.token > self.definitionToken
+    }
+
+    /// Returns the dependencies that keep this job from starting, in the order of their keys.
+    ///
+    /// - Parameters:
+    ///   - record: Returns the known record of a key.
+    ///   - isClosed: Returns whether a session is known to be closed.
+    /// - Returns: An empty list if the job may start.
+    package func unmetDependencies(
+        record: (Key) -> KeyRecord?, isClosed: (SessionID) -> Bool
+    ) -> [UnmetDependency] {
+        (self.job?.spec.dependencies ?? []).compactMap { key in
+            (record(key) ?? KeyRecord()).reasonToWait(isClosed).map {
+                UnmetDependency(key: key, reason: $0)
+            }
+        }
+    }
+
+    /// Returns why the dependents of this job must wait, or `nil` if they may start.
+    private func reasonToWait(_ isClosed: (SessionID) -> Bool) -> UnmetDependency.Reason? {
+        guard let job = self.job else { return .missing }
+        if self.hasSucceeded {
+            if self.isScheduled || job.spec.restart.condition != .always && !self.shouldRun,
+                self.idleReason == .finished || !job.spec.isService
+            {
+                return nil
+            }
+        }
+        guard job.isWanted else { return job.spec.start == .onDemand ? .notStarted : .stopped }
+        guard self.idleReason == .none else { return .failed }
+        guard job.spec.queue == nil else { return nil }
+        guard job.spec.isService else { return .notFinished }
+        guard let holder = self.holder, holder.generation == job.generation,
+            !isClosed(holder.session),
+            self.destination ?? holder.session.host == holder.session.host
+        else { return .notReady }
+        return holder.isReady ? nil : .notReady
+    }
+}
+
+extension [(key: Key, dependencies: [Key])] {
+    /// Groups the indices of the jobs so that each job comes after its dependencies in the list.
+    ///
+    /// The jobs of a cycle, and their dependents, form the last group.
+    package var dependencyLevels: [[Int]] {
+        var dependents = Dictionary(self.map { ($0.key, [Int]()) }) { first, _ in first }
+        var waiting = [Int](repeating: 0, count: self.count)
+        for (index, job) in self.enumerated() {
+            for dependency in job.dependencies where dependents[dependency] != nil {
+                dependents[dependency]?.append(index)
+                waiting[index] += 1
+            }
+        }
+        var (levels, level) = ([[Int]](), self.indices.filter { waiting[$0] == 0 })
+        while !level.isEmpty {
+            levels.append(level)
+            level = level.flatMap { dependents.removeValue(forKey: self[$0].key) ?? [] }.filter {
+                waiting[$0] -= 1
+                return waiting[$0] == 0
+            }
+        }
+        let cyclic = self.indices.filter { waiting[$0] > 0 }
+        return cyclic.isEmpty ? levels : levels + [cyclic]
+    }
+}
