@@ -125,14 +125,16 @@ int holdfast_cgroup_contains(const char *parent, const char *name, pid_t number)
     return 0;
 }
 
-int64_t holdfast_cgroup_oom_kills(int directory) {
+int64_t holdfast_read_number(int directory, const char *name, const char *label) {
     char text[1024];
-    int fd = openat(directory, "memory.events", O_RDONLY | O_CLOEXEC);
-    if (fd < 0) return 0;
+    int fd = openat(directory, name, O_RDONLY | O_CLOEXEC);
+    if (fd < 0) return -1;
     ssize_t size = holdfast_read_start(fd, text, sizeof text - 1);
     close(fd);
-    if (size < 0) return 0;
+    if (size < 0) return -1;
     text[size] = 0;
-    const char *found = strstr(text, "oom_kill ");
-    return found == NULL ? 0 : strtoll(found + strlen("oom_kill "), NULL, 10);
+    const char *found = strstr(text, label);
+    if (found == NULL) return -1;
+    found += strlen(label);
+    return *found >= '0' && *found <= '9' ? strtoll(found, NULL, 10) : -1;
 }

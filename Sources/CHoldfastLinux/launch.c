@@ -108,17 +108,48 @@ static long reset_signals(void) {
     return call(SYS_rt_sigprocmask, SIG_SETMASK, (long)&none, 0, 8, 0);
 }
 
-/* Moves the report socket to 3 and closes every descriptor above it. */
+static bool has_runner(const struct holdfast_launch *plan) {
+    return plan->runner_descriptors[0] >= 0;
+}
+
+/* Moves the report socket to 3 and the runner's descriptors to 4 to 6, and closes all others. */
 static long close_foreign_descriptors(struct holdfast_launch *plan) {
-    long result = plan->report == 3 ? 0 : call(SYS_dup3, plan->report, 3, O_CLOEXEC, 0, 0);
-    if (result < 0) return result;
-    plan->report = 3;
-    result = call(SYS_close_range, 4, ~0U, 0, 0, 0);
+    long kept[4] = {plan->report};
+    int count = 1;
+    for (; count < 4 && plan->runner_descriptors[count - 1] >= 0; count++) {
+        kept[count] = plan->runner_descriptors[count - 1];
+    }
+    /* First move each descriptor out of the range that the next loop overwrites. */
+    for (int index = 0; index < count; index++) {
+        if (kept[index] >= 3 + count) continue;
+        kept[index] = call(SYS_fcntl, kept[index], F_DUPFD, 3 + count, 0, 0);
+        if (kept[index] < 0) return kept[index];
+    }
+    for (int index = 0; index < count; index++) {
+        long result = call(SYS_dup3, kept[index], 3 + index, index == 0 ? O_CLOEXEC : 0, 0, 0);
+        if (result < 0) return result;
+        plan->report = 3;
+    }
+    long result = call(SYS_close_range, 3 + count, ~0U, 0, 0, 0);
     if (result != -ENOSYS) return result;
     /* close_range(2) is not available before Linux 5.9. */
     long limit = plan->open_files_hard < 131072 ? (long)plan->open_files_hard : 131072;
-    for (long fd = 4; fd < limit; fd++) call(SYS_close, fd, 0, 0, 0, 0);
+    for (long fd = 3 + count; fd < limit; fd++) call(SYS_close, fd, 0, 0, 0, 0);
     return 0;
+}
+
+/*
+ * Raises or lowers one of the first 32 capabilities in the effective set. The guard keeps all of
+ * them permitted. The switch of user or the exec computes the effective set again.
+ */
+static long set_capability(int number, bool is_effective) {
+    struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
+    struct __user_cap_data_struct sets[2] = {{0}};
+    long result = call(SYS_capget, (long)&header, (long)sets, 0, 0, 0);
+    if (result < 0) return result;
+    sets[0].effective &= ~(1U << number);
+    if (is_effective) sets[0].effective |= sets[0].permitted & 1U << number;
+    return call(SYS_capset, (long)&header, (long)sets, 0, 0, 0);
 }
 
 /* Creates a memfd that contains the value of an environment entry and a newline. */
@@ -138,6 +169,10 @@ static long connect_streams(const struct holdfast_launch *plan) {
     if (result >= 0) result = call(SYS_dup3, result, 0, 0, 0, 0);
     if (result >= 0) result = call(SYS_dup3, plan->output, 1, 0, 0, 0);
     if (result >= 0) result = call(SYS_dup3, plan->output, 2, 0, 0, 0);
+    /* Opening /dev/stdout checks the permissions of the pipe, which only its owner has. */
+    if (result >= 0 && !plan->same_identity && set_capability(CAP_CHOWN, true) == 0) {
+        call(SYS_fchown, 1, plan->user, plan->group, 0, 0);
+    }
     return result;
 }
 
@@ -243,18 +278,11 @@ static bool was_disrupted(const struct holdfast_launch *plan) {
  * capability in its permitted set, and makes it effective only here.
  */
 static void renice_session(int nice) {
-    struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
-    struct __user_cap_data_struct original[2], all[2];
-    bool is_raised = syscall(SYS_capget, &header, original) == 0;
-    for (int i = 0; i < 2 && is_raised; i++) {
-        all[i] = original[i];
-        all[i].effective = original[i].permitted;
-    }
-    is_raised = is_raised && syscall(SYS_capset, &header, all) == 0;
     char value[16];
     snprintf(value, sizeof value, "%d", nice);
+    set_capability(CAP_SYS_ADMIN, true);
     holdfast_write_file(AT_FDCWD, "/proc/self/autogroup", value);
-    if (is_raised) syscall(SYS_capset, &header, original);
+    set_capability(CAP_SYS_ADMIN, false);
 }
 
 /*
@@ -322,6 +350,43 @@ static int check_program(struct holdfast_launch *plan, char *resolved) {
     return is_allowed(plan, resolved) ? 0 : fail(plan, HOLDFAST_STEP_PROGRAM_RULE, -EPERM);
 }
 
+static bool has_rules(const struct holdfast_launch *plan) {
+    return *plan->allowed_directories != NULL || *plan->forbidden_programs != NULL;
+}
+
+/* Switches to the job's user and directory. Returns 0, or the child's exit status. */
+static int prepare_job(struct holdfast_launch *plan, char *program) {
+    long result = set_groups(plan);
+    if (result < 0) return fail(plan, HOLDFAST_STEP_GROUPS, result);
+    result = set_user(plan);
+    if (result < 0) return fail(plan, HOLDFAST_STEP_USER, result);
+    /* Change directory as the job's user, so that this user's permissions apply. */
+    begin_step(plan, HOLDFAST_STEP_DIRECTORY, -ETIMEDOUT);
+    int status = enter_directory(plan);
+    if (status != 0 || !has_rules(plan)) return status;
+    begin_step(plan, HOLDFAST_STEP_EXECUTE, -ETIMEDOUT);
+    return check_program(plan, program);
+}
+
+/* Checks the runner, which gets the guard's privileges. Returns 0, or the child's exit status. */
+static int prepare_runner(struct holdfast_launch *plan) {
+    struct stat runner = {0}, guard = {0};
+    begin_step(plan, HOLDFAST_STEP_RUNNER, -ETIMEDOUT);
+    long result = call(SYS_newfstatat, AT_FDCWD, (long)plan->runner, (long)&runner, 0, 0);
+    if (result == 0) result = call(SYS_chdir, (long)"/", 0, 0, 0, 0);
+    if (result < 0) return fail(plan, HOLDFAST_STEP_RUNNER, result);
+    call(SYS_newfstatat, AT_FDCWD, (long)"/proc/self/exe", (long)&guard, 0, 0);
+    bool is_owned = runner.st_uid == 0 || runner.st_uid == guard.st_uid
+        || runner.st_uid == call(SYS_geteuid, 0, 0, 0, 0, 0);
+    mode_t tolerated = guard.st_mode & (runner.st_gid == guard.st_gid ? 022 : 002);
+    if (!is_owned || (runner.st_mode & 022 & ~tolerated) != 0) {
+        return fail(plan, HOLDFAST_STEP_RUNNER_OWNER, -EPERM);
+    }
+    /* The attributes must not get values that the job's user could not set. */
+    if (plan->user != 0) result = set_capability(CAP_SYS_NICE, false);
+    return result < 0 ? fail(plan, HOLDFAST_STEP_LIMITS, result) : 0;
+}
+
 static int run_child(struct holdfast_launch *plan, pid_t parent) {
     long result;
     if (plan->cgroup_procs >= 0) {
@@ -345,21 +410,9 @@ static int run_child(struct holdfast_launch *plan, pid_t parent) {
     /* From here on, a kill means that the deadline passed, unless a later step says otherwise. */
     begin_step(plan, HOLDFAST_STEP_DEADLINE, 0);
     arm_deadline(plan);
-    result = set_groups(plan);
-    if (result < 0) return fail(plan, HOLDFAST_STEP_GROUPS, result);
-    result = set_user(plan);
-    if (result < 0) return fail(plan, HOLDFAST_STEP_USER, result);
-    /* Change directory as the job's user, so that this user's permissions apply. */
-    begin_step(plan, HOLDFAST_STEP_DIRECTORY, -ETIMEDOUT);
-    int status = enter_directory(plan);
-    if (status != 0) return status;
     char program[PATH_MAX];
-    bool has_rules = *plan->allowed_directories != NULL || *plan->forbidden_programs != NULL;
-    if (has_rules) {
-        begin_step(plan, HOLDFAST_STEP_EXECUTE, -ETIMEDOUT);
-        status = check_program(plan, program);
-        if (status != 0) return status;
-    }
+    int status = has_runner(plan) ? prepare_runner(plan) : prepare_job(plan, program);
+    if (status != 0) return status;
     begin_step(plan, HOLDFAST_STEP_DEADLINE, 0);
     result = tie_to_parent(parent);
     if (result < 0) return fail(plan, HOLDFAST_STEP_PARENT_DEATH, result);
@@ -372,7 +425,12 @@ static int run_child(struct holdfast_launch *plan, pid_t parent) {
         return fail(plan, HOLDFAST_STEP_DEADLINE, 0);
     }
     report(plan, 0, 0, HOLDFAST_LAUNCH_EXECUTING);
-    if (has_rules) {
+    if (has_runner(plan)) {
+        result = call(SYS_execve, (long)plan->runner, (long)plan->runner_arguments,
+                      (long)plan->runner_environment, 0, 0);
+        return fail(plan, HOLDFAST_STEP_RUNNER, result);
+    }
+    if (has_rules(plan)) {
         /* Execute by path. With a descriptor, a script would lose its path and process name. */
         result = call(SYS_execveat, AT_FDCWD, (long)program, (long)plan->arguments,
                       (long)plan->environment, AT_SYMLINK_NOFOLLOW);

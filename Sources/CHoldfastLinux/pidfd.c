@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <stddef.h>
+#include <sys/resource.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -29,11 +30,16 @@ int holdfast_pidfd_send_signal(int pidfd, int signal) {
 
 static int reap(int pidfd, struct holdfast_exit *ended, int options) {
     siginfo_t info = {0};
-    if (waitid((idtype_t)hf_P_PIDFD, (id_t)pidfd, &info, WEXITED | options) < 0) return -errno;
+    struct rusage usage = {0};
+    /* Only the system call has the last argument, not libc's function. */
+    if (syscall(SYS_waitid, hf_P_PIDFD, pidfd, &info, WEXITED | options, &usage) < 0) return -errno;
     if (info.si_pid == 0) return 0;
     ended->code = info.si_status;
     ended->is_signal = info.si_code != CLD_EXITED;
     ended->dumped_core = info.si_code == CLD_DUMPED;
+    ended->cpu_microseconds = (uint64_t)(usage.ru_utime.tv_sec + usage.ru_stime.tv_sec) * 1000000
+        + (uint64_t)(usage.ru_utime.tv_usec + usage.ru_stime.tv_usec);
+    ended->peak_memory_bytes = (uint64_t)usage.ru_maxrss * 1024;
     return 1;
 }
 

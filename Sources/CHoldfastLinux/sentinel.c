@@ -16,7 +16,8 @@
 #define MCL_ONFAULT 4
 #endif
 
-enum { kind_unregister = 1, kind_register = 2, holder_limit = 32768 };
+/* Each of 16,384 runs has a log pipe and may have a runner's connection. */
+enum { kind_unregister = 1, kind_register = 2, holder_limit = 49152 };
 
 struct message {
     int32_t kind;

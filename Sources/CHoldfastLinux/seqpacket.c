@@ -118,6 +118,22 @@ ssize_t holdfast_seqpacket_next_size(int fd) {
     return size < 0 ? -errno : size;
 }
 
+int holdfast_seqpacket_pair(int ends[2]) {
+    return socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) < 0 ? -errno : 0;
+}
+
+ssize_t holdfast_seqpacket_receive_plain(int fd, void *buffer, size_t capacity) {
+    ssize_t size;
+    /* A peer that closes with unread input causes ECONNRESET once, ahead of its last packets. */
+    do {
+        struct msghdr message = {0};
+        size = recvmsg(fd, &message, MSG_DONTWAIT | MSG_PEEK);
+        if (size == 0 && (message.msg_flags & MSG_CTRUNC)) return -EPROTO;
+        if (size == 0) size = recv(fd, buffer, capacity, MSG_DONTWAIT);
+    } while (size < 0 && errno == ECONNRESET);
+    return size < 0 ? -errno : size;
+}
+
 ssize_t holdfast_seqpacket_receive(int fd, void *buffer, size_t capacity, int *attached) {
     union {
         struct cmsghdr header;

@@ -19,6 +19,7 @@ final class GuardLoop {
         case process = 5
         case cgroup = 6
         case sentinel = 7
+        case runner = 8
         case launch = 32
         /// A helper process.
         ///
@@ -67,7 +68,7 @@ final class GuardLoop {
     /// They stay open while no agent is connected, because writing to a pipe without a reader would
     /// kill the job.
     var pipes: [RunID: OwnedDescriptor] = [:]
-    /// The log pipes and refused connections that `closeRetiredDescriptors` has not closed yet.
+    /// The log pipes and connections that `closeRetiredDescriptors` has not closed yet.
     var retiredDescriptors: [OwnedDescriptor] = []
     var launchCount: UInt32 = 0
     /// The attachment requests that are waiting for a helper process.
@@ -105,6 +106,8 @@ final class GuardLoop {
     var badFrameCount: UInt64 = 0
     private(set) var vmClock: VMPauseAndCloneDetector?
 
+    /// The encoded request that stops a runner's job at the soft deadline, without an allocation.
+    private let fencedStop = RunnerRequest.stop(isFenced: true).bytes
     private let timer: BoottimeTimerFD
     private let signals: SignalFD
     private var connection: AgentConnection?
@@ -242,6 +245,7 @@ final class GuardLoop {
         self.reportStuckLaunches()
         self.expirePreparations()
         self.expireLookups()
+        self.resumeThrottledRunners()
     }
 
     /// Starts polling at the minimum interval, because a change to a process tree is expected soon.
@@ -271,6 +275,7 @@ final class GuardLoop {
             if generation == self.connectionGeneration & 0xFF_FFFF { self.serveAgent(event) }
         case .process: self.reap(slot, generation)
         case .cgroup: self.handleCgroupEvent(slot, generation)
+        case .runner: self.handleRunnerEvent(slot, generation)
         case .sentinel: self.replaceSentinel()
         case .launch: self.handleLaunchEvent(slot, generation)
         case .helper: self.finishPreparation(of: Int32(truncatingIfNeeded: slot))
@@ -297,7 +302,9 @@ final class GuardLoop {
             switch effect {
             case .signal:
                 self.children[slot]?.wasSignaled = true
-                self.sendStopSignal(child)
+                guard let channel = child.channel else { return self.sendStopSignal(child) }
+                channel.send(self.fencedStop)
+                self.continueStoppedProcesses(of: child)
             case .freeze:
                 self.children[slot]?.isFreezePending = true
                 self.children[slot]?.isFreezeRequested = true

@@ -88,7 +88,7 @@ package enum GuardProgram {
                     latencies: latencies, program: Reexec.executablePath,
                     arguments: arguments))
             Self.dropCapabilities()
-            Self.logReady(options, strategy.containment, latencies)
+            Self.logReady(options, strategy, latencies)
         } catch let failure as SystemCallFailure {
             throw .system("cannot prepare to run jobs", failure)
         } catch let failure as GuardFailure {
@@ -191,16 +191,18 @@ package enum GuardProgram {
     }
 
     private static func logReady(
-        _ options: GuardOptions, _ containment: Containment,
+        _ options: GuardOptions, _ strategy: any ContainmentStrategy,
         _ latencies: ContainmentProbe.Latencies
     ) {
+        let controllers = (strategy as? CgroupContainment)?.controllerNames ?? []
         GuardLog.write(
             "ready",
             [
-                "socket": options.socketPath, "containment": containment.description,
+                "socket": options.socketPath, "containment": strategy.containment.description,
                 "launch_us": Self.microseconds(latencies.launch),
                 "freeze_us": Self.microseconds(latencies.freeze),
                 "kill_us": Self.microseconds(latencies.kill),
+                "controllers": controllers.isEmpty ? "none" : controllers.joined(separator: ","),
             ])
     }
 

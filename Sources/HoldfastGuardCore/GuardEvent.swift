@@ -25,8 +25,17 @@ package enum GuardEvent: Hashable, Sendable {
     ///
     /// `isEmpty` is `true` if no other process of its tree remains. `orphanCount` is the number of
     /// other processes that were seen, some of which may have been exiting.
-    case mainExited(
-        slot: Int, RunExit.Status, ranOutOfMemory: Bool, isEmpty: Bool, orphanCount: UInt32 = 0)
+    case mainExited(slot: Int, RunExit.Status, isEmpty: Bool, orphanCount: UInt32 = 0)
+    /// The run's resource use was measured.
+    ///
+    /// Each value that is present replaces the previous one.
+    case measured(slot: Int, RunUsage)
+    /// The runner of a launch with a plan has sent a report.
+    ///
+    /// All reports follow `launched` and precede `mainExited`.
+    case runner(slot: Int, RunnerReport)
+    /// The connection to the runner has closed, because it has exited or executed the job's command.
+    case runnerClosed(slot: Int)
     /// The process tree in the slot was verified to be frozen.
     case frozen(slot: Int)
     /// The process tree in the slot was verified to be empty.
@@ -73,7 +82,15 @@ package enum GuardEffect: Hashable, Sendable {
     case launch(LaunchSpec, slot: Int, before: ClockReading)
     /// Sends the run's stop signal to its main process or, if that has exited, to the rest of its
     /// tree.
+    ///
+    /// SIGCONT to the whole run follows, because a stopped process handles no signal.
     case signal(slot: Int)
+    /// Sends a request to the run's runner without waiting for it.
+    ///
+    /// SIGCONT to the whole run follows a `stop`.
+    case runner(slot: Int, RunnerRequest)
+    /// Sends a signal to the run's main process.
+    case sendSignal(slot: Int, Int32)
     case kill(slot: Int)
     /// Thaws a run, but only before the time `before` (G3).
     ///
@@ -103,6 +120,7 @@ package enum GuardEffect: Hashable, Sendable {
 ///
 /// The cases have no payload, so that enforcing a deadline does not allocate.
 package enum LeaseDeadlineEffect: Hashable, Sendable {
+    /// Sends the stop signal, or a fenced `stop` if the run has a runner.
     case signal
     case freeze
     case kill

@@ -156,9 +156,11 @@ package struct GuardStateMachine: Hashable, Sendable {
             }
         case .launchTooLate(let slot):
             self.handleFailedLaunch(slot, at: now) { name in .refused(name, .fenced) }
-        case .mainExited(let slot, let status, let ranOutOfMemory, let isEmpty, let orphanCount):
-            self.handleMainExited(
-                slot, status, ranOutOfMemory, isEmpty: isEmpty, orphanCount, at: now)
+        case .mainExited(let slot, let status, let isEmpty, let orphanCount):
+            self.handleMainExited(slot, status, isEmpty: isEmpty, orphanCount, at: now)
+        case .measured(let slot, let usage): self.handleMeasured(slot, usage)
+        case .runner(let slot, let report): self.receive(report, from: slot, at: now)
+        case .runnerClosed(let slot): self.handleRunnerClosed(slot, at: now)
         case .frozen(let slot): self.handleFrozen(slot, at: now)
         case .emptied(let slot): self.handleEmptied(slot, at: now)
         case .escaped(let slot): self.handleEscaped(slot, at: now)
@@ -177,17 +179,15 @@ package struct GuardStateMachine: Hashable, Sendable {
         self.agentNumber += 1
         guard !self.isVMClone else { return [.disconnectAgent] }
         let live = self.runs.compactMap { run in run?.attachment == nil ? run : nil }
-            .map { run in LiveRun(name: run.name, processID: run.processID) }
             .sorted { left, right in left.name < right.name }
         let hello = GuardHello(
             agentNumber: self.agentNumber, incarnation: self.settings.incarnation,
             containment: self.settings.containment, session: self.served?.session,
             isFenced: self.isFenced, isShuttingDown: self.shutdownState != .notRequested,
-            retiredThrough: self.retiredThrough, runs: live)
+            retiredThrough: self.retiredThrough,
+            runs: live.map { LiveRun(name: $0.name, processID: $0.jobID, isReady: $0.isReady) })
         var effects: [GuardEffect] = [.report(.hello(hello))]
-        for run in live {
-            effects.append(.report(.launched(run.name, processID: run.processID)))
-        }
+        for run in live { effects += run.reports }
         for exit in self.exits.entries {
             effects.append(.report(.exited(exit.name, exit.exit)))
         }

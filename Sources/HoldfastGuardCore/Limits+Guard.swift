@@ -23,7 +23,9 @@ extension Limits {
     package static let queuedGuardFrameCount = 4 * Limits.runCount
     /// The maximum total size of the frames that are queued on a connection between the agent and
     /// the guard.
-    package static let queuedGuardFrameBytes = 8 * 1024 * 1024
+    ///
+    /// It exceeds the reports that follow a hello, of which each run causes less than 1.5 KiB.
+    package static let queuedGuardFrameBytes = 24 * 1024 * 1024
     /// The range of times that can result from adding a valid duration to a valid clock reading.
     package static let deadlineRangeNanoseconds: ClosedRange<Int64> = 0...(1 << 62)
     /// The maximum number of user IDs in the guard's list of allowed users.

@@ -77,7 +77,7 @@ extension RecordSamples {
             .request(.attachment(.attach(attachment))),
             .attachment(.attached(slot: 2, containment)),
         ]
-        events.append(.mainExited(slot: 1, .exited(code: 4), ranOutOfMemory: false, isEmpty: true))
+        events.append(.mainExited(slot: 1, .exited(code: 4), isEmpty: true))
         var machine = GuardStateMachine(
             .init(incarnation: 9, containment: containment, allowedUsers: .only([1000])))
         for event in events { _ = machine.receive(event, at: Self.clockReading(100)) }

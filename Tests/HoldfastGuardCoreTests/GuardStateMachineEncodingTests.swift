@@ -76,7 +76,7 @@ struct GuardStateMachineEncodingTests {
         simulated.simulateExit(5, .signaled(11, dumpedCore: true), outOfMemory: true)
         simulated.receive(
             .mainExited(
-                slot: 6, .exited(code: 0), ranOutOfMemory: false, isEmpty: false,
+                slot: 6, .exited(code: 0), isEmpty: false,
                 orphanCount: 3))
         simulated.receive(.emptied(slot: 7))
         var awaitingSpec = GuardSamples.launchSpec(RunID(key: "patient", token: 200))
@@ -92,7 +92,7 @@ struct GuardStateMachineEncodingTests {
         #expect(try GuardStateMachine(decoding: bytes).encoded() == bytes)
     }
 
-    @Test("A state of any other version is rejected", arguments: [UInt8(6), 8])
+    @Test("A state of any other version is rejected", arguments: [UInt8(7), 9])
     func otherVersionIsRejected(_ version: UInt8) throws {
         let bytes = try SimulatedGuard.leased().machine.encoded()
         #expect(throws: GuardFrameError.unknownVersion(version)) {
@@ -110,7 +110,7 @@ struct GuardStateMachineEncodingTests {
             + (0..<12).flatMap { slot -> [GuardEvent] in
                 [
                     .frozen(slot: slot), .halted(slot: slot),
-                    .mainExited(slot: slot, .exited(code: 1), ranOutOfMemory: false, isEmpty: true),
+                    .mainExited(slot: slot, .exited(code: 1), isEmpty: true),
                 ]
             }
         for event in events {

@@ -252,7 +252,7 @@ struct GuardStateMachineTests {
         simulated.launch()
         _ = simulated.popReports()
         simulated.receive(
-            .mainExited(slot: 0, .exited(code: 4), ranOutOfMemory: false, isEmpty: false))
+            .mainExited(slot: 0, .exited(code: 4), isEmpty: false))
         #expect(simulated.popReports() == [])
         #expect(simulated.children[0]?.signalCount == 1)
         simulated.advance(by: .seconds(2))
@@ -279,7 +279,7 @@ struct GuardStateMachineTests {
         _ = simulated.popReports()
         simulated.receive(
             .mainExited(
-                slot: 0, .exited(code: 0), ranOutOfMemory: false, isEmpty: false,
+                slot: 0, .exited(code: 0), isEmpty: false,
                 orphanCount: 3))
         simulated.receive(.emptied(slot: 0))
         let runExit = RunExit(
@@ -299,7 +299,7 @@ struct GuardStateMachineTests {
         _ = simulated.popReports()
         simulated.receive(
             .mainExited(
-                slot: 0, .exited(code: 0), ranOutOfMemory: false, isEmpty: false,
+                slot: 0, .exited(code: 0), isEmpty: false,
                 orphanCount: 1))
         #expect(simulated.children[0]?.signalCount == 0)
         if isStopped {
@@ -322,7 +322,7 @@ struct GuardStateMachineTests {
         #expect(simulated.popReports() == [])
         simulated.advance(by: .milliseconds(5))
         simulated.receive(
-            .mainExited(slot: 0, .exited(code: 0), ranOutOfMemory: false, isEmpty: true))
+            .mainExited(slot: 0, .exited(code: 0), isEmpty: true))
         let runExit = RunExit(status: .exited(code: 0), cause: .natural, duration: .milliseconds(5))
         #expect(simulated.popReports() == [.exited(GuardSamples.name, runExit)])
     }
@@ -357,7 +357,7 @@ struct GuardStateMachineTests {
         spec.waitsForOrphans = true
         simulated.launch(spec)
         simulated.receive(
-            .mainExited(slot: 0, .exited(code: 0), ranOutOfMemory: false, isEmpty: false))
+            .mainExited(slot: 0, .exited(code: 0), isEmpty: false))
         simulated.receive(.escaped(slot: 0))
         #expect(simulated.children[0]?.isKilled == false)
         simulated.advance(by: .seconds(5))
@@ -372,7 +372,7 @@ struct GuardStateMachineTests {
         _ = simulated.popReports()
         simulated.receive(.emptied(slot: 0))
         simulated.receive(
-            .mainExited(slot: 0, .exited(code: 0), ranOutOfMemory: false, isEmpty: false))
+            .mainExited(slot: 0, .exited(code: 0), isEmpty: false))
         #expect(simulated.popReports() == [])
         #expect(simulated.children[0]?.signalCount == 1)
     }
@@ -445,7 +445,7 @@ struct GuardStateMachineTests {
         spec.waitsForOrphans = awaitsLeftOvers
         simulated.launch(spec)
         simulated.receive(
-            .mainExited(slot: 0, .exited(code: 0), ranOutOfMemory: false, isEmpty: false))
+            .mainExited(slot: 0, .exited(code: 0), isEmpty: false))
         let late = Self.survivorInterruptions[index]
         late.interrupt(&simulated)
         _ = simulated.popReports()

@@ -72,7 +72,7 @@ struct HostileAgentTests {
         return random.choose([
             .agentConnected, .frozen(slot: slot), .emptied(slot: slot), .escaped(slot: slot),
             .halted(slot: slot), .attachment(.mainExited(slot: slot, isEmpty: isEmpty)),
-            .mainExited(slot: slot, .exited(code: 0), ranOutOfMemory: false, isEmpty: isEmpty),
+            .mainExited(slot: slot, .exited(code: 0), isEmpty: isEmpty),
         ])
     }
 }

@@ -12,6 +12,10 @@ struct SimulatedGuard {
         var isFreezeRequested = false
         var isKilled = false
         var signalCount = 0
+        /// The requests that the child's runner has received.
+        var requests: [RunnerRequest] = []
+        /// The signals that the child has received, other than its stop signal.
+        var otherSignals: [Int32] = []
     }
 
     private(set) var machine: GuardStateMachine
@@ -109,8 +113,8 @@ struct SimulatedGuard {
         _ slot: Int, _ status: RunExit.Status = .signaled(9, dumpedCore: false),
         outOfMemory: Bool = false
     ) {
-        self.receive(
-            .mainExited(slot: slot, status, ranOutOfMemory: outOfMemory, isEmpty: true))
+        if outOfMemory { self.receive(.measured(slot: slot, RunUsage(ranOutOfMemory: true))) }
+        self.receive(.mainExited(slot: slot, status, isEmpty: true))
     }
 
     private mutating func enforce() {
@@ -138,6 +142,8 @@ struct SimulatedGuard {
             let event = self.launchResult ?? .launched(slot: slot, processID: Int32(100 + slot))
             for effect in self.machine.receive(event, at: self.now) { self.perform(effect) }
         case .signal(let slot): self.children[slot]?.signalCount += 1
+        case .runner(let slot, let request): self.children[slot]?.requests.append(request)
+        case .sendSignal(let slot, let number): self.children[slot]?.otherSignals.append(number)
         case .kill(let slot): self.children[slot]?.isKilled = true
         case .thaw(let slot, let deadline):
             guard !self.now.hasReached(deadline) else { return }

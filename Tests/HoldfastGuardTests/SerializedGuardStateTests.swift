@@ -33,7 +33,7 @@ struct SerializedGuardStateTests {
             events.append(.launched(slot: slot, processID: Int32(100 + slot)))
         }
         events.append(
-            .mainExited(slot: 1, .exited(code: 4), ranOutOfMemory: false, isEmpty: true))
+            .mainExited(slot: 1, .exited(code: 4), isEmpty: true))
         for event in events { _ = machine.receive(event, at: now) }
         return machine
     }

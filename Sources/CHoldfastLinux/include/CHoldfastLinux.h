@@ -54,6 +54,8 @@ struct holdfast_exit {
     int32_t code;       /* the exit code, or the signal number */
     bool is_signal;
     bool dumped_core;
+    /* The resource use of the process and of the descendants that it has waited for. */
+    uint64_t cpu_microseconds, peak_memory_bytes;
 };
 
 /*
@@ -120,6 +122,8 @@ enum holdfast_launch_step {
     HOLDFAST_STEP_PROGRAM_RULE = 14,
     HOLDFAST_STEP_SHELL_RULE = 15,
     HOLDFAST_STEP_DIRECTORY_RULE = 16,
+    HOLDFAST_STEP_RUNNER = 17,
+    HOLDFAST_STEP_RUNNER_OWNER = 18,
     /* Not a system error: the launch deadline passed (G5), or may have during a pause (S8). */
     HOLDFAST_STEP_DEADLINE = 64,
     /* Setting an attribute, after the switch of user. The attribute's number is added. */
@@ -151,6 +155,14 @@ struct holdfast_launch {
     const struct holdfast_attribute *attributes;    /* an unknown one fails with -ENOSYS */
     uint32_t attribute_count;
     int input, output;          /* standard input; standard output and standard error */
+    /*
+     * The descriptors 4 to 6 of holdfast-run, each of them or -1. If the first is set, the child
+     * executes the program `runner` instead, and leaves the user, the groups, the directory and the
+     * program rules to it (G19).
+     */
+    int runner_descriptors[3];
+    const char *runner;
+    char *const *runner_arguments, *const *runner_environment;  /* NULL-terminated */
     int cgroup;                 /* the cgroup directory to clone the child into, or -1 */
     int cgroup_procs;           /* an open cgroup.procs for the child to move itself, or -1 */
     uint64_t open_files_soft, open_files_hard;
@@ -305,6 +317,17 @@ int holdfast_seqpacket_send(int fd, const void *bytes, size_t count, int attache
 
 /* Returns the size of the next packet without consuming it, 0 at end of file, or -EAGAIN. */
 ssize_t holdfast_seqpacket_next_size(int fd);
+
+/* Creates a pair of connected, close-on-exec sockets in blocking mode. */
+int holdfast_seqpacket_pair(int ends[2]);
+
+/*
+ * Receives one packet from a peer that must not make the caller close a descriptor (G12).
+ *
+ * Returns the size of the packet, truncated to `capacity`, 0 at end of file, or -EAGAIN. A packet
+ * that carries a descriptor stays in the socket, and the result is -EPROTO.
+ */
+ssize_t holdfast_seqpacket_receive_plain(int fd, void *buffer, size_t capacity);
 
 /*
  * Receives one packet. Never blocks.
@@ -562,8 +585,11 @@ int holdfast_cgroup_state(int events);
  * Returns 1 or 0. Fails with -ESRCH if the process is gone, or with an error of open(2) or read(2).
  */
 int holdfast_cgroup_contains(const char *parent, const char *name, pid_t number);
-/* Returns the number of OOM kills in a cgroup, or 0 without the memory controller. */
-int64_t holdfast_cgroup_oom_kills(int directory);
+/*
+ * Returns the number that follows `label` in a small file, or -1 if the file or the label is
+ * missing. An empty label stands for the start of the file.
+ */
+int64_t holdfast_read_number(int directory, const char *name, const char *label);
 
 /* ---- other processes: process.c; none of these allocates ---------------------------------- */
 

@@ -42,6 +42,9 @@ package struct HostJobLaunchPolicy: Sendable {
         self.allow.root && (self.users == .any || account.userID == 0)
     }
 
+    /// Whether this host would let a job run as root, which some fields of a plan require.
+    var allowsRoot: Bool { (try? self.check(UserAccount.resolve(userID: 0))) != nil }
+
     /// Checks that jobs may run with this account's user and groups.
     ///
     /// - Throws: `LaunchError` if the policy forbids the account or a lookup fails.

@@ -60,7 +60,7 @@ struct PrintPolicyCommand {
         let allowed = LaunchPolicy(
             groups: Set(account.groups + [account.groupID]),
             allowsOtherGroups: policy.allowsOtherGroups(for: account),
-            programRules: policy.programRules)
+            programRules: policy.programRules, allowsRoot: policy.allowsRoot)
         return try Array("allow \(userID)\n".utf8) + allowed.encoded()
     }
 

@@ -89,10 +89,8 @@ final class LaunchPolicyCache {
         _ setup: GuardProcessSettings, allowedUsers: AllowedUsers, poller: Poller, eventData: UInt64
     ) {
         guard let agent = setup.options.unprivilegedAgentUser else { return nil }
-        let program = setup.program ?? ""
-        let directory = program.lastIndex(of: "/").map { program[..<$0] } ?? ""
         self.command =
-            ["\(directory)/holdfastd", "--config=\(setup.options.configurationPath)"]
+            [setup.path(ofSibling: "holdfastd"), "--config=\(setup.options.configurationPath)"]
             + (setup.options.hasUserList ? ["--any-directory-owner"] : [])
             + ["--agent-user", "\(agent)", "--print-policy"]
         self.allowedUsers = allowedUsers
@@ -294,6 +292,7 @@ extension LaunchSpec {
         let texts =
             self.arguments + self.environment + self.programRules.directories
             + self.programRules.shells + [self.executable, self.directory]
-        return texts.reduce(4 * self.supplementaryGroups.count) { $0 + $1.utf8.count + 16 }
+        let listBytes = 4 * self.supplementaryGroups.count + self.plan.count
+        return texts.reduce(listBytes) { $0 + $1.utf8.count + 16 }
     }
 }

@@ -22,6 +22,10 @@ final class CgroupContainment: ContainmentStrategy {
     private let runsPath: String
     private let escapedProcesses: EscapedProcesses
     private var usesSelfMove = false
+    /// The controllers that the cgroups of runs have.
+    private var controllers: [Cgroup.Controller] = []
+    /// The default `pids.max` of a run: 15% of the host's limit, like systemd's `DefaultTasksMax=`.
+    private let defaultTaskLimit = Cgroup.hostTaskLimit.map { max(1, $0 * 15 / 100) }
     /// The names of cgroups that could not be removed yet.
     private var pendingRemovals: [String] = []
 
@@ -80,7 +84,39 @@ final class CgroupContainment: ContainmentStrategy {
             throw .system(summary, error)
         }
         Self.removeAbandoned(in: self.parentCgroup)
+        self.enableControllers()
     }
+
+    /// Enables the available controllers on each level above the runs (G22).
+    ///
+    /// That fails if the guard shares its original cgroup with other processes.
+    private func enableControllers() {
+        for level in [self.parentCgroup, self.guardRoot, self.runs] {
+            level.setChildControllers(enabled: true)
+        }
+        self.controllers = self.runs.childControllers
+    }
+
+    /// Applies the settings that every run has, before its first process exists (G22).
+    func applyDefaults(to cgroup: ChildCgroup, for spec: LaunchSpec) {
+        for controller in self.controllers {
+            switch controller {
+            case .memory: cgroup.group?.write("1", to: "memory.oom.group")
+            case .pids:
+                if let limit = self.defaultTaskLimit {
+                    cgroup.group?.write("\(limit)", to: "pids.max")
+                }
+            case .cpu:
+                // The controller divides CPU time between cgroups, regardless of nice values.
+                if let nice = spec.attributes[ProcessAttribute.nice.number] {
+                    cgroup.group?.write("\(nice)", to: "cpu.weight.nice")
+                }
+            }
+        }
+    }
+
+    /// The names of the controllers that runs have, for the log.
+    var controllerNames: [String] { self.controllers.map(\.rawValue) }
 
     private static let noCgroupKill = GuardFailure(
         "cannot use cgroups", why: "this kernel has no cgroup.kill",
@@ -173,6 +209,7 @@ final class CgroupContainment: ContainmentStrategy {
         self.lock = OwnedDescriptor(try InheritedDescriptor.adopt(directories.lock))
         self.escapedProcesses = try EscapedProcesses(tag, runsPath: self.runsPath)
         self.usesSelfMove = usesSelfMove
+        self.controllers = self.runs.childControllers
         self.pendingRemovals = self.runs.children().filter { cgroup in !live.contains(cgroup) }
     }
 
@@ -419,7 +456,13 @@ final class CgroupContainment: ContainmentStrategy {
     func tearDown() {
         self.retryRemovals()
         do {
-            try self.parentCgroup.enter()
+            if (try? self.parentCgroup.enter()) == nil {
+                // A cgroup accepts no process while it has controllers for its children.
+                for level in [self.runs, self.guardRoot, self.parentCgroup] {
+                    level.setChildControllers(enabled: false)
+                }
+                try self.parentCgroup.enter()
+            }
             try self.parentCgroup.remove(self.name)
         } catch {
             GuardLog.write("cannot remove the guard's cgroup", ["error": error.why])

@@ -135,6 +135,7 @@ extension ByteReader {
                 reportSocket: try reader.integer(), deadline: try reader.clockReading())
         }
         child.wasSignaled = try self.bool()
+        child.channel = try self.optional { reader throws(WireFormatError) in try reader.integer() }
         guard slot < Limits.runCount, LaunchSpec.validSignals.contains(child.stopSignal) else {
             throw .tooLarge
         }

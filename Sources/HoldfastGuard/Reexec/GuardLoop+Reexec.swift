@@ -123,6 +123,7 @@ extension GuardLoop {
             if inherited.attachment == nil { self.strategy.register(inherited) }
             if inherited.isAttachedWithoutCgroup { try self.attachedTrees.prepare() }
             try self.watch(inherited, in: child.slot)
+            self.watchRunner(child.slot)
             guard inherited.attachment != nil, inherited.hasExited else { continue }
             self.survivorsCheckedAt = Clocks.read()
             // The previous image may have re-executed before it reported this exit to the state
@@ -152,7 +153,7 @@ extension SupervisedChild {
             launch: self.launch.map {
                 .init(reportSocket: $0.reportSocket.rawValue ?? -1, deadline: $0.deadline)
             },
-            wasSignaled: self.wasSignaled)
+            wasSignaled: self.wasSignaled, channel: self.channel?.socket.rawValue)
     }
 
     init(
@@ -175,6 +176,10 @@ extension SupervisedChild {
         self.wasSignaled = saved.wasSignaled
         guard let attachment else {
             self.killSwitch = try ProcessGroupKillSwitch(inheriting: saved.killSwitch)
+            if let channel = saved.channel {
+                self.channel = RunnerChannel(
+                    OwnedDescriptor(try InheritedDescriptor.adopt(channel)))
+            }
             if let launch = saved.launch {
                 self.launch = PendingExec(
                     reportSocket: OwnedDescriptor(

@@ -41,6 +41,8 @@ package struct SerializedGuardState: Equatable, Sendable {
         package var killSwitch: [Int32]
         /// The launch in progress, or `nil` once its result is known.
         package var launch: PendingExec?
+        /// The connection to the run's runner, if it is open.
+        package var channel: Int32?
 
         package init(
             slot: Int, generation: UInt32, cgroup: String, cgroupNumber: Int32, group: Int32?,
@@ -48,8 +50,9 @@ package struct SerializedGuardState: Equatable, Sendable {
             isKilled: Bool, isFreezePending: Bool, isFreezeRequested: Bool = false,
             isGroupLeader: Bool = false, mode: ProcessAttachmentMode? = nil,
             killSwitch: [Int32] = [],
-            launch: PendingExec? = nil, wasSignaled: Bool = false
+            launch: PendingExec? = nil, wasSignaled: Bool = false, channel: Int32? = nil
         ) {
+            self.channel = channel
             self.wasSignaled = wasSignaled
             self.launch = launch
             self.killSwitch = killSwitch
@@ -162,6 +165,7 @@ package struct SerializedGuardState: Equatable, Sendable {
         for child in self.children {
             result += [child.pidfd] + child.killSwitch
             if let group = child.group { result.append(group) }
+            if let channel = child.channel { result.append(channel) }
             if let launch = child.launch { result.append(launch.reportSocket) }
         }
         if let sentinel = self.sentinel { result.append(sentinel.socket) }

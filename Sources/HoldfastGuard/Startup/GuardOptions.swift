@@ -54,7 +54,8 @@ package struct GuardOptions: Equatable, Sendable {
         jobs. SIGTERM stops the jobs and then the guard. SIGHUP reloads the
         guard from its program file, for example after an upgrade. Jobs keep
         running, their deadlines are kept, and holdfastd reconnects
-        automatically.
+        automatically. Jobs with ports, probes, hooks or limits are started by
+        holdfast-run, which must be in the same directory as the guard.
 
         OPTIONS:
           --config FILE       The host configuration that holdfastd uses.

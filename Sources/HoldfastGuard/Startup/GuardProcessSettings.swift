@@ -13,4 +13,12 @@ struct GuardProcessSettings {
     let program: String?
     /// The guard's command line, starting with the program name.
     let arguments: [String]
+
+    /// Returns the path of a program in the directory of the guard's own program.
+    ///
+    /// Only a user who can replace the guard can replace that program.
+    func path(ofSibling name: String) -> String {
+        let program = self.program ?? ""
+        return (program.lastIndex(of: "/").map { program[..<$0] } ?? "") + "/" + name
+    }
 }

@@ -15,6 +15,9 @@ extension GuardLoop {
                 guard let child = self.child(slot) else { continue }
                 self.children[slot]?.wasSignaled = true
                 self.sendStopSignal(child)
+            case .runner(let slot, let request): self.send(request, toRunnerIn: slot)
+            case .sendSignal(let slot, let number):
+                if let child = self.child(slot) { ChildReaper.signal(child.pidfd, number) }
             case .kill(let slot): self.kill(slot)
             case .thaw(let slot, let deadline): self.thaw(slot, before: deadline)
             case .release(let slot): self.release(slot)
@@ -107,8 +110,11 @@ extension GuardLoop {
         }
         let cgroup = try self.makeCgroup(spec)
         do {
-            let launched = try self.launch(spec, cgroup, output: pipe.writing, deadline)
+            let runner = spec.plan.isEmpty ? nil : try self.makeRunner(for: spec, in: cgroup)
+            let launched = try self.launch(spec, cgroup, runner?.0, output: pipe.writing, deadline)
             try self.register(launched, spec, cgroup, pipe.reading, killSwitch, slot, deadline)
+            self.children[slot]?.channel = runner?.1
+            if let fd = runner?.1.socket.rawValue { self.sentinel?.retain(pipe: fd) }
             return launched.processID
         } catch {
             self.strategy.release(cgroup, processID: 0)
@@ -120,16 +126,19 @@ extension GuardLoop {
         self.launchCount += 1
         let hash = String(StableHash.of(spec.name.key), radix: 16)
         do {
-            return try self.strategy.makeCgroup(
+            let cgroup = try self.strategy.makeCgroup(
                 "\(hash).\(spec.epoch).\(self.launchCount)",
                 launchNumber: Int32(truncatingIfNeeded: self.launchCount))
+            (self.strategy as? CgroupContainment)?.applyDefaults(to: cgroup, for: spec)
+            return cgroup
         } catch {
             throw .step(.containment, errorNumber: error.errorNumber)
         }
     }
 
     private func launch(
-        _ spec: LaunchSpec, _ cgroup: ChildCgroup, output: OwnedDescriptor, _ deadline: ClockReading
+        _ spec: LaunchSpec, _ cgroup: ChildCgroup, _ runner: ChildLauncher.Runner?,
+        output: OwnedDescriptor, _ deadline: ClockReading
     ) throws(ChildLauncher.Failure) -> ChildLauncher.LaunchedChild {
         let placement: ChildLauncher.CgroupPlacement
         do {
@@ -139,7 +148,7 @@ extension GuardLoop {
         }
         return try self.launcher.start(
             spec, in: placement, output: output,
-            extraEnvironment: self.strategy.environmentTag(cgroup),
+            extraEnvironment: self.strategy.environmentTag(cgroup), runner: runner,
             rlimitTag: self.tag.rlimitValue, before: deadline, watching: self.vmClock)
     }
 
@@ -218,7 +227,17 @@ extension GuardLoop {
         } else {
             ChildReaper.signal(child.pidfd, child.stopSignal)
         }
+        self.continueStoppedProcesses(of: child)
     }
+
+    /// Sends SIGCONT to all processes of a run, so that stopped ones can take part in its shutdown.
+    func continueStoppedProcesses(of child: SupervisedChild) {
+        // Without cgroups, SIGCONT would thaw a frozen run (G3).
+        guard child.attachment == nil, !child.isFreezeRequested else { return }
+        self.strategy.signal(child, Self.sigcont)
+    }
+
+    private static let sigcont: Int32 = 18
 
     private func kill(_ slot: Int) {
         if self.child(slot) != nil { self.children[slot]?.changedAt = Clocks.read() }
@@ -273,6 +292,7 @@ extension GuardLoop {
 
     private func release(_ slot: Int) {
         guard let child = self.child(slot) else { return }
+        self.closeChannel(slot)
         self.children[slot] = nil
         self.unwatch(child)
         if child.attachment != nil {
@@ -294,7 +314,7 @@ extension GuardLoop {
     private func reap(_ slot: Int) {
         guard self.child(slot)?.attachment == nil else { return self.handleAttachmentExit(slot) }
         guard let child = self.child(slot), !child.hasExited,
-            let status = ChildReaper.reap(child.pidfd)
+            let (status, usage) = ChildReaper.reap(child.pidfd)
         else { return }
         self.finishLaunch(slot, hasExited: true)
         // The slot is empty if the launch failed.
@@ -304,11 +324,10 @@ extension GuardLoop {
         if let fd = child.pidfd.rawValue { self.poller.remove(fd) }
         self.children[slot]?.hasExited = true
         self.strategy.forgetMainProcess(of: child)
-        let wasKilled = status == .signaled(9, dumpedCore: false)
+        self.drainReports(slot)
+        self.perform(self.machine.receive(.measured(slot: slot, usage), at: Clocks.read()))
         self.strategy.invalidateScan()
-        self.children[slot]?.unreportedExit = SupervisedChild.MainExit(
-            status: status,
-            ranOutOfMemory: wasKilled && child.cgroup.group?.hasOutOfMemoryKills == true)
+        self.children[slot]?.unreportedExit = status
         if self.children[slot].flatMap(self.state)?.contains(.populated) != true {
             self.scheduleExitVerification(slot)
         } else {
@@ -320,14 +339,17 @@ extension GuardLoop {
     /// whether the process tree is empty.
     private func reportExit(_ slot: Int, isEmpty: Bool) {
         guard let child = self.child(slot) else { return }
-        if let mainExit = child.unreportedExit {
+        // The cgroup's accounting covers all processes, so it replaces that of the main process.
+        if isEmpty, let usage = child.cgroup.group?.usage {
+            self.perform(self.machine.receive(.measured(slot: slot, usage), at: Clocks.read()))
+        }
+        if let status = child.unreportedExit {
             self.children[slot]?.unreportedExit = nil
             let count = isEmpty ? 0 : self.strategy.processCount(child)
             self.perform(
                 self.machine.receive(
                     .mainExited(
-                        slot: slot, mainExit.status, ranOutOfMemory: mainExit.ranOutOfMemory,
-                        isEmpty: isEmpty, orphanCount: UInt32(clamping: count)),
+                        slot: slot, status, isEmpty: isEmpty, orphanCount: UInt32(clamping: count)),
                     at: Clocks.read()))
         } else if isEmpty {
             self.perform(self.machine.receive(.emptied(slot: slot), at: Clocks.read()))

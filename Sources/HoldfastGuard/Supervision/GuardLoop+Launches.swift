@@ -66,6 +66,7 @@ extension GuardLoop {
 
     private func reportLaunched(_ child: SupervisedChild, _ slot: Int) {
         self.children[slot]?.launch = nil
+        self.watchRunner(slot)
         self.perform(
             self.machine.receive(
                 .launched(slot: slot, processID: child.processID), at: Clocks.read()))

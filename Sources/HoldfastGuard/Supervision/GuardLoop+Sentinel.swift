@@ -68,7 +68,7 @@ extension GuardLoop {
         return min(Self.maxSentinelTimeout, max(.zero, wait - Self.sentinelTimeoutMargin))
     }
 
-    /// Starts a new sentinel, and registers all lock holders and log pipes with it.
+    /// Starts a new sentinel, and registers all lock holders and `retainedDescriptors` with it.
     private func startSentinel(with child: SupervisedChild?) throws(SystemCallFailure) {
         let next = try Sentinel(killing: self.guardedProcesses)
         do throws(SystemCallFailure) {
@@ -76,7 +76,7 @@ extension GuardLoop {
                 try self.register(with: next, child: held)
             }
             if let child { try self.register(with: next, child: child) }
-            _ = self.pipes.values.allSatisfy { next.retain(pipe: $0.rawValue ?? -1) }
+            _ = self.retainedDescriptors.allSatisfy { next.retain(pipe: $0.rawValue ?? -1) }
             try self.poller.add(next.socket.rawValue ?? -1, EventSource.data(.sentinel))
         } catch {
             // Kill the sentinel before its socket closes. It would interpret the close as the

@@ -62,17 +62,16 @@ struct SupervisedChild {
         let deadline: ClockReading
     }
 
-    /// The exit of the main process, until it is reported to the state machine.
-    var unreportedExit: MainExit?
+    /// The connection to the run's runner, or `nil` if there is none or it has closed.
+    var channel: RunnerChannel?
+    /// The number of packets read from `channel` since the last check for timeouts.
+    var reportCount = 0
+    /// The exit status of the main process, until it is reported to the state machine.
+    var unreportedExit: RunExit.Status?
     /// Whether the child is queued for `GuardLoop.verifyExits()`.
     var awaitsExitVerification = false
     /// Whether one of the child's processes was seen outside its cgroup.
     var hasEscaped = false
-
-    struct MainExit {
-        let status: RunExit.Status
-        let ranOutOfMemory: Bool
-    }
 
     struct Attachment {
         let nonce: Nonce

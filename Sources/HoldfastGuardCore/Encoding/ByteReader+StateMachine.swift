@@ -58,16 +58,15 @@ extension ByteReader {
         guard run.freezeState != .halted || run.stopState == .killed else {
             throw GuardFrameError.invalid(.action)
         }
-        let runExit = try self.bool() ? (try self.runExit(), try self.bool()) : nil
-        run.mainExit = runExit.map { runExit, ranOutOfMemory in
-            GuardRun.MainExit(
-                status: runExit.status, duration: runExit.duration, ranOutOfMemory: ranOutOfMemory,
-                orphanCount: runExit.details.orphanCount)
+        if try self.bool() {
+            guard let status = try self.exitStatus() else { throw GuardFrameError.invalid(.status) }
+            run.mainExit = GuardRun.MainExit(status: status, duration: try self.guardDuration())
         }
         run.cause = try self.value(.cause)
-        guard runExit?.0.cause ?? run.cause == run.cause else {
-            throw GuardFrameError.invalid(.cause)
-        }
+        run.details = try self.runDetails()
+        run.ranOutOfMemory = try self.bool()
+        run.mustStayInForeground = try self.bool()
+        if try self.bool() { run.runner = try self.runnerState() }
         run.waitingRevocations = try self.revocations()
         if try self.bool() { run.attachment = try self.attachmentInfo() }
         return run

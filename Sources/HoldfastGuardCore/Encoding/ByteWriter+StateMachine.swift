@@ -64,13 +64,15 @@ extension ByteWriter {
         try self.freezeState(run.freezeState)
         self.write(run.mainExit != nil)
         if let mainExit = run.mainExit {
-            try self.runExit(
-                RunExit(
-                    status: mainExit.status, cause: run.cause, duration: mainExit.duration,
-                    details: RunDetails(orphanCount: mainExit.orphanCount)))
-            self.write(mainExit.ranOutOfMemory)
+            self.write(mainExit.status)
+            try self.guardDuration(mainExit.duration)
         }
         self.write(run.cause.rawValue)
+        self.write(run.details)
+        self.write(run.ranOutOfMemory)
+        self.write(run.mustStayInForeground)
+        self.write(run.runner != nil)
+        if let runner = run.runner { try self.runnerState(runner) }
         self.write(UInt8(run.waitingRevocations.count))
         for token in run.waitingRevocations { self.write(token) }
         self.write(run.attachment != nil)

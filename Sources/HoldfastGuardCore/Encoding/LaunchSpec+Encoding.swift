@@ -18,6 +18,7 @@ extension LaunchSpec {
         .init(5, \.attributes, .attributes, default: [:]),
         .init(6, \.plan, .list(of: .integer(), limit: Limits.guardFrameBytes), default: []),
         .init(7, \.allowsRoot, .bool, default: false),
+        .init(8, \.mustStayInForeground, .bool, default: false),
     ]
 
     /// The highest number of an optional field in this release.

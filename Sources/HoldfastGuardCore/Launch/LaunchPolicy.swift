@@ -10,11 +10,17 @@ package struct LaunchPolicy: Hashable, Sendable {
     /// Whether a child may also have groups that its user does not belong to.
     package var allowsOtherGroups: Bool
     package var programRules: ExecRestrictions
+    /// Whether the host would let the job run as root.
+    package var allowsRoot: Bool
 
     /// The maximum size of an encoded policy, in bytes.
     package static let byteLimit = Limits.guardFrameBytes
 
-    package init(groups: Set<UInt32>, allowsOtherGroups: Bool, programRules: ExecRestrictions) {
+    package init(
+        groups: Set<UInt32>, allowsOtherGroups: Bool, programRules: ExecRestrictions,
+        allowsRoot: Bool = false
+    ) {
+        self.allowsRoot = allowsRoot
         self.groups = groups
         self.allowsOtherGroups = allowsOtherGroups
         self.programRules = programRules
@@ -22,8 +28,8 @@ package struct LaunchPolicy: Hashable, Sendable {
 
     /// Applies the policy to a launch for the policy's user.
     ///
-    /// - Returns: The launch with the policy's program rules in place of the agent's, or `nil` if
-    ///   its groups or its environment are not allowed.
+    /// - Returns: The launch with the policy's `programRules` and `allowsRoot` in place of the
+    ///   agent's, or `nil` if its groups or its environment are not allowed.
     package func apply(to spec: LaunchSpec) -> LaunchSpec? {
         let groups = spec.supplementaryGroups + [spec.groupID]
         guard self.allowsOtherGroups || groups.allSatisfy(self.groups.contains),
@@ -31,6 +37,8 @@ package struct LaunchPolicy: Hashable, Sendable {
         else { return nil }
         var restricted = spec
         restricted.programRules = self.programRules
+        // mutant g16RootIsReplaced: ()
+        restricted.allowsRoot = self.allowsRoot
         return restricted
     }
 
@@ -44,6 +52,7 @@ package struct LaunchPolicy: Hashable, Sendable {
         writer.write(list: self.groups.sorted()) { $0.write($1) }
         writer.write(self.allowsOtherGroups)
         ByteCodec.programRules.write(&writer, self.programRules)
+        writer.write(self.allowsRoot)
         // The decoder defines which policies are valid.
         _ = try Self(decoding: writer.bytes)
         return writer.bytes
@@ -57,7 +66,8 @@ package struct LaunchPolicy: Hashable, Sendable {
             guard opcode == Self.opcode else { throw GuardFrameError.unknownOpcode(opcode) }
             return Self(
                 groups: Set(try reader.groups()), allowsOtherGroups: try reader.bool(),
-                programRules: try ByteCodec.programRules.read(&reader))
+                programRules: try ByteCodec.programRules.read(&reader),
+                allowsRoot: try reader.bool())
         }
     }
 }

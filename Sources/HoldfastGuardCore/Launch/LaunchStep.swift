@@ -26,6 +26,9 @@ package struct LaunchStep: RawRepresentable, Hashable, Sendable {
     package static let programRule = Self(14)
     package static let shellRule = Self(15)
     package static let directoryRule = Self(16)
+    /// The exec of `holdfast-run`, for a launch with a plan (G19).
+    package static let runner = Self(17)
+    package static let runnerOwner = Self(18)
 
     // Returns the step that sets the `ProcessAttribute` with the given number, which is at most
     // 127.
@@ -55,6 +58,8 @@ extension LaunchStep: CustomStringConvertible {
         "execute a program outside this host's 'allow.directories'",
         "execute a shell, which this host's 'allow.shell' forbids",
         "change to its directory, which is outside this host's 'allow.directories'",
+        "execute holdfast-run, which must be installed in the directory of holdfast-guard",
+        "execute holdfast-run, which more users can modify than holdfast-guard",
     ]
 
     package var description: String {

@@ -289,6 +289,10 @@ package struct LaunchSpec: Hashable, Sendable {
     ///
     /// A guard that does not trust its agent replaces the value (G16).
     package var allowsRoot = false
+    /// Whether the run fails if its command exits successfully within a second and leaves processes.
+    ///
+    /// That is how a program becomes a daemon, which the guard cannot supervise (G21).
+    package var mustStayInForeground = false
 
     package init(
         name: RunID, epoch: Epoch, executable: String, arguments: [String],
@@ -357,7 +361,7 @@ package struct RunExit: Hashable, Sendable {
         case stopped = 2
         /// The lease deadline passed, the run's epoch was retired, or its freeze limit elapsed.
         case fenced = 3
-        /// The kernel's OOM killer killed the process.
+        /// The kernel's OOM killer killed a process of the run.
         case outOfMemory = 4
         /// The guard was shutting down.
         case guardShutdown = 5

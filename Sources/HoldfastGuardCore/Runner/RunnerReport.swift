@@ -15,6 +15,10 @@ package enum RunnerReport: Hashable, Sendable {
     /// This status replaces that of the runner, which exits next.
     case exited(RunExit.Status)
     case controlled(request: UInt64, RunControl.Result)
+    /// The runner is about to execute the job's command in its own process.
+    ///
+    /// The run is ready when the exec closes the connection, unless `failed` comes first.
+    case executing
 
     /// The maximum size of an encoded report.
     package static let byteLimit = 1024
@@ -36,6 +40,7 @@ package enum RunnerReport: Hashable, Sendable {
             writer.write(UInt8(4))
             writer.write(request)
             ByteCodec.controlResult.write(&writer, result)
+        case .executing: writer.write(UInt8(5))
         }
         return writer.bytes
     }
@@ -54,6 +59,7 @@ package enum RunnerReport: Hashable, Sendable {
         case 4:
             self = .controlled(
                 request: try reader.integer(), try ByteCodec.controlResult.read(&reader))
+        case 5: self = .executing
         default: throw .unknown
         }
         try reader.finish()

@@ -13,6 +13,8 @@ package enum RunnerRequest: Hashable, Sendable {
     package static let channelDescriptor: Int32 = 4
     /// The runner's descriptor of a sealed memfd that contains the frame of its launch.
     package static let launchDescriptor: Int32 = 5
+    /// The runner's descriptor of the run's cgroup directory, which is closed if there is none.
+    package static let cgroupDescriptor: Int32 = 6
 
     package var bytes: [UInt8] {
         var writer = ByteWriter()

@@ -33,10 +33,6 @@ struct GuardRun: Hashable, Sendable {
     struct MainExit: Hashable, Sendable {
         var status: RunExit.Status
         var duration: Duration
-        var ranOutOfMemory: Bool
-        /// The number of other processes in the tree when the main process exited, or 0 if the run
-        /// was being stopped.
-        var orphanCount: UInt32 = 0
     }
 
     /// The key and the token.
@@ -46,8 +42,9 @@ struct GuardRun: Hashable, Sendable {
     let stopGrace: Duration
     let onDeadline: LeaseDeadlinePolicy
     let freezeLimit: Duration?
-    let waitsForOrphans: Bool
-    /// The PID of the main process, or 0 until it has been forked.
+    var waitsForOrphans: Bool
+    var mustStayInForeground = false
+    /// The PID of the process that the guard started, or 0 until it has been forked.
     var processID: Int32 = 0
     /// Whether the process has been forked and the result of the launch is still unknown.
     var isStarting = false
@@ -60,6 +57,12 @@ struct GuardRun: Hashable, Sendable {
     var mainExit: MainExit?
     /// The first reason for which the guard stopped the run, or `natural` if there was none.
     var cause = RunExit.Cause.natural
+    /// The details of the exit that are known so far.
+    var details = RunDetails()
+    /// Whether the kernel's OOM killer has killed a process of the run.
+    var ranOutOfMemory = false
+    /// The state of the runner, or `nil` for a launch without a plan.
+    var runner: RunnerState?
     /// The tokens whose revocation is confirmed when this run is gone, in ascending order (C8).
     var waitingRevocations: [Token] = []
     /// The state of an attachment, or `nil` for a run that the guard launched.
@@ -70,6 +73,8 @@ struct GuardRun: Hashable, Sendable {
             name: spec.name, stopGrace: spec.stopGrace, onDeadline: spec.onDeadline,
             freezeLimit: spec.freezeLimit, waitsForOrphans: spec.waitsForOrphans,
             launchedAt: now)
+        self.mustStayInForeground = spec.mustStayInForeground
+        if !spec.plan.isEmpty { self.runner = RunnerState() }
     }
 
     init(
@@ -119,16 +124,69 @@ struct GuardRun: Hashable, Sendable {
         self.cause = cause
     }
 
+    /// Whether a runner receives the requests for this run.
+    var hasRunner: Bool { self.runner.map { $0.stage != .closed } ?? false }
+    var isReady: Bool { self.runner.map { $0.status?.isReady == true } ?? true }
+    /// The PID of the job's main process, which is only for display.
+    var jobID: Int32 { self.runner?.status?.processID ?? self.processID }
+
+    /// The reports that tell an agent the current state of the run.
+    var reports: [GuardEffect] {
+        let launched = GuardEffect.report(.launched(self.name, processID: self.jobID))
+        guard let status = self.runner?.status else { return [launched] }
+        return [launched, .report(.status(self.name, status))]
+    }
+
+    /// Records the exit of the process that the guard started.
+    mutating func recordMainExit(
+        _ processStatus: RunExit.Status, orphanCount: UInt32, at now: ClockReading
+    ) {
+        let status = self.runner?.jobExit ?? processStatus
+        if self.stopState == .notRequested {
+            self.details.orphanCount = orphanCount
+            let age = now.holderElapsed(since: self.runner?.commandStartedAt ?? self.launchedAt)
+            // mutant g21DaemonFails: false
+            if self.mustStayInForeground, status == .exited(code: 0), orphanCount > 0,
+                age < .seconds(1)
+            {
+                self.cause = .daemonExited
+                self.details.message =
+                    "the command exited at once and left processes in the background, which were "
+                    + "stopped; run it in the foreground, or set 'pid_file'"
+            } else if let runner = self.runner, runner.commandStartedAt == nil,
+                runner.jobExit == nil, case .signaled(let signal, _) = status
+            {
+                // The runner sets an alarm (signal 14) around calls that a file system can block.
+                self.cause = .setupFailed
+                self.details.message =
+                    signal == 14
+                    ? "timed out while preparing the job; a file system may be hanging"
+                    : "holdfast-run was killed by signal \(signal) before it started the job"
+            }
+        }
+        // Nothing supervises a job whose runner died, so the run must not go on.
+        if self.jobID != self.processID, self.runner?.jobExit == nil {
+            self.waitsForOrphans = false
+        }
+        self.mainExit = MainExit(
+            status: status, duration: max(.zero, now.holderElapsed(since: self.launchedAt)))
+    }
+
     /// The exit to report for the run, or `nil` while its main process is running.
     var exit: RunExit? {
         guard let mainExit = self.mainExit else { return nil }
-        let cause =
-            self.cause == .natural && mainExit.ranOutOfMemory
-            ? RunExit.Cause.outOfMemory : self.cause
+        var exit = RunExit(
+            status: mainExit.status, cause: self.cause, duration: mainExit.duration,
+            details: self.details)
         // Orphans that the run waited for exited on their own, so they are not counted.
-        let orphanCount = self.stopState == .notRequested ? 0 : mainExit.orphanCount
-        return RunExit(
-            status: mainExit.status, cause: cause, duration: mainExit.duration,
-            details: RunDetails(orphanCount: orphanCount))
+        if self.stopState == .notRequested { exit.details.orphanCount = 0 }
+        // An OOM kill explains any failure that a runner saw. A job that succeeded has handled it,
+        // unless the victim was an orphan whose exit status nobody checks (G21).
+        let mayHaveFailed = mainExit.status != .exited(code: 0) || self.waitsForOrphans
+        if self.ranOutOfMemory, self.cause.isJobFailure || self.cause == .natural && mayHaveFailed {
+            exit.cause = .outOfMemory
+            (exit.details.message, exit.details.lastLine) = (nil, nil)
+        }
+        return exit
     }
 }

@@ -168,6 +168,10 @@ extension GuardRun {
         case .none: break
         }
         if case .grace(let until) = self.stopState, now.hasReached(until) {
+            // Orphans do not change the result of a run that ended by itself, and a frozen run had
+            // no chance to stop.
+            self.details.wasKilledAfterGrace =
+                self.cause != .natural && self.stopGrace > .zero && self.freezeState == .running
             self.stopState = .killed
             return .kill
         }

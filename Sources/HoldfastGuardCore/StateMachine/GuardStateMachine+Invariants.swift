@@ -66,17 +66,31 @@ extension GuardStateMachine {
                         && self.slotsByKey[ByteEqualString(spec.name.key)] == slot,
                     "G5: a launch belongs to the served epoch, and uses up its key and token")
                 ?? InvariantViolation(
-                    unless: self.allowedUsers.contains(spec.userID),
+                    unless: self.allowedUsers.contains(spec.userID)
+                        && (!spec.allowsRoot || self.allowedUsers.contains(0)),
                     "G16: a job runs only as an allowed user")
+        case .runner(let slot, .stop(let isFenced)):
+            return InvariantViolation(
+                unless: self.runs[slot]?.freezeState == .running
+                    && (isFenced || self.mayStartProcess(at: now)),
+                "G19: a stop command runs only under a valid lease")
+        case .runner(let slot, .control), .sendSignal(let slot, _):
+            return InvariantViolation(
+                unless: self.runs[slot]?.freezeState == .running
+                    && self.runs[slot]?.stopState == .notRequested,
+                "G20: an action reaches only a run that is neither frozen nor stopping")
         case .thaw(_, let deadline), .attachment(.grant(_, let deadline)):
             return self.leaseViolation(executingBefore: deadline, at: now)
         case .disarmKernelTimer, .report(.fenced):
             return InvariantViolation(
                 unless: self.isQuiescent, "G3, G4: a fence ends only when no run can execute")
-        case .report(.exited(let name, _)):
+        case .report(.exited(let name, let exit)):
             return InvariantViolation(
                 unless: self.liveToken(of: name.key) != name.token && self.exits[name] != nil,
                 "G6, G7: a reported exit belongs to a finished run, and is retained")
+                ?? InvariantViolation(
+                    unless: exit.cause != .natural || !exit.details.wasKilledAfterGrace,
+                    "G21: a run that was killed after its grace period has a cause")
         case .report(.revoked(let name)):
             return InvariantViolation(
                 unless: self.tokens.isUsed(name)

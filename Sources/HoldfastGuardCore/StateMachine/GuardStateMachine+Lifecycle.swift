@@ -39,14 +39,19 @@ extension GuardStateMachine {
     ///
     /// The remaining processes get the stop sequence, unless the run waits for them (G6).
     mutating func handleMainExited(
-        _ slot: Int, _ status: RunExit.Status, _ ranOutOfMemory: Bool, isEmpty: Bool,
+        _ slot: Int, _ status: RunExit.Status, isEmpty: Bool,
         _ orphanCount: UInt32, at now: ClockReading
     ) -> [GuardEffect] {
         guard let run = self.run(in: slot), run.mainExit == nil else { return [] }
-        let duration = now.holderElapsed(since: run.launchedAt)
-        self.runs[slot]?.mainExit = GuardRun.MainExit(
-            status: status, duration: max(.zero, duration), ranOutOfMemory: ranOutOfMemory,
-            orphanCount: run.stopState == .notRequested ? orphanCount : 0)
+        self.runs[slot]?.recordMainExit(status, orphanCount: isEmpty ? 0 : orphanCount, at: now)
+        return self.closeRunner(slot, deliversSignals: false)
+            + self.stopOrphans(slot, isEmpty: isEmpty, at: now)
+    }
+
+    private mutating func stopOrphans(
+        _ slot: Int, isEmpty: Bool, at now: ClockReading
+    ) -> [GuardEffect] {
+        guard let run = self.run(in: slot) else { return [] }
         // mutant g6WholeTree: true
         if isEmpty { return self.handleEmptied(slot, at: now) }
         if run.waitsForOrphans, run.stopState == .notRequested { return [] }
@@ -56,6 +61,16 @@ extension GuardStateMachine {
         case (.grace, .running): return [.signal(slot: slot)]
         case (.notRequested, .running): return self.startStopSequence(slot, .natural, at: now)
         }
+    }
+
+    mutating func handleMeasured(_ slot: Int, _ usage: RunUsage) -> [GuardEffect] {
+        guard self.run(in: slot) != nil else { return [] }
+        if let time = usage.cpuMicroseconds {
+            self.runs[slot]?.details.cpuMilliseconds = time / 1000
+        }
+        if let size = usage.peakMemoryBytes { self.runs[slot]?.details.peakMemoryBytes = size }
+        if usage.ranOutOfMemory { self.runs[slot]?.ranOutOfMemory = true }
+        return []
     }
 
     /// Finishes a run whose process tree is empty and whose main process has exited (G6).

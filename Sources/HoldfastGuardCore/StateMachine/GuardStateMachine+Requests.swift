@@ -13,8 +13,7 @@ extension GuardStateMachine {
         case .acknowledge(let name): self.acknowledge(name, at: now)
         case .retire(let epoch): self.retire(through: epoch, at: now)
         case .attachment(let request): self.receive(request, at: now)
-        case .control(let name, let request, _):
-            [.report(.controlled(name, request: request, .refused(.unsupervised)))]
+        case .control(let name, let request, let control): self.control(name, request, control)
         }
     }
 
@@ -117,7 +116,7 @@ extension GuardStateMachine {
         if let slot = self.slotsByKey[ByteEqualString(spec.name.key)], let run = self.run(in: slot),
             run.name == spec.name
         {
-            return [.report(.launched(run.name, processID: run.processID))]
+            return run.reports
         }
         let refusal = self.refusal(of: spec, at: now) ?? (isAllowed ? nil : .userNotAllowed)
         // The token is used up whether the launch succeeds, fails or is rejected (C8).
@@ -129,6 +128,8 @@ extension GuardStateMachine {
         }
         guard case .valid(let deadlines, _)? = self.served?.lease else { return [] }
         let slot = self.insert(GuardRun(spec, at: now))
+        var spec = spec
+        if !self.settings.allowedUsers.contains(0) { spec.allowsRoot = false }
         return [
             self.armKernelTimer(after: deadlines),
             .launch(spec, slot: slot, before: deadlines.soft),
@@ -187,7 +188,15 @@ extension GuardStateMachine {
         guard run.freezeState == .running else { return self.kill(slot, cause) }
         self.runs[slot]?.recordCause(cause)
         self.runs[slot]?.stopState = .grace(until: now.advanced(by: run.stopGrace))
-        return [.signal(slot: slot)]
+        guard run.hasRunner else { return [.signal(slot: slot)] }
+        // mutant g19NoCommandWhenFenced: return [.runner(slot: slot, .stop(isFenced: false))]
+        return [.runner(slot: slot, .stop(isFenced: !self.mayStartProcess(at: now)))]
+    }
+
+    /// Returns whether the lease is valid and its soft deadline has not passed.
+    func mayStartProcess(at now: ClockReading) -> Bool {
+        guard case .valid(let deadlines, _)? = self.served?.lease else { return false }
+        return !now.hasReached(deadlines.soft)
     }
 
     mutating func kill(_ slot: Int, _ cause: RunExit.Cause) -> [GuardEffect] {

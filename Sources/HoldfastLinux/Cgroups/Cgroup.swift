@@ -209,8 +209,6 @@ package final class Cgroup: Sendable {
         return bits >= 0 ? State(rawValue: bits) : nil
     }
 
-    package var hasOutOfMemoryKills: Bool { holdfast_cgroup_oom_kills(self.directory) > 0 }
-
     deinit {
         close(self.directory)
         if self.events >= 0 { close(self.events) }

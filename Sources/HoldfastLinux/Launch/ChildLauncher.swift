@@ -51,6 +51,28 @@ package final class ChildLauncher {
         case selfMove(OwnedDescriptor)
     }
 
+    /// The runner that a child executes in place of the job's command (G19).
+    package struct Runner {
+        package let path: String
+        package let arguments: [String]
+        /// The runner's end of its connection to the guard.
+        package let channel: OwnedDescriptor
+        /// A sealed memfd that contains the frame of the launch.
+        package let launch: OwnedDescriptor
+        package let cgroup: Cgroup?
+
+        package init(
+            path: String, arguments: [String], channel: OwnedDescriptor, launch: OwnedDescriptor,
+            cgroup: Cgroup?
+        ) {
+            self.path = path
+            self.arguments = arguments
+            self.channel = channel
+            self.launch = launch
+            self.cgroup = cgroup
+        }
+    }
+
     private let devNull: OwnedDescriptor
     private let openFileLimits: CurrentProcess.OpenFileLimits
 
@@ -99,6 +121,7 @@ package final class ChildLauncher {
     ///   - placement: How the child is placed in a cgroup.
     ///   - output: The child's standard output and standard error. The caller keeps ownership.
     ///   - extraEnvironment: An additional environment entry.
+    ///   - runner: The runner to execute. Its environment is only `extraEnvironment`.
     ///   - rlimitTag: The child's `RunEnvironmentTag.rlimitValue`, or 0 for none.
     ///   - deadline: The time from which the child must not execute its command.
     ///   - clock: The child does not execute its command if this clock was disrupted since its last
@@ -107,8 +130,8 @@ package final class ChildLauncher {
     /// - Throws: `Failure` if the child cannot be forked.
     package func start(
         _ spec: LaunchSpec, in placement: CgroupPlacement, output: OwnedDescriptor,
-        extraEnvironment: String? = nil, rlimitTag: UInt64 = 0, before deadline: ClockReading,
-        watching clock: VMPauseAndCloneDetector? = nil
+        extraEnvironment: String? = nil, runner: Runner? = nil, rlimitTag: UInt64 = 0,
+        before deadline: ClockReading, watching clock: VMPauseAndCloneDetector? = nil
     ) throws(Failure) -> LaunchedChild {
         var plan = self.plan(spec, in: placement, before: deadline)
         plan.rlimit_tag = rlimitTag
@@ -127,6 +150,21 @@ package final class ChildLauncher {
         defer { withExtendedLifetime((directories, shells)) {} }
         plan.allowed_directories = directories.base
         plan.forbidden_programs = shells.base
+        let runnerTexts = runner.map { runner in
+            (
+                path: CStringArray([runner.path]),
+                arguments: CStringArray(runner.arguments),
+                environment: CStringArray(extraEnvironment.map { [$0] } ?? [])
+            )
+        }
+        defer { withExtendedLifetime((runner, runnerTexts)) {} }
+        plan.runner = UnsafePointer(runnerTexts?.path.base?.pointee)
+        plan.runner_arguments = runnerTexts?.arguments.base
+        plan.runner_environment = runnerTexts?.environment.base
+        plan.runner_descriptors = (
+            runner?.channel.rawValue ?? -1, runner?.launch.rawValue ?? -1,
+            runner?.cgroup?.directory ?? -1
+        )
         let result = Self.withCStringVector(spec.arguments) { arguments in
             Self.withCStringVector(environment) { environment in
                 spec.executable.withCString { executable in

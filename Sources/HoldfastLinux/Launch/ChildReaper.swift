@@ -11,12 +11,17 @@ package enum ChildReaper {
         _ = holdfast_pidfd_send_signal(descriptor, signalNumber)
     }
 
-    /// Reaps the child that a pidfd refers to and returns its exit status, or returns `nil` if it
-    /// is still running.
-    package static func reap(_ pidfd: OwnedDescriptor) -> RunExit.Status? {
+    /// Reaps the child that a pidfd refers to, or returns `nil` if it is still running.
+    ///
+    /// The usage includes the descendants that the child has waited for. Its peak memory is that of
+    /// the largest process (`ru_maxrss`).
+    package static func reap(_ pidfd: OwnedDescriptor) -> (status: RunExit.Status, usage: RunUsage)?
+    {
         var exitInfo = holdfast_exit()
         guard let fd = pidfd.rawValue, holdfast_reap(fd, &exitInfo) == 1 else { return nil }
-        return Self.status(exitInfo)
+        let usage = RunUsage(
+            cpuMicroseconds: exitInfo.cpu_microseconds, peakMemoryBytes: exitInfo.peak_memory_bytes)
+        return (Self.status(exitInfo), usage)
     }
 
     /// Waits for a child that is certain to exit, reaps it, and returns its exit status.

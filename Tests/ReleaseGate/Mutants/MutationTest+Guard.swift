@@ -219,7 +219,7 @@ extension MutationTest {
             ) {
                 var machine = Self.guardMachine()
                 let status = GuardEvent.mainExited(
-                    slot: 0, .exited(code: 0), ranOutOfMemory: false, isEmpty: true)
+                    slot: 0, .exited(code: 0), isEmpty: true)
                 _ = machine.receive(status, at: Self.clockReading(1))
                 return Self.rejectsLaunch(Self.launchSpec(4), at: 2, by: machine)
             },

@@ -97,7 +97,8 @@ package final class FakeGuard: NodeGuardInterface {
                 key: spec.name.key, output: OwnedDescriptor(ends[1]), log: OwnedDescriptor(ends[0]))
             state.nextProcessID += 1
             return [.launched(slot: slot, processID: state.nextProcessID - 1)]
-        case .signal(let slot) where !state.ignoresStops:
+        case .signal(let slot) where !state.ignoresStops,
+            .runner(let slot, .stop) where !state.ignoresStops:
             return Self.end(slot, .signaled(15, dumpedCore: false), &state)
         case .kill(let slot): return Self.end(slot, .signaled(9, dumpedCore: false), &state)
         case .attachment(.attach(let spec, let slot)):
@@ -117,6 +118,6 @@ package final class FakeGuard: NodeGuardInterface {
         guard let process = state.processes.removeValue(forKey: slot) else { return [] }
         return process.output == nil
             ? [.attachment(.mainExited(slot: slot, isEmpty: true))]
-            : [.mainExited(slot: slot, status, ranOutOfMemory: false, isEmpty: true)]
+            : [.mainExited(slot: slot, status, isEmpty: true)]
     }
 }

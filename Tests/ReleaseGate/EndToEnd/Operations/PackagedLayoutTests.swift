@@ -27,9 +27,7 @@ extension EndToEndTests {
             try Cluster.runFormed(.init(size: 1)) { cluster in
                 try cluster.apply("  web: {shell: 'echo a > /dev/stderr', restart: never}\n")
                 let last = try #require(try cluster.wait("web", for: .finished).last)
-                withKnownIssue("the log pipe belongs to another user, with mode 0600") {
-                    #expect(last.code == 0)
-                }
+                #expect(last.code == 0)
             }
         }
     }

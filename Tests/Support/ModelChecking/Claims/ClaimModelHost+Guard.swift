@@ -92,7 +92,7 @@ extension ClaimModelHost {
         self.child = .none
         self.execute(
             self.guardMachine.receive(
-                .mainExited(slot: slot, status, ranOutOfMemory: false, isEmpty: true), at: now))
+                .mainExited(slot: slot, status, isEmpty: true), at: now))
     }
 
     mutating func execute(_ effects: [GuardEffect]) {
@@ -111,7 +111,9 @@ extension ClaimModelHost {
             case .armKernelTimer(let moment): self.kernelTimer = moment
             case .disarmKernelTimer: self.kernelTimer = nil
             case .invariantViolated(let violation): self.brokenRule = violation.rule
-            case .signal, .release, .closeLogPipe, .disconnectAgent, .exit, .attachment: break
+            case .signal, .runner, .sendSignal, .release, .closeLogPipe, .disconnectAgent, .exit,
+                .attachment:
+                break
             }
         }
     }

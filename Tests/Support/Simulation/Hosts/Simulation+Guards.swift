@@ -360,7 +360,7 @@ extension Simulation {
             self.scheduleAfterReports(
                 host, .connectionEnds(host, connection: connection, isDead: false))
         case .launch(let spec, let slot, let deadline): self.launch(host, spec, slot, deadline)
-        case .signal(let slot):
+        case .signal(let slot), .runner(let slot, .stop):
             if let name = self.hosts[host].slots[slot] { self.signal(host, name) }
         case .kill(let slot):
             if let name = self.hosts[host].slots[slot] { self.kill(host, name) }
@@ -369,7 +369,7 @@ extension Simulation {
             self.releaseAttachment(host, slot)
             self.hosts[host].slots[slot] = nil
         case .attachment(let effect): self.execute(effect, host)
-        case .closeLogPipe: break
+        case .closeLogPipe, .runner(_, .control), .sendSignal: break
         case .invariantViolated(let violation):
             self.checker.fail(.defect, "the guard of \(self.names[host]): \(violation)")
         case .armKernelTimer(let moment): self.armKernelTimer(host, moment)

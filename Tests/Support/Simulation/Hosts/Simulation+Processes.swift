@@ -127,7 +127,7 @@ extension Simulation {
             } else if child.isAttachment {
                 .attachment(.mainExited(slot: child.slot, isEmpty: isEmpty))
             } else {
-                .mainExited(slot: child.slot, child.status, ranOutOfMemory: false, isEmpty: isEmpty)
+                .mainExited(slot: child.slot, child.status, isEmpty: isEmpty)
             }
         self.deliverToGuard(host, .event(event))
     }
