@@ -124,6 +124,7 @@ def jobs():
     next(call("GET", "/v1/keys/{key}/logs", "web", host="h1", parts=True))
     for action in ["restart", "stop", "start"]:
         call("POST", "/v1/keys/{key}/" + action, "web", wait=30)
+    call("POST", "/v1/keys/{key}/move", "web", to="h1")
     next(events)
     call("PUT", "/v1/jobs", body={"jobs": [{"key": "web", "job": {**web, "nice": 1}}]})
     call("GET", "/v1/keys/{key}/previous", "web", until=lambda list: list["previous"])

@@ -143,6 +143,28 @@ extension HoldfastClient {
         try await self.performJobAction(.restartJob, key, wait)
     }
 
+    /// Stops a service and starts it on another host.
+    ///
+    /// The wait also ends if the new run fails. The status then has that run as its last one.
+    ///
+    /// - Parameters:
+    ///   - key: The key of the job.
+    ///   - host: The name of the new host. `nil` selects the best other host.
+    ///   - wait: How long to wait for the new run to be ready, up to one hour. `nil` does not wait.
+    /// - Returns: The status of the job when the wait ends.
+    /// - Throws: ``HoldfastError/Code/notFound`` if the job does not exist;
+    ///   ``HoldfastError/Code/conflict`` if it cannot move, or the host cannot take it;
+    ///   ``HoldfastError/Code/unavailable`` if there is no quorum.
+    @discardableResult
+    public func move(
+        _ key: String, to host: String? = nil, wait: Duration? = .seconds(30)
+    ) async throws(HoldfastError) -> KeyStatus {
+        KeyStatus(
+            try await self.call(
+                EndpointRequest(.moveJob, key).with(.destination, text: host)
+                    .with(.wait, wait?.clampedTimeout)))
+    }
+
     /// Stops a job and deletes its definition.
     ///
     /// - Parameter key: The key of the job.

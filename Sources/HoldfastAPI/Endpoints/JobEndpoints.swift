@@ -4,7 +4,7 @@ package import HoldfastCore
 extension AnyEndpoint {
     static let jobs: [AnyEndpoint] = [
         listKeys, getKey, deleteJob, listRuns, listRevisions, applyJobs, deleteJobs, startJob,
-        stopJob, restartJob, runJob, logParts, logText,
+        stopJob, restartJob, moveJob, runJob, logParts, logText,
     ]
 
     /// The size limit of a body that contains a command.
@@ -64,6 +64,11 @@ extension AnyEndpoint {
         .post, "/v1/keys/{key}/restart", permission: .write, summary: "Restart a job.",
         parameters: [.key, .wait], response: .json(KeyDocument.self))
 
+    package static let moveJob = Endpoint(
+        .post, "/v1/keys/{key}/move", permission: .write,
+        summary: "Move a service to another host. A wait ends when it is ready or has failed.",
+        parameters: [.key, .destination, .wait], response: .json(KeyDocument.self))
+
     package static let runJob = Endpoint(
         .post, "/v1/keys/{key}/run", permission: .write,
         summary: "Run a command as a job on one host of the cluster.", parameters: [.key, .wait],
@@ -98,6 +103,8 @@ extension AnyParameter {
         "lines", in: 0...APILimits().maxLogLines,
         "Number of lines from the end. Default: \(defaultLogLines), or all lines if a run or a "
             + "time is selected.")
+    package static let destination: Parameter<HostName?> = identifier(
+        "to", "The new host. Default: the best other host.", HostName.init)
     package static let followLogs = flag("follow", "Stream new output.")
     package static let logHost: Parameter<HostName?> = identifier(
         "host", "Only output from the named host.", HostName.init)

@@ -99,6 +99,8 @@ public struct KeyDocument: Codable, Sendable {
     ///
     /// Only voters learn this.
     public var ready: Bool?
+    /// The jobs in `depends_on` for which the job is waiting.
+    public var waitingFor: [String]?
     /// The task counts, if the key is a queue.
     public var tasks: QueueDocument?
     /// A problem that is not visible in the job's runs.
@@ -151,6 +153,15 @@ public struct KeyDocument: Codable, Sendable {
         }
     }
 
+    /// Returns whether a move has a result: the job is ready, has failed or no longer runs.
+    ///
+    /// `token` is the key's fencing token before the move, and `host` is the destination if known.
+    package func hasSettled(afterMoveOf token: UInt64, to host: String?) -> Bool {
+        if let last = self.last, last.token > token, last.failed { return true }
+        if self.state == .running { return self.token ?? 0 > token || self.host == host }
+        return self.desiredState != .running || self.state == .finished || self.state == .failed
+    }
+
     enum CodingKeys: String, CodingKey {
         case key, state, reason, host, pid, token
         case session
@@ -163,6 +174,7 @@ public struct KeyDocument: Codable, Sendable {
         case nextTickSeconds = "next_tick_seconds"
         case timeZone = "timezone"
         case port, ready, tasks
+        case waitingFor = "waiting_for"
         case problem = "problem"
         case lock, withheld
     }

@@ -282,16 +282,18 @@ struct DrainCommand: ParsableCommand {
         commandName: "drain",
         abstract: "Move services off a host and start no new jobs there.",
         discussion: """
-            Services move to other hosts immediately. Scheduled runs and lock holders on the host \
-            continue until they finish. Use --wait to wait for them. A voter remains a voter.
+            Services move to other hosts. Those that take time to become ready move in turn, and \
+            a service moves before the services that it depends on. Scheduled runs and lock \
+            holders on the host continue until they finish. Use --wait to wait for all of them. A \
+            voter remains a voter.
 
             The drain lasts until --for expires or you run 'holdfast undrain'.
 
             EXIT STATUS:
-              0   The host is draining. With --wait, nothing runs there.
+              0   The host is draining. With --wait, it is empty and its services are ready.
               65  The host does not exist.
               69  There is no quorum, or the agent is unreachable.
-              75  A job or lock holder was still running when --wait expired.
+              75  Something was still running or moving when --wait expired.
 
             EXAMPLES:
               # Drain this host before a reboot, and wait until it is empty.
@@ -333,6 +335,7 @@ struct DrainCommand: ParsableCommand {
         let host = try self.named ?? client.wait { try await $0.detailedStatus() }.host
         try self.options.show(client.wait { try await $0.drain(host, for: self.duration) })
         guard let wait else { return }
+        let deadline = ContinuousClock.now + wait
         let remaining = try self.waitUntilEmpty(host, client, timeout: wait)
         guard remaining.isEmpty else {
             let names =
@@ -343,7 +346,44 @@ struct DrainCommand: ParsableCommand {
                 next: "use a longer --wait, or end them with 'holdfast stop JOB' "
                     + "or 'holdfast lock NAME --break'", exitStatus: .temporary)
         }
+        try self.waitUntilReady(host, client, until: deadline)
         if !self.options.json { Output.line("\(host) is empty") }
+    }
+
+    /// Waits until each service that has left a host is ready or has failed.
+    ///
+    /// - Throws: `CommandFailure` if a service is still starting at the deadline.
+    private func waitUntilReady(
+        _ host: String, _ client: HoldfastClient, until deadline: ContinuousClock.Instant
+    ) throws {
+        var awaited: Set<String> = []
+        while true {
+            let keys = try client.send(
+                EndpointRequest(.listKeys).with(.omitDefinitions, true)
+                    .with(.keyStates, [.pending, .starting, .backoff, .failed])
+            ).keys
+            for key in keys {
+                guard let last = key.last, last.failed, awaited.remove(key.key) != nil else {
+                    continue
+                }
+                Output.error(
+                    TerminalSanitizer.sanitize(
+                        "warning: job '\(key.key)' failed on \(last.host): "
+                            + Formatting.outcome(last)))
+            }
+            let moving = keys.filter { $0.last?.host == host && $0.last?.exitReason == .stopped }
+            guard let first = moving.first else { return }
+            guard ContinuousClock.now < deadline else {
+                throw CommandFailure(
+                    summary: "\(host) is empty, but '\(first.key)' is not ready elsewhere",
+                    why: "its state is \(first.state.rawValue)"
+                        + (first.host.map { " on \($0)" } ?? "")
+                        + (first.reason.map { ": \($0)" } ?? ""),
+                    next: "run the command again with a longer --wait", exitStatus: .temporary)
+            }
+            awaited.formUnion(moving.map(\.key))
+            usleep(Self.pollIntervalMicroseconds)
+        }
     }
 
     /// Waits up to `wait` until a host has no jobs or lock holders, and returns the names of any

@@ -1,15 +1,21 @@
 internal import ArgumentParser
+internal import Holdfast
 internal import HoldfastAPI
 internal import HoldfastCore
+internal import HoldfastRecords
+internal import HoldfastSpec
 
-/// `holdfast stop`: stops a job and waits until it has exited.
+/// `holdfast stop`: stops jobs and waits until they have exited.
 struct StopCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "stop",
-        abstract: "Stop a job and wait until it has exited.",
+        abstract: "Stop jobs and wait until they have exited.",
         discussion: """
             The job keeps its definition. It does not run on any host until you start it again \
             with 'holdfast start'.
+
+            Several jobs are stopped in the reverse order of 'depends_on': a job is stopped only \
+            after the named jobs that depend on it have exited. --wait applies to each job.
 
             EXIT STATUS:
               0   The job is stopped.
@@ -21,21 +27,63 @@ struct StopCommand: ParsableCommand {
               # Stop a job.
               holdfast stop web
 
+              # Stop an application, and then its database.
+              holdfast stop db app
+
               # Wait up to five minutes for a slow shutdown.
               holdfast stop web --wait 5m
             """)
 
-    @Argument(help: "The job's name.", completion: .keys, transform: Key.argument)
-    var key: Key
+    @Argument(
+        help: .init("The names of the jobs.", valueName: "key"), completion: .keys,
+        transform: Key.argument)
+    var keys: [Key]
 
     @OptionGroup var waitOptions: WaitOptions
     @OptionGroup var connection: ConnectionOptions
 
     func run() throws {
         let client = try self.connection.client()
-        let document = try TerminalWaitNotice.during("\(self.key) to stop") {
+        let groups = self.keys.count == 1 ? [self.keys] : try self.stopOrder(client)
+        for (index, group) in groups.enumerated() {
+            // The jobs of one group stop at the same time.
+            for key in group.dropFirst() where !self.waitOptions.noWait {
+                _ = try client.send(EndpointRequest(.stopJob, key.text))
+            }
+            for key in group {
+                try self.stop(key, client, before: Array(groups[(index + 1)...].joined()))
+            }
+        }
+    }
+
+    /// Groups the named jobs so that each comes before the jobs that it depends on, even
+    /// indirectly.
+    ///
+    /// - Throws: `APIFailure` if a named job does not exist.
+    private func stopOrder(_ client: HoldfastClient) throws -> [[Key]] {
+        let named = Set(self.keys)
+        var (unread, seen) = (named.sorted(), named)
+        var jobs: [(key: Key, dependencies: [Key])] = []
+        while let key = unread.popLast() {
+            let request = EndpointRequest(.getKey, key.text)
+            let document =
+                named.contains(key) ? try client.send(request) : try? client.send(request)
+            let dependencies = (try? document?.job?.spec())?.dependencies ?? []
+            jobs.append((key, dependencies))
+            unread += dependencies.filter { seen.insert($0).inserted }
+        }
+        return jobs.dependencyLevels.reversed().map {
+            $0.map { jobs[$0].key }.filter(named.contains).sorted()
+        }
+    }
+
+    /// Stops a job, and throws if it has not exited in time.
+    ///
+    /// `later` are the jobs that are then not stopped.
+    private func stop(_ key: Key, _ client: HoldfastClient, before later: [Key]) throws {
+        let document = try TerminalWaitNotice.during("\(key) to stop") {
             try client.send(
-                EndpointRequest(.stopJob, self.key.text).with(.wait, self.waitOptions.timeout))
+                EndpointRequest(.stopJob, key.text).with(.wait, self.waitOptions.timeout))
         }
         if self.waitOptions.json { try Output.json(document) }
         guard !self.waitOptions.noWait else { return }
@@ -45,9 +93,11 @@ struct StopCommand: ParsableCommand {
         case .unknown, .scheduled, .pending, .backoff, .starting, .running, .locked, .frozen,
             .stopping:
             throw CommandFailure(
-                summary: "job '\(self.key)' has not stopped yet",
+                summary: "job '\(key)' has not stopped yet",
                 why: "its state is \(document.state.rawValue)"
-                    + (document.host.map { " on \($0)" } ?? ""),
+                    + (document.host.map { " on \($0)" } ?? "")
+                    + (later.isEmpty
+                        ? "" : "; not stopped: \(later.map(\.text).joined(separator: ", "))"),
                 next: "the stop is still in progress; to wait for it, run the command "
                     + "again with a longer --wait", exitStatus: .temporary)
         }

@@ -81,14 +81,20 @@ final class ForegroundRun: Sendable {
         var observedToken: Token?
         while true {
             if let last = document.last, last.token > baselineToken,
-                last.exitReason != .neverStarted
+                last.exitReason != .neverStarted,
+                // A failed launch is repeated on other hosts before the job finishes.
+                last.exitReason != .failedToStart || document.state == .finished
+                    || document.desiredState != .running
             {
                 // Another client may have run a different command under this name in the meantime.
                 let isSame =
                     try observedToken.map { $0 == last.token }
                     ?? (document.job?.spec() == job.spec())
                 let outcome =
-                    isSame ? last : try self.findOutcome(of: observedToken, after: baselineToken)
+                    isSame
+                    ? last
+                    : try self.findOutcome(
+                        of: observedToken, after: baselineToken, latest: last.token)
                 self.drainOutput(outcome, output)
                 return outcome
             }
@@ -120,7 +126,9 @@ final class ForegroundRun: Sendable {
     /// Looks up the outcome of a run that is no longer the job's last one.
     ///
     /// Selects the run with `token`, or the first run after `baseline` if `token` is `nil`.
-    private func findOutcome(of token: Token?, after baseline: Token) throws -> RunDocument {
+    private func findOutcome(of token: Token?, after baseline: Token, latest: Token) throws
+        -> RunDocument
+    {
         // A run appears in the history shortly after it ends.
         for _ in 0..<50 {
             let runs =
@@ -128,10 +136,14 @@ final class ForegroundRun: Sendable {
                 .sorted {
                     $0.token < $1.token
                 }
-            let first = runs.first {
+            let launches = runs.filter {
                 $0.token >= token ?? baseline + 1 && $0.exitReason != .neverStarted
             }
-            if let first { return first }
+            // A failed launch is the outcome only if no other host ran the job after it.
+            let outcome =
+                launches.first { $0.exitReason != .failedToStart }
+                ?? launches.first { $0.token == latest }
+            if let outcome { return outcome }
             usleep(100_000)
         }
         throw CommandFailure(

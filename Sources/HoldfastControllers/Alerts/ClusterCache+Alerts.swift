@@ -76,9 +76,7 @@ extension ClusterCache {
                 "not started for more than \(DurationFormat.format(duration))")
         }
         if let dependency = self.unmetDependency(of: record),
-            record.shouldRun
-                ? dependency.needsOperator
-                : self.isTickLate(key, record, at: self.clusterTime(at: now))
+            record.shouldRun ? dependency.needsOperator : self.hasWaitingTick(key, record, at: now)
         {
             return KeyAlert(.waiting, token: record.token, host: nil, dependency.text)
         }
@@ -94,6 +92,12 @@ extension ClusterCache {
             text = Self.noMatchingHostReason
         }
         return KeyAlert(.waiting, token: record.token, host: nil, text)
+    }
+
+    /// Returns whether a scheduled job has a tick that is overdue and has not started.
+    package func hasWaitingTick(_ key: Key, _ record: KeyRecord, at now: EventTime) -> Bool {
+        record.isScheduled && record.job?.isWanted == true
+            && self.isTickLate(key, record, at: self.clusterTime(at: now))
     }
 
     /// Returns whether it is certain that no available host satisfies the job's placement.

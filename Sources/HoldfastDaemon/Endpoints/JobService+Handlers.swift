@@ -19,6 +19,11 @@ extension JobService {
             $0.cancelOnDisconnect(
                 self.stop($0[.key], wait: $0[.wait], auditor: $0.auditor, $0.reply))
         }
+        router.handle(.moveJob) {
+            $0.cancelOnDisconnect(
+                self.move(
+                    $0[.key], to: $0[.destination], wait: $0[.wait], auditor: $0.auditor, $0.reply))
+        }
         router.handle(.restartJob) {
             $0.cancelOnDisconnect(
                 self.restart($0[.key], wait: $0[.wait], auditor: $0.auditor, $0.reply))

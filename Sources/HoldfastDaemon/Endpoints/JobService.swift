@@ -402,7 +402,7 @@ final class JobService {
     }
 
     /// Handles the node's response to a change, and waits until the key satisfies `isDone`.
-    private func completeChange(
+    func completeChange(
         _ key: Key, _ response: NodeResponse, _ verb: String, wait: Duration?,
         until isDone: @escaping (KeyDocument) -> Bool, _ completion: CancellableReply<KeyDocument>
     ) {

@@ -57,13 +57,18 @@ struct KeyDocumentBuilder {
         document.problem = self.alertText(key, record)
         if let problem = document.problem {
             let isRedundant =
-                reason?.hasSuffix(KeyDocument.noMatchingHostReason) == true
-                && problem.hasSuffix(KeyDocument.noMatchingHostReason)
+                reason == problem
+                || reason?.hasSuffix(KeyDocument.noMatchingHostReason) == true
+                    && problem.hasSuffix(KeyDocument.noMatchingHostReason)
             document.reason = problem + (isRedundant ? "" : reason.map { "; " + $0 } ?? "")
         }
         if state == .running, self.cache.isUnready(key, record) {
             document.ready = false
             document.reason = document.reason ?? "not listening yet"
+        }
+        if state == .pending || self.cache.hasWaitingTick(key, record, at: self.now) {
+            let dependencies = self.cache.unmetDependencies(of: record).map(\.key.text)
+            document.waitingFor = dependencies.isEmpty ? nil : dependencies
         }
         document.timeZone = record.job?.spec.schedule?.zone
         if let task = record.task {
@@ -240,6 +245,9 @@ struct KeyDocumentBuilder {
                 $0 + (fitsNoHost ? "; \(KeyDocument.noMatchingHostReason)" : "")
             }
             return (.scheduled, timer?.statusNote ?? reason ?? "the schedule has no more ticks")
+        }
+        if let dependency = self.cache.unmetDependency(of: record) {
+            return (.pending, dependency.text)
         }
         let eligibleHosts = PlacementOrder.order(
             self.candidates, for: key, placement: job.spec.placement, lastOutcome: nil)

@@ -1,0 +1,109 @@
+internal import ArgumentParser
+internal import Glibc
+internal import Holdfast
+internal import HoldfastAPI
+internal import HoldfastCore
+
+/// `holdfast move`: stops a service and starts it on another host.
+struct MoveCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "move",
+        abstract: "Move a service to another host and print its host and process ID.",
+        discussion: """
+            The current run is stopped before the new run starts. The command waits until the new \
+            run is ready or has failed. A job that is waiting to restart, or has reached its \
+            restart limit, starts on the new host immediately.
+
+            The move does not pin the job. After a later failure or failover, the job is placed as \
+            usual. Scheduled jobs and jobs with 'restart: never' cannot move.
+
+            EXIT STATUS:
+              0   The job is ready on the new host.
+              1   The job failed there, or another host started it.
+              3   The job was not ready when --wait expired.
+              4   The job does not exist.
+              65  The job cannot move, or the host cannot take it.
+              69  There is no quorum, or the agent is unreachable.
+
+            EXAMPLES:
+              # Move a job to the best other host.
+              holdfast move web
+
+              # Move it to h2.
+              holdfast move web h2
+            """)
+
+    /// The longest time for which a run that is stopping or starting extends the default wait.
+    private static let extensionLimit = Duration.seconds(3600)
+    private static let pollIntervalMicroseconds: useconds_t = 200_000
+
+    @Argument(help: "The job's name.", completion: .keys, transform: Key.argument)
+    var key: Key
+
+    @Argument(help: "The new host. (default: the best other host)", completion: .hosts)
+    var host: String?
+
+    @OptionGroup var waitOptions: WaitOptions
+    @OptionGroup var connection: ConnectionOptions
+
+    func run() throws {
+        let client = try self.connection.client()
+        let before = try client.send(EndpointRequest(.getKey, self.key.text))
+        let token = before.token ?? before.last?.token ?? 0
+        let document = try TerminalWaitNotice.during("\(self.key) to move") {
+            try self.move(client, from: token)
+        }
+        if self.waitOptions.json { try Output.json(document) }
+        guard !self.waitOptions.noWait else { return }
+        try self.check(document, from: before, token: token)
+        try RunLocationPrinter.showOutcome(document, quiet: self.waitOptions.json)
+    }
+
+    private func move(_ client: HoldfastClient, from token: Token) throws -> KeyDocument {
+        var document = try client.send(
+            EndpointRequest(.moveJob, self.key.text).with(.destination, text: self.host)
+                .with(
+                    .wait, self.waitOptions.wait ?? (self.waitOptions.noWait ? nil : .seconds(30)))
+        )
+        guard self.waitOptions.wait == nil, !self.waitOptions.noWait else { return document }
+        // The job's own timeouts bound how long it stops and starts.
+        let start = ContinuousClock.now
+        while document.token != nil, !document.hasSettled(afterMoveOf: token, to: self.host),
+            start.duration(to: .now) < Self.extensionLimit
+        {
+            usleep(Self.pollIntervalMicroseconds)
+            document = try client.send(
+                EndpointRequest(.getKey, self.key.text).with(.wait, .seconds(1)))
+        }
+        return document
+    }
+
+    /// Throws unless the job is on the requested host, or has not got that far.
+    private func check(
+        _ document: KeyDocument, from before: KeyDocument, token: Token
+    ) throws(CommandFailure) {
+        let key = TerminalSanitizer.shellQuote(self.key.text)
+        if let last = document.last, last.token > token, last.failed {
+            throw CommandFailure(
+                summary: "job '\(self.key)' failed on \(last.host)", why: Formatting.outcome(last),
+                next: document.state == .failed
+                    ? "fix the error, then run 'holdfast start \(key)'"
+                    : "the job is restarted automatically; see 'holdfast history \(key)'",
+                exitStatus: .negative)
+        }
+        guard document.state == .running, let host = document.host,
+            self.host.map({ $0 != host }) ?? (host == before.host)
+        else { return }
+        guard document.token != token else {
+            throw CommandFailure(
+                summary: "job '\(self.key)' has not moved yet",
+                why: "it is still stopping on \(host)",
+                next: "the move continues; check it with 'holdfast whereis \(key)'",
+                exitStatus: .notRunning)
+        }
+        throw CommandFailure(
+            summary: "job '\(self.key)' started on \(host) instead",
+            why: "\(self.host ?? "the other host") did not take it in time",
+            next: "check 'holdfast hosts', then run the command again", exitStatus: .negative)
+    }
+}

@@ -1,0 +1,135 @@
+import HoldfastAPI
+import HoldfastControllers
+import HoldfastCore
+import HoldfastNode
+import HoldfastRecords
+import HoldfastServer
+
+/// Moves a job to another host at a user's request (C9).
+extension JobService {
+    /// Moves a job to `host`, or to the best other host if `host` is `nil`.
+    ///
+    /// The wait ends when the next run is ready, or when a run has failed since the move.
+    func move(
+        _ key: Key, to host: HostName?, wait: Duration?, auditor: Auditor = .disabled,
+        _ completion: @escaping ReplyHandler<KeyDocument>
+    ) -> Cancellation {
+        let completion = CancellableReply(completion)
+        self.node.request(.read(key)) { response in
+            guard case .chosen(let record) = response else {
+                return completion(.failure(self.context.failure("cannot move '\(key)'", response)))
+            }
+            // A non-voter may not have cached the job's dependencies.
+            self.context.refreshAll { _ in
+                do throws(APIFailure) {
+                    let destination = try self.destination(of: key, record, named: host)
+                    self.move(key, to: destination, wait, auditor, completion)
+                } catch {
+                    completion(.failure(error))
+                }
+            }
+        }
+        return completion.cancel
+    }
+
+    private func move(
+        _ key: Key, to host: HostName, _ wait: Duration?, _ auditor: Auditor,
+        _ completion: CancellableReply<KeyDocument>
+    ) {
+        self.node.request(.change(key, .move(to: host))) { response in
+            auditor.record("move to \(host)", of: key, response)
+            var token = Token.max
+            switch response {
+            case .chosen(let record?), .refused(.already, let record?): token = record.token
+            case .refused(.notWanted, let record?):
+                let failure = Self.immovableError(key, record)
+                if let failure { return completion(.failure(failure)) }
+            default: break
+            }
+            self.completeChange(
+                key, response, "move", wait: wait,
+                until: { [token] in $0.hasSettled(afterMoveOf: token, to: host.text) }, completion)
+        }
+    }
+
+    /// Returns the host to which a job moves.
+    ///
+    /// - Throws: `APIFailure` if the job cannot move, or could not start on that host.
+    private func destination(
+        of key: Key, _ record: KeyRecord?, named host: HostName?
+    ) throws(APIFailure) -> HostName {
+        if let lock = record?.lock { throw .isLock("cannot move '\(key)'", key, lock) }
+        guard var record, record.job != nil else { throw self.context.unknownKey(key) }
+        if let failure = Self.immovableError(key, record) { throw failure }
+        let (cache, now) = (self.node.cache, NodeDriver.now())
+        let current = record.holder?.session.host
+        // The job is about to have no run, so its dependencies and its last host matter.
+        (record.holder, record.destination) = (nil, nil)
+        if host == nil || host != current, let dependency = cache.unmetDependency(of: record) {
+            throw Self.moveError(
+                key, why: "it could not start again, because it would be \(dependency.text)",
+                next: "check 'holdfast whereis \(Self.quoted(dependency.key))'")
+        }
+        let available = cache.candidates(at: now).filter {
+            $0.host == self.node.host || cache.configuration?.voter(self.node.host) == nil
+                || !cache.isUnreachable($0.host, at: now)
+        }
+        let order = record.placementOrder(available, for: key)
+        guard let host else {
+            let origin = current ?? record.lastOutcome?.session.host
+            if let best = order.first(where: { $0 != origin }) { return best }
+            throw Self.moveError(
+                key, why: "no other available host matches the job",
+                next: "check 'holdfast hosts', and 'hosts.require' in the job's definition")
+        }
+        if order.contains(host) { return host }
+        let (why, next): (String, String) =
+            if !cache.hosts.contains(host) {
+                ("'\(host)' is not a member of this cluster", "run 'holdfast hosts' to list them")
+            } else if cache.hostRecords[host]?.isDrained(at: cache.clusterTime(at: now)) == true {
+                ("\(host) is drained", "choose another host, or run 'holdfast undrain \(host)'")
+            } else if !available.contains(where: { $0.host == host }) {
+                ("\(host) is down or unreachable", "check 'holdfast hosts'")
+            } else {
+                (
+                    "\(host) does not have the labels in the job's 'hosts.require'",
+                    order.isEmpty
+                        ? "check 'holdfast hosts'"
+                        : "choose one of: \(order.prefix(10).map(\.text).joined(separator: ", "))"
+                )
+            }
+        throw Self.moveError(key, to: host, why: why, next: next)
+    }
+
+    /// Returns the error for a job that would not run again after a move.
+    private static func immovableError(_ key: Key, _ record: KeyRecord) -> APIFailure? {
+        guard let job = record.job else { return .unknownKey(key) }
+        let start = "run 'holdfast start \(Self.quoted(key))' first"
+        let place = "set 'hosts.prefer' or 'hosts.require' to choose its host"
+        if job.spec.queue != nil || record.task != nil {
+            return Self.moveError(key, why: "a queue places each of its tasks", next: place)
+        }
+        if record.isScheduled {
+            return Self.moveError(
+                key, why: "it is a scheduled job, whose host is chosen at each tick", next: place)
+        }
+        if job.spec.restart.condition == .never {
+            return Self.moveError(
+                key, why: "it runs at most once ('restart: never'), so it would not start again",
+                next: place)
+        }
+        if !job.isWanted { return Self.moveError(key, why: "it is stopped", next: start) }
+        guard record.idleReason == .finished else { return nil }
+        return Self.moveError(key, why: "it has finished", next: start)
+    }
+
+    private static func moveError(
+        _ key: Key, to host: HostName? = nil, why: String, next: String
+    ) -> APIFailure {
+        APIFailure(
+            status: 409, summary: "cannot move '\(key)'" + (host.map { " to \($0)" } ?? ""),
+            why: why, next: next + "; nothing was changed", exit: .badData)
+    }
+
+    private static func quoted(_ key: Key) -> String { TerminalSanitizer.shellQuote(key.text) }
+}
