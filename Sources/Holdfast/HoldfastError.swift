@@ -59,6 +59,8 @@ public struct HoldfastError: Error, Hashable, Sendable {
         public static let lockLost = Code("lockLost")
         /// The caller already holds the requested lock, so waiting for it would deadlock.
         public static let wouldDeadlock = Code("wouldDeadlock")
+        /// A command of the job, such as its reload command, was run and failed.
+        public static let commandFailed = Code("commandFailed")
         /// The calling task was canceled.
         public static let cancelled = Code("cancelled")
         /// The response could not be decoded.
@@ -114,6 +116,7 @@ extension HoldfastError {
             case 403: .notPermitted
             case 404: exit == .inputOutput ? .lockLost : .notFound
             case 409: exit == .temporary ? .busy : .conflict
+            case 424: .commandFailed
             case 503: exit == .inputOutput ? .lockLost : .unavailable
             case 504: isMutating ? .outcomeUnknown : .timedOut
             case 500...599: isMutating ? .outcomeUnknown : .unavailable

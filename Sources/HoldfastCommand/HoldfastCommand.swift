@@ -55,8 +55,8 @@ struct HoldfastCommand: ParsableCommand {
                 name: "Execution",
                 subcommands: [
                     RunCommand.self, LockCommand.self, StartCommand.self, StopCommand.self,
-                    RestartCommand.self, MoveCommand.self, ConnectCommand.self, EachCommand.self,
-                    QueueCommand.self,
+                    RestartCommand.self, MoveCommand.self, ReloadCommand.self, SignalCommand.self,
+                    ConnectCommand.self, EachCommand.self, QueueCommand.self,
                 ]),
             CommandGroup(
                 name: "Storage", subcommands: [KVCommand.self, SeqCommand.self]),

@@ -479,9 +479,10 @@ package final class APILoopState {
             })
         service.membership.startPeerDiscovery()
         service.sequences.start()
-        HostSequenceNumberController(node: node, sequences: service.sequences, logger: logger)
-            .start(
-                sequences)
+        HostSequenceNumberController(
+            node: node, sequences: service.sequences, relay: service.control.relay,
+            directory: JobSocketDirectory(beside: configuration.socket).path, logger: logger
+        ).start(sequences)
         node.controllers.jobs = service.jobs
         node.onWatchProcess = { processes.startWatching($0) }
         let ports = JobPortProxyController(
@@ -493,6 +494,7 @@ package final class APILoopState {
             case .log(let message): relay.receive(message, from: host)
             case .audit(let batch): audit.receive(batch, from: host)
             case .port(let message): ports.receive(message, from: host)
+            case .control(let message): service.control.relay.receive(message, from: host)
             case .deadlockProbe(let probe): service.locks.handle(probe)
             case .clearLockQueue(let key): service.locks.rejectWaiters(for: key)
             // The lease loop passes these directly to the sequence loop.

@@ -19,7 +19,10 @@ struct CommandOutput {
         _ arguments: [String], socket: String? = nil, environment: [String: String] = [:],
         input: String = "", directory: String? = nil
     ) throws -> CommandOutput {
-        let defaults = ["PATH": "/usr/bin:/bin", "HOME": "/tmp", "XDG_RUNTIME_DIR": "/nonexistent"]
+        let defaults = [
+            "PATH": "/usr/bin:/bin", "HOME": "/tmp", "XDG_RUNTIME_DIR": "/nonexistent",
+            "HOLDFAST_MIN_HEALTHY_TIME": "500ms",
+        ]
         let variables = defaults.merging(environment) { $1 }.map { "\($0.key)=\($0.value)" }
         let socketOption = socket.map { ["--socket", $0] } ?? []
         let split = arguments.firstIndex(of: "--") ?? arguments.endIndex

@@ -82,7 +82,7 @@ on() { # NAME COMMAND...
     leader=$(pgrep -P "${inits[$name]}" | head -1)
     [ -n "$leader" ] || return 1
     nsenter -t "$leader" -a env -i PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin \
-        TERM="${TERM:-dumb}" HOME=/root LANG=C.UTF-8 "$@"
+        TERM="${TERM:-dumb}" HOME=/root LANG=C.UTF-8 HOLDFAST_MIN_HEALTHY_TIME=1s "$@"
 }
 
 cut_power() { # NAME

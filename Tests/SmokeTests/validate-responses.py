@@ -102,7 +102,7 @@ def membership():
 
 def jobs():
     pinned = {"hosts": {"require": {"host": "h1"}}}
-    web = {"shell": "echo hello; exec sleep 600", **pinned}
+    web = {"shell": "echo hello; exec sleep 600", "reload": "WINCH", **pinned}
     # These definitions use most fields of a job, and never run.
     service = {
         "command": ["/bin/true"], "env": {"A": "b"}, "directory": "/", "umask": "0027", "nice": 1,
@@ -125,6 +125,8 @@ def jobs():
     for action in ["restart", "stop", "start"]:
         call("POST", "/v1/keys/{key}/" + action, "web", wait=30)
     call("POST", "/v1/keys/{key}/move", "web", to="h1")
+    call("POST", "/v1/keys/{key}/reload", "web")
+    call("POST", "/v1/keys/{key}/signal", "web", signal="CONT")
     next(events)
     call("PUT", "/v1/jobs", body={"jobs": [{"key": "web", "job": {**web, "nice": 1}}]})
     call("GET", "/v1/keys/{key}/previous", "web", until=lambda list: list["previous"])

@@ -12,7 +12,7 @@ extension HoldfastClient {
     ///
     /// - Parameters:
     ///   - key: The key of a job or lock.
-    ///   - wait: How long to wait for the job to run, up to one hour. When the time is up, the
+    ///   - wait: How long to wait for the job to be ready, up to one hour. When the time is up, the
     ///     current status is returned.
     ///   - startIfNeeded: Whether to start the job if it is an on-demand job.
     /// - Returns: The status of the job or lock.
@@ -40,7 +40,7 @@ extension HoldfastClient {
     /// - Parameters:
     ///   - key: The key of a job, lock or queue.
     ///   - stale: Whether to read from the local host's cache instead of a quorum.
-    ///   - wait: How long to wait for the job to run, up to one hour.
+    ///   - wait: How long to wait for the job to be ready, up to one hour.
     ///   - startIfNeeded: Whether to start the job if it is an on-demand job.
     /// - Returns: The status when the wait ends.
     /// - Throws: ``HoldfastError/Code/notFound`` if the key does not exist;
@@ -84,7 +84,7 @@ extension HoldfastClient {
     /// - Parameters:
     ///   - key: The key of the job, 1 to 255 bytes without control characters.
     ///   - job: The job definition.
-    ///   - wait: How long to wait for the job to run, up to one hour. `nil` does not wait.
+    ///   - wait: How long to wait for the job to be ready, up to one hour. `nil` does not wait.
     /// - Returns: The status of the job when the wait ends.
     /// - Throws: ``HoldfastError/Code/invalidRequest`` if the definition is invalid;
     ///   ``HoldfastError/Code/conflict`` if the key belongs to a lock, a queue or a job from a jobs
@@ -102,7 +102,7 @@ extension HoldfastClient {
     ///
     /// - Parameters:
     ///   - key: The key of the job.
-    ///   - wait: How long to wait for the job to run, up to one hour. `nil` does not wait.
+    ///   - wait: How long to wait for the job to be ready, up to one hour. `nil` does not wait.
     /// - Returns: The status of the job when the wait ends.
     /// - Throws: ``HoldfastError/Code/notFound`` if the job does not exist;
     ///   ``HoldfastError/Code/unavailable`` if there is no quorum.
@@ -132,7 +132,7 @@ extension HoldfastClient {
     ///
     /// - Parameters:
     ///   - key: The key of the job.
-    ///   - wait: How long to wait for the job to run again, up to one hour. `nil` does not wait.
+    ///   - wait: How long to wait for the new run to be ready, up to one hour. `nil` does not wait.
     /// - Returns: The status of the job when the wait ends.
     /// - Throws: ``HoldfastError/Code/notFound`` if the job does not exist;
     ///   ``HoldfastError/Code/unavailable`` if there is no quorum.
@@ -163,6 +163,52 @@ extension HoldfastClient {
             try await self.call(
                 EndpointRequest(.moveJob, key).with(.destination, text: host)
                     .with(.wait, wait?.clampedTimeout)))
+    }
+
+    /// Reloads a running job with the signal or the command in its `reload` field.
+    ///
+    /// The request is never delivered twice.
+    ///
+    /// - Parameters:
+    ///   - key: The key of the job.
+    ///   - token: The fencing token that the run must have. `nil` selects the current run.
+    ///   - timeout: How long to wait for a reload command to exit, up to one hour.
+    /// - Returns: The status of the run that was reloaded.
+    /// - Throws: ``HoldfastError/Code/notFound`` if the job does not exist;
+    ///   ``HoldfastError/Code/conflict`` if it is not running or has no `reload` field;
+    ///   ``HoldfastError/Code/busy`` if it is starting, frozen or already reloading;
+    ///   ``HoldfastError/Code/commandFailed`` if its reload command failed.
+    @discardableResult
+    public func reload(
+        _ key: String, token: FencingToken? = nil, timeout: Duration = .seconds(120)
+    ) async throws(HoldfastError) -> KeyStatus {
+        KeyStatus(
+            try await self.call(
+                EndpointRequest(.reloadJob, key).with(.runToken, token?.rawValue)
+                    .with(.wait, timeout.clampedTimeout)))
+    }
+
+    /// Sends a signal to the main process of a job, which may still be starting.
+    ///
+    /// The signal is never delivered twice.
+    ///
+    /// - Parameters:
+    ///   - key: The key of the job.
+    ///   - signal: The name or number of the signal, such as `USR1`.
+    ///   - token: The fencing token that the run must have. `nil` selects the current run.
+    /// - Returns: The status of the run before it received the signal.
+    /// - Throws: ``HoldfastError/Code/notFound`` if the job does not exist;
+    ///   ``HoldfastError/Code/conflict`` if it is not running; ``HoldfastError/Code/busy`` if it is
+    ///   frozen or has no process yet; ``HoldfastError/Code/invalidRequest`` if the signal is
+    ///   unknown.
+    @discardableResult
+    public func signal(
+        _ key: String, _ signal: String, token: FencingToken? = nil
+    ) async throws(HoldfastError) -> KeyStatus {
+        KeyStatus(
+            try await self.call(
+                EndpointRequest(.signalJob, key).with(.signalName, signal)
+                    .with(.runToken, token?.rawValue)))
     }
 
     /// Stops a job and deletes its definition.

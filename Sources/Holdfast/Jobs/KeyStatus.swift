@@ -1,4 +1,4 @@
-internal import HoldfastAPI
+public import HoldfastAPI
 
 /// The state and location of a job or lock.
 public struct KeyStatus: Hashable, Sendable {
@@ -24,9 +24,9 @@ public struct KeyStatus: Hashable, Sendable {
         public static let pending = State(rawValue: "pending")
         /// The job waits for its restart delay to pass.
         public static let backoff = State(rawValue: "backoff")
-        /// The job is being launched.
+        /// The job is being launched, or its run has not become ready yet.
         public static let starting = State(rawValue: "starting")
-        /// The job is running.
+        /// The job is running and ready.
         public static let running = State(rawValue: "running")
         /// The key is a lock that at least one process holds.
         public static let locked = State(rawValue: "locked")
@@ -88,6 +88,10 @@ public struct KeyStatus: Hashable, Sendable {
     ///
     /// If `false`, it came from the local host's cache and may be stale.
     public var isConsistent: Bool
+    /// The latest `STATUS=` text of the run, if the caller may read the job's logs.
+    public var statusText: String?
+    /// The outcome of the last run that has ended, with its cause and its resource use.
+    public var lastRun: RunDocument?
 
     init(_ document: KeyDocument) {
         self.key = document.key
@@ -102,5 +106,7 @@ public struct KeyStatus: Hashable, Sendable {
         self.holders = document.lock?.holders.map(Participant.init) ?? []
         self.waiters = document.lock?.waiters.map(Participant.init) ?? []
         self.isConsistent = document.basis == .consistent
+        self.statusText = document.statusText
+        self.lastRun = document.last
     }
 }

@@ -32,6 +32,8 @@ public struct ClusterProblemDocument: Codable, Hashable, Sendable {
         case jobKeepsLosingHost = "job-keeps-losing-host"
         /// The clock was set back, so a schedule waits for a time in the future.
         case scheduleBlocked = "schedule-blocked"
+        /// The agent reported a problem that this version of the client does not know.
+        case unknown
     }
 
     /// The name of the problem.
@@ -46,4 +48,11 @@ public struct ClusterProblemDocument: Codable, Hashable, Sendable {
         self.text = text
         self.hint = hint
     }
+}
+
+extension ClusterProblemDocument.Kind {
+    /// Decodes a kind, and maps one that a later version added to ``unknown``.
+    ///
+    /// - Throws: `DecodingError` if the value is not a string.
+    public init(from decoder: any Decoder) throws { self = try decoder.decodeCase(or: .unknown) }
 }

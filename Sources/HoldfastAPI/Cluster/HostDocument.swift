@@ -12,6 +12,8 @@ public struct HostDocument: Codable, Hashable, Sendable {
         case neverSeen = "never-seen"
         /// The host has been removed from the cluster.
         case removed
+        /// The agent reported a state that this version of the client does not know.
+        case unknown
     }
 
     /// The name of the host.
@@ -93,4 +95,11 @@ public struct HostList: Codable, Hashable, Sendable {
     package init(hosts: [HostDocument]) {
         self.hosts = hosts
     }
+}
+
+extension HostDocument.State {
+    /// Decodes a state, and maps one that a later version added to ``unknown``.
+    ///
+    /// - Throws: `DecodingError` if the value is not a string.
+    public init(from decoder: any Decoder) throws { self = try decoder.decodeCase(or: .unknown) }
 }

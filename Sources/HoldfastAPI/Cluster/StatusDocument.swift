@@ -98,8 +98,12 @@ public struct StatusDocument: Codable, Hashable, Sendable {
         public var running: Int
         /// The number of jobs whose host has passed its lease deadline.
         public var frozen: Int
-        /// The number of jobs that are pending or starting.
+        /// The number of jobs that no host has claimed yet.
         public var pending: Int
+        /// The number of jobs that are being launched or have not become ready yet.
+        ///
+        /// It is absent if there are none.
+        public var starting: Int?
         /// The number of jobs that wait for their next scheduled time.
         public var scheduled = 0
         /// The number of jobs that wait for their restart delay to pass.
@@ -138,7 +142,7 @@ public struct StatusDocument: Codable, Hashable, Sendable {
             case pending = "pending"
             case stopped, finished, failed, locked
             case lastFailed = "last_failed"
-            case scheduled, backoff
+            case scheduled, backoff, starting
         }
     }
 

@@ -4,7 +4,7 @@ package import HoldfastCore
 extension AnyEndpoint {
     static let jobs: [AnyEndpoint] = [
         listKeys, getKey, deleteJob, listRuns, listRevisions, applyJobs, deleteJobs, startJob,
-        stopJob, restartJob, moveJob, runJob, logParts, logText,
+        stopJob, restartJob, moveJob, reloadJob, signalJob, runJob, logParts, logText,
     ]
 
     /// The size limit of a body that contains a command.
@@ -69,6 +69,18 @@ extension AnyEndpoint {
         summary: "Move a service to another host. A wait ends when it is ready or has failed.",
         parameters: [.key, .destination, .wait], response: .json(KeyDocument.self))
 
+    package static let reloadJob = Endpoint(
+        .post, "/v1/keys/{key}/reload", permission: .write,
+        summary: "Send a job its `reload` signal, or run its `reload` command and wait for it.",
+        parameters: [.key, .runToken, .wait], response: .json(KeyDocument.self),
+        checkWith: "holdfast events")
+
+    package static let signalJob = Endpoint(
+        .post, "/v1/keys/{key}/signal", permission: .write,
+        summary: "Send a signal to the main process of a job.",
+        parameters: [.key, .signalName, .runToken, .wait], response: .json(KeyDocument.self),
+        checkWith: "holdfast events")
+
     package static let runJob = Endpoint(
         .post, "/v1/keys/{key}/run", permission: .write,
         summary: "Run a command as a job on one host of the cluster.", parameters: [.key, .wait],
@@ -99,6 +111,10 @@ extension AnyParameter {
         renamed: ["waiting": "'scheduled', 'pending' or 'backoff'", "paused": "'frozen'"])
     package static let omitDefinitions = flag("brief", "Omit the job definitions.")
     package static let start = flag("start", "Start the job first if it is an on-demand job.")
+    package static let signalName = text("signal", "The signal, such as `HUP`, `SIGHUP` or `1`.")
+        .required(hint: "pass a signal, such as signal=HUP")
+    package static let runToken = unsigned(
+        "token", "Fail unless the job's current run has this fencing token.")
     package static let lines = number(
         "lines", in: 0...APILimits().maxLogLines,
         "Number of lines from the end. Default: \(defaultLogLines), or all lines if a run or a "

@@ -84,3 +84,10 @@ public struct ApplyResult: Codable, Hashable, Sendable {
         self.results = results
     }
 }
+
+extension ApplyResult.Outcome {
+    /// Decodes an outcome, and maps one that a later version added to ``unknown``.
+    ///
+    /// - Throws: `DecodingError` if the value is not a string.
+    public init(from decoder: any Decoder) throws { self = try decoder.decodeCase(or: .unknown) }
+}

@@ -17,9 +17,9 @@ public struct KeyDocument: Codable, Sendable {
         case pending
         /// The job waits for its restart delay to pass.
         case backoff
-        /// The job is being launched.
+        /// The job is being launched, or its run has not become ready yet.
         case starting
-        /// The job is running.
+        /// The job is running and ready.
         case running
         /// The key is a held lock, and `lock` lists the holders.
         case locked
@@ -95,17 +95,34 @@ public struct KeyDocument: Codable, Sendable {
     public var timeZone: String?
     /// The TCP port or socket name that every host proxies to the job.
     public var port: String?
-    /// `false` while the run is known not to be listening on its port yet.
+    /// Whether the run has become ready.
     ///
-    /// Only voters learn this.
+    /// It is present if `pid` is the process of a job.
     public var ready: Bool?
-    /// The jobs in `depends_on` for which the job is waiting.
+    /// The number of seconds that a run has to become ready.
+    ///
+    /// It is absent if a run is ready as soon as its command is executed.
+    public var readyTimeoutSeconds: Double?
+    /// The job's `description`.
+    public var description: String?
+    /// The latest `STATUS=` text that the run sent with sd_notify.
+    ///
+    /// It is present only if the client may read the job's logs.
+    public var statusText: String?
+    /// The jobs in `depends_on` that keep this job from starting.
     public var waitingFor: [String]?
+    /// Set while the job stops or starts, or waits for a dependency that does so without failures.
+    ///
+    /// A client that waits for the job can extend its timeout meanwhile.
+    public var inProgress: Bool?
+    /// The eligible hosts to which a failing job can still move, because it has not failed there.
+    public var untriedHosts: [String]?
     /// The task counts, if the key is a queue.
     public var tasks: QueueDocument?
     /// A problem that is not visible in the job's runs.
     ///
-    /// The job may be overdue, have no host, not be ready, or have a failed task.
+    /// The job may be overdue, have no host, have a failed task, or have been killed after its
+    /// grace period.
     public var problem: String?
     /// The holders and waiters, if the key is a lock.
     public var lock: LockStateDocument?
@@ -141,15 +158,16 @@ public struct KeyDocument: Codable, Sendable {
 
     /// Whether the job counts as failed.
     ///
-    /// It does if it has a `problem`, has reached its restart limit, or is idle after a failed or
-    /// interrupted run.
+    /// It does if it has a `problem`, has reached its restart limit, is idle after a failed or
+    /// interrupted run, or has not become ready since a failed run.
     public var hasFailed: Bool {
         guard self.problem == nil, self.tasks == nil else { return self.problem != nil }
         return switch self.state {
         case .failed: true
         case .scheduled, .pending, .backoff, .finished:
             self.last?.failed == true || self.last?.interrupted == true
-        case .unknown, .stopped, .starting, .running, .locked, .frozen, .stopping: false
+        case .starting: self.last?.failed == true && self.restarts > 0
+        case .unknown, .stopped, .running, .locked, .frozen, .stopping: false
         }
     }
 
@@ -173,8 +191,12 @@ public struct KeyDocument: Codable, Sendable {
         case nextAttemptSeconds = "next_attempt_seconds"
         case nextTickSeconds = "next_tick_seconds"
         case timeZone = "timezone"
-        case port, ready, tasks
+        case port, ready, tasks, description
+        case readyTimeoutSeconds = "ready_timeout_seconds"
+        case statusText = "status_text"
         case waitingFor = "waiting_for"
+        case inProgress = "in_progress"
+        case untriedHosts = "untried_hosts"
         case problem = "problem"
         case lock, withheld
     }
@@ -199,7 +221,5 @@ extension KeyDocument.State {
     /// Decodes a state, and maps a state that a later version added to ``unknown``.
     ///
     /// - Throws: `DecodingError` if the value is not a string.
-    public init(from decoder: any Decoder) throws {
-        self = Self(rawValue: try decoder.singleValueContainer().decode(String.self)) ?? .unknown
-    }
+    public init(from decoder: any Decoder) throws { self = try decoder.decodeCase(or: .unknown) }
 }

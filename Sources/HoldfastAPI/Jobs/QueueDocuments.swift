@@ -49,6 +49,8 @@ public struct TaskDocument: Codable, Sendable {
         case held
         /// The task has been deleted, or will be deleted once it has stopped.
         case dropped
+        /// The agent reported a state that this version of the client does not know.
+        case unknown
     }
 
     /// `true` if the task is held because it may have run before a recovery; otherwise absent.
@@ -148,4 +150,14 @@ extension TaskDocument {
         return (["holdfast queue retry"] + separator + words.map(TerminalSanitizer.shellQuote))
             .joined(separator: " ")
     }
+}
+
+extension TaskDocument.State {
+    /// The states that a task can have.
+    public static var allCases: [Self] { [.pending, .running, .done, .failed, .held, .dropped] }
+
+    /// Decodes a state, and maps one that a later version added to ``unknown``.
+    ///
+    /// - Throws: `DecodingError` if the value is not a string.
+    public init(from decoder: any Decoder) throws { self = try decoder.decodeCase(or: .unknown) }
 }

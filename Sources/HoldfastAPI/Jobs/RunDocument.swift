@@ -16,6 +16,38 @@ public struct RunDocument: Codable, Hashable, Sendable {
         case lost
         /// The host released the key before it launched the job.
         case neverStarted = "never-started"
+        /// The agent reported a reason that this version of the client does not know.
+        case unknown
+    }
+
+    /// The event that ended a run, if its main process did not end by itself.
+    public enum Cause: String, Codable, Hashable, Sendable, CaseIterable {
+        /// A user stopped, restarted, changed or deleted the job.
+        case stopped
+        /// The job was handed over to another host.
+        case moved
+        /// The run was stopped or moved, and was killed because it outlived `stop.grace`.
+        case killedAfterGrace = "killed-after-grace"
+        /// The run exceeded the `timeout` of its schedule or queue.
+        case timedOut = "timed-out"
+        /// The kernel killed a process of the run for lack of memory.
+        case outOfMemory = "out-of-memory"
+        /// The run did not become ready within its timeout.
+        case notReady = "not-ready"
+        /// The run failed its health check.
+        case unhealthy
+        /// A `pre_start` command failed, so the job's command was not executed.
+        case preStartFailed = "pre-start-failed"
+        /// The job's command left a daemon behind, which has died or could not be supervised.
+        case daemonDied = "daemon-died"
+        /// The run's host lost the quorum.
+        case quorumLost = "quorum-lost"
+        /// The run's host was shutting down.
+        case hostShutdown = "host-shutdown"
+        /// The run's host or guard failed.
+        case hostLost = "host-lost"
+        /// The agent reported a cause that this version of the client does not know.
+        case unknown
     }
 
     /// The fencing token of the run.
@@ -24,6 +56,10 @@ public struct RunDocument: Codable, Hashable, Sendable {
     public var host: String
     /// The way in which the run ended.
     public var exitReason: Reason
+    /// The event that ended the run.
+    ///
+    /// It is absent if the main process ended by itself or failed to start.
+    public var cause: Cause?
     /// The exit status of the main process.
     public var code: Int32?
     /// The number of the signal that killed the main process.
@@ -45,6 +81,16 @@ public struct RunDocument: Codable, Hashable, Sendable {
     public var durationSeconds: Double?
     /// The number of orphaned processes that were stopped after the main process exited.
     public var leftovers: UInt32?
+    /// Set if processes of the run were killed because they outlived `stop.grace`.
+    public var killedAfterGrace: Bool?
+    /// The last line of output of the probe or hook that failed.
+    ///
+    /// It is present only if the client may read the job's logs.
+    public var lastLine: String?
+    /// The user and system CPU time of all processes of the run in seconds, if known.
+    public var cpuSeconds: Double?
+    /// The peak memory use of the run in bytes, if known.
+    public var peakMemoryBytes: UInt64?
 
     package init(
         token: UInt64, host: String, exitReason: Reason, code: Int32? = nil, signal: Int32? = nil,
@@ -64,10 +110,28 @@ public struct RunDocument: Codable, Hashable, Sendable {
     enum CodingKeys: String, CodingKey {
         case token, host
         case exitReason = "reason"
-        case code, signal
+        case cause, code, signal
         case message = "message"
         case failed, interrupted, at
         case durationSeconds = "duration_seconds"
         case leftovers
+        case killedAfterGrace = "killed_after_grace"
+        case lastLine = "last_line"
+        case cpuSeconds = "cpu_seconds"
+        case peakMemoryBytes = "peak_memory_bytes"
     }
+}
+
+extension RunDocument.Reason {
+    /// Decodes a reason, and maps one that a later version added to ``unknown``.
+    ///
+    /// - Throws: `DecodingError` if the value is not a string.
+    public init(from decoder: any Decoder) throws { self = try decoder.decodeCase(or: .unknown) }
+}
+
+extension RunDocument.Cause {
+    /// Decodes a cause, and maps one that a later version added to ``unknown``.
+    ///
+    /// - Throws: `DecodingError` if the value is not a string.
+    public init(from decoder: any Decoder) throws { self = try decoder.decodeCase(or: .unknown) }
 }

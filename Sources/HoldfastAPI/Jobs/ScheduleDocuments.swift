@@ -202,6 +202,12 @@ public struct ScheduleTickDocument: Codable, Hashable, Sendable {
     public var code: Int32?
     /// The number of the signal that killed the run.
     public var signal: Int32?
+    /// The event that ended the run, if its main process did not end by itself.
+    public var cause: RunDocument.Cause?
+    /// The user and system CPU time of the last attempt in seconds, if known.
+    public var cpuSeconds: Double?
+    /// The peak memory use of the last attempt in bytes, if known.
+    public var peakMemoryBytes: UInt64?
 
     package init(tick: String, outcome: Outcome, text: String, count: UInt32 = 1) {
         self.tick = tick
@@ -218,7 +224,9 @@ public struct ScheduleTickDocument: Codable, Hashable, Sendable {
         case isManual = "manual"
         case host, token, attempts, started, ended
         case lateSeconds = "late_seconds"
-        case result, code, signal
+        case result, code, signal, cause
+        case cpuSeconds = "cpu_seconds"
+        case peakMemoryBytes = "peak_memory_bytes"
     }
 }
 
@@ -281,4 +289,18 @@ public struct ScheduleAuditDocument: Codable, Hashable, Sendable {
         self.runs = runs
         self.findings = findings
     }
+}
+
+extension ScheduledJobDocument.State {
+    /// Decodes a state, and maps one that a later version added to ``unknown``.
+    ///
+    /// - Throws: `DecodingError` if the value is not a string.
+    public init(from decoder: any Decoder) throws { self = try decoder.decodeCase(or: .unknown) }
+}
+
+extension ScheduleTickDocument.Outcome {
+    /// Decodes an outcome, and maps one that a later version added to ``unknown``.
+    ///
+    /// - Throws: `DecodingError` if the value is not a string.
+    public init(from decoder: any Decoder) throws { self = try decoder.decodeCase(or: .unknown) }
 }

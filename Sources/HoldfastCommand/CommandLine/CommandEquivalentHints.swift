@@ -38,7 +38,7 @@ enum CommandEquivalentHints {
         .init("delete a job", "delete JOB", "rm,del,purge"),
         .init("stop a job", "stop JOB", "kill,disable,cancel"),
         .init("start a job", "start JOB", "enable,reset-failed"),
-        .init("restart a job", "restart JOB", "reload"),
+        .init("send a signal to a job", "signal JOB HUP", "send-signal,sig"),
         .init("check whether a job is running", "whereis JOB", "is-active,where"),
         .init("print the output of a job", "logs JOB", "log,tail,journal"),
         .init("run a command once", "run JOB --attach -- COMMAND", "exec"),

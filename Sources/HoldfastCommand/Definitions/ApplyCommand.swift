@@ -16,12 +16,13 @@ struct ApplyCommand: ParsableCommand {
             Nothing is applied if the file has an error, or if a job has the name of a lock. A \
             file with more than 10,000 jobs is applied in batches.
 
-            The command waits until each changed job is running or has failed. A job counts as \
-            running after one second. A job with a port must also be listening.
+            The command waits until each changed job is ready, and then watches its new run for \
+            --min-healthy-time. Scheduled jobs and queues are not watched. A job that cannot \
+            start on one host but becomes ready on another succeeds with a warning.
 
             EXIT STATUS:
               0   All jobs were applied, and the changed jobs are running.
-              1   A job could not be applied or is not running.
+              1   A job could not be applied, or did not start or stay running.
               65  The jobs file is invalid or unreadable.
               69  There is no quorum, or the agent is unreachable.
               75  The outcome is unknown for some jobs. Apply the file again.

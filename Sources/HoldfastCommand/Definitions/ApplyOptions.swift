@@ -11,15 +11,25 @@ internal import HoldfastSpec
 struct ApplyOptions: ParsableArguments {
     /// How often the states of the changed jobs are polled.
     private static let pollIntervalMicroseconds: useconds_t = 100_000
+    /// The maximum number of messages about jobs that are slow to start.
+    private static let maxProgressLines = 20
 
     @Flag(help: "Return as soon as the job definitions are committed.")
     var noWait = false
 
     @Option(
         help: .init(
-            "Maximum time to wait for the jobs to start. (default: 30s)", valueName: "duration"),
+            "Maximum time to wait for the jobs to become ready. (default: 30s, plus the time "
+                + "that a job takes to stop and start)", valueName: "duration"),
         transform: Duration.waitArgument)
     var timeout: Duration?
+
+    @Option(
+        help: .init(
+            "How long each new run must stay ready. 0 disables the check. (default: 5s)",
+            valueName: "duration"),
+        transform: { $0 == "0" ? .zero : try Duration.waitArgument($0) })
+    var minHealthyTime: Duration?
 
     @Flag(help: "Print the outcome of each job as JSON.")
     var json = false
@@ -37,6 +47,7 @@ struct ApplyOptions: ParsableArguments {
     func apply(
         _ jobs: [ApplyRequest.Job], from source: String, _ client: HoldfastClient
     ) throws {
+        let minHealthyTime = try self.minHealthyTime ?? Self.defaultMinHealthyTime()
         // Record the current fencing tokens, so that an earlier failure is not mistaken for a new
         // one.
         let before = self.noWait ? nil : try? Self.fetchAllKeys(client)
@@ -46,8 +57,7 @@ struct ApplyOptions: ParsableArguments {
         // Applying an unchanged definition again must not report a failed rollout as successful.
         for (index, row) in result.results.enumerated() where row.outcome == .unchanged {
             guard let key = before?[row.key], key.timeZone == nil, key.hasFailed,
-                let last = key.last,
-                last.failed
+                key.state != .running, let last = key.last, last.failed
             else { continue }
             (result.results[index].runs, result.results[index].note) = (
                 false, "is still not running: \(Formatting.outcome(last))"
@@ -55,13 +65,47 @@ struct ApplyOptions: ParsableArguments {
         }
         var table = Self.table(result, waitsForRollout: before != nil)
         if !self.json { Output.lines(of: &table) }
+        var hints: [String: String] = [:]
         if let before {
-            TerminalWaitNotice.during("the changed jobs to start", after: 2) {
-                self.waitForRollout(&result, of: jobs, since: before, &table, client)
+            let rollout = RolloutTracker(
+                Self.changedJobs(result, jobs, since: before), minHealthyTime: minHealthyTime,
+                timeout: self.timeout)
+            TerminalWaitNotice.during(Self.waitText(minHealthyTime), after: 2) {
+                hints = self.wait(for: rollout, &result, of: jobs, &table, client)
             }
         }
         if self.json { try Output.json(result) }
-        try Self.checkResult(result)
+        try Self.checkResult(result, hints)
+    }
+
+    private static func waitText(_ minHealthyTime: Duration) -> String {
+        "the changed jobs to start"
+            + (minHealthyTime > .zero
+                ? " and stay ready for \(DurationFormat.format(minHealthyTime))" : "")
+    }
+
+    private static func defaultMinHealthyTime() throws(CommandFailure) -> Duration {
+        let name = "HOLDFAST_MIN_HEALTHY_TIME"
+        guard let text = try UTF8Input.environmentVariable(name), !text.isEmpty else {
+            return .seconds(5)
+        }
+        guard let time = text == "0" ? .zero : try? Duration.waitArgument(text) else {
+            throw CommandFailure(
+                summary: "invalid \(name)", why: "'\(text)' is not a duration of at most 1h",
+                next: "use a value such as 5s, or 0", exitStatus: .usage)
+        }
+        return time
+    }
+
+    private static func changedJobs(
+        _ result: ApplyResult, _ jobs: [ApplyRequest.Job], since before: [String: KeyDocument]
+    ) -> [RolloutTracker.Job] {
+        zip(result.results, jobs).filter(\.0.isModified).map { row, job in
+            let spec = try? job.job.spec()
+            return RolloutTracker.Job(
+                row.key, above: before[row.key].flatMap { $0.token ?? $0.last?.token } ?? 0,
+                hasReadinessCheck: spec?.port != nil || spec?.plan.ready != nil)
+        }
     }
 
     private static func fetchAllKeys(_ client: HoldfastClient) throws -> [String: KeyDocument] {
@@ -73,29 +117,24 @@ struct ApplyOptions: ParsableArguments {
 
     /// Waits until each created or changed job is running or has failed, and prints each outcome as
     /// soon as it is known.
-    private func waitForRollout(
-        _ result: inout ApplyResult, of jobs: [ApplyRequest.Job],
-        since before: [String: KeyDocument], _ table: inout Table,
-        _ client: HoldfastClient
-    ) {
-        let changed = result.results.filter(\.isModified).map {
-            ($0.key, before[$0.key].flatMap { $0.token ?? $0.last?.token } ?? 0)
-        }
-        var rollout = RolloutTracker(changed)
+    ///
+    /// - Returns: The hints for the jobs that failed, by name.
+    private func wait(
+        for rollout: RolloutTracker, _ result: inout ApplyResult, of jobs: [ApplyRequest.Job],
+        _ table: inout Table, _ client: HoldfastClient
+    ) -> [String: String] {
+        var (rollout, hints, reported) = (rollout, [String: String](), Set<String>())
         let rowIndices = Dictionary(
             result.results.enumerated().map { (ByteEqualString($1.key), $0) },
             uniquingKeysWith: { $1 })
         let start = ContinuousClock.now
-        let timeout = self.timeout ?? .seconds(30)
         while !rollout.pendingKeys.isEmpty {
             let elapsed = start.duration(to: .now)
-            var outcomes = rollout.update(
-                (try? Self.fetchStatuses(rollout.pendingKeys, client)) ?? [:], at: elapsed)
-            let hasTimedOut = elapsed >= timeout
-            if hasTimedOut { outcomes += rollout.outcomesAtTimeout() }
-            for outcome in outcomes {
+            let documents = (try? Self.fetchStatuses(rollout.pendingKeys, client)) ?? [:]
+            for outcome in rollout.update(documents, at: elapsed) {
                 guard let index = rowIndices[ByteEqualString(outcome.key)] else { continue }
                 result.results[index].runs = outcome.isSuccess
+                hints[outcome.key] = outcome.hint
                 let job = jobs.dropFirst(index).first?.job
                 result.results[index].note =
                     Formatting.explainExecFailure(outcome.text, job)
@@ -103,9 +142,18 @@ struct ApplyOptions: ParsableArguments {
                 table.add(Self.cells(result.results[index]))
             }
             if !self.json { Output.lines(of: &table) }
-            guard !hasTimedOut, !rollout.pendingKeys.isEmpty else { return }
-            usleep(Self.pollIntervalMicroseconds)
+            for key in rollout.pendingKeys.prefix(Self.maxProgressLines) {
+                guard reported.count < Self.maxProgressLines, elapsed >= .seconds(3),
+                    let text = documents[key].flatMap({
+                        HoldfastClient.progress($0, after: elapsed)
+                    }),
+                    reported.insert(text).inserted
+                else { continue }
+                Output.error("holdfast: \(TerminalSanitizer.sanitize(text))")
+            }
+            if !rollout.pendingKeys.isEmpty { usleep(Self.pollIntervalMicroseconds) }
         }
+        return hints
     }
 
     /// Returns a warning if a scheduled job's program cannot be executed on this machine, or else
@@ -166,7 +214,9 @@ struct ApplyOptions: ParsableArguments {
     }
 
     /// Throws if any job was not applied or is not running.
-    private static func checkResult(_ result: ApplyResult) throws(CommandFailure) {
+    private static func checkResult(_ result: ApplyResult, _ hints: [String: String])
+        throws(CommandFailure)
+    {
         let failed = result.results.count { $0.outcome == .failed }
         let unknown = result.results.count { $0.outcome == .unknown }
         guard failed + unknown > 0 else {
@@ -179,7 +229,8 @@ struct ApplyOptions: ParsableArguments {
                     + " not running",
                 why: (notRunning.count == 1 ? "" : "for example, ")
                     + "\(first.key) \(first.note ?? "")",
-                next: "run 'holdfast show \(key)' for the cause and the job's last output",
+                next: hints[first.key]
+                    ?? "run 'holdfast show \(key)' for the cause and the job's last output",
                 exitStatus: .negative)
         }
         throw CommandFailure(

@@ -3,135 +3,203 @@ internal import HoldfastCore
 
 /// Determines from repeated status polls whether newly applied jobs have started successfully.
 ///
-/// The tracker reads no clock: the caller passes the time of each poll.
+/// A new run succeeds once it has been ready for the minimum healthy time. The tracker reads no
+/// clock: the caller passes the time of each poll.
 package struct RolloutTracker {
     /// The result of one job's rollout.
     package struct Outcome: Equatable, Sendable {
         package var key: String
         package var isSuccess: Bool
         package var text: String
+        /// The next step after a failure, if the cause suggests one.
+        package var hint: String?
 
-        package init(key: String, isSuccess: Bool, text: String) {
+        package init(key: String, isSuccess: Bool, text: String, hint: String? = nil) {
             self.key = key
             self.isSuccess = isSuccess
             self.text = text
+            self.hint = hint
         }
     }
 
-    private struct PendingJob {
+    /// A job that was created or changed.
+    package struct Job {
         var key: String
         /// The job's highest fencing token before the apply.
         ///
         /// Runs up to this token are not part of the rollout.
         var baselineToken: UInt64
-        /// The fencing token of the job's current run, and the time at which that run was first
-        /// observed.
-        var running: (token: UInt64, since: Duration)?
+        /// Whether a run can exit before it is ready, because it has a `ready` field or listens.
+        var hasReadinessCheck: Bool
+
+        package init(_ key: String, above token: UInt64, hasReadinessCheck: Bool = false) {
+            self.key = key
+            self.baselineToken = token
+            self.hasReadinessCheck = hasReadinessCheck
+        }
+    }
+
+    private struct PendingJob {
+        var job: Job
+        var timeout: StartTimeout
+        /// The fencing token of the job's ready run, and the time at which it was first seen ready.
+        var ready: (token: UInt64, since: Duration)?
+        /// The latest failure of a new run, after which another host may still succeed.
+        var failure: RunDocument?
         var reason: String?
     }
 
-    /// How long a process must stay alive before its job counts as running.
-    private static let minUptime = Duration.seconds(1)
-
+    private let minHealthyTime: Duration
     private var pending: [PendingJob]
+    private var failedKeys: Set<String> = []
 
     /// Creates a tracker for a set of jobs.
     ///
-    /// - Parameter keys: The created or changed jobs, each with its highest fencing token before
-    ///   the apply.
-    package init(_ keys: [(key: String, token: UInt64)]) {
-        self.pending = keys.map { PendingJob(key: $0.key, baselineToken: $0.token) }
+    /// - Parameters:
+    ///   - jobs: The created or changed jobs.
+    ///   - minHealthyTime: How long a new run must stay ready.
+    ///   - timeout: How long each job may take to become ready, or `nil` for the default.
+    package init(_ jobs: [Job], minHealthyTime: Duration, timeout: Duration?) {
+        self.minHealthyTime = minHealthyTime
+        self.pending = jobs.map {
+            PendingJob(job: $0, timeout: StartTimeout(timeout, above: $0.baselineToken))
+        }
     }
 
-    package var pendingKeys: [String] { self.pending.map(\.key) }
+    package var pendingKeys: [String] { self.pending.map(\.job.key) }
 
     /// Records the result of a status poll.
     ///
     /// - Parameters:
-    ///   - documents: The status of each polled job, by name. A job that is missing stays pending.
-    ///   - now: The time since an arbitrary fixed instant.
+    ///   - documents: The status of each job, by name. A job is missing if the poll failed.
+    ///   - now: The time since the jobs were applied.
     /// - Returns: The outcomes that this poll has decided, in file order.
     package mutating func update(_ documents: [String: KeyDocument], at now: Duration) -> [Outcome]
     {
         var outcomes: [Outcome] = []
         var stillPending: [PendingJob] = []
-        for var key in self.pending {
-            guard let document = documents[key.key] else {
-                stillPending.append(key)
+        for var entry in self.pending {
+            let document = documents[entry.job.key]
+            var outcome = document.flatMap { self.evaluate($0, &entry, now) }
+            if let document { entry.reason = document.reason }
+            // The timeout is for becoming ready, so it does not cut the healthy time short.
+            let isWatched = document?.state == .running && entry.ready?.token == document?.token
+            if entry.timeout.hasExpired(document, at: now), outcome == nil, !isWatched {
+                outcome = Self.timedOut(entry)
+            }
+            guard let outcome else {
+                stillPending.append(entry)
                 continue
             }
-            if let (isSuccess, text) = Self.evaluate(document, &key, now) {
-                outcomes.append(Outcome(key: key.key, isSuccess: isSuccess, text: text))
-            } else {
-                key.reason = document.reason
-                stillPending.append(key)
-            }
+            outcomes.append(outcome)
+            if !outcome.isSuccess { self.failedKeys.insert(outcome.key) }
         }
         self.pending = stillPending
         return outcomes
     }
 
-    /// Returns a failed outcome for each job that is still pending when the timeout expires.
-    package func outcomesAtTimeout() -> [Outcome] {
-        self.pending.map {
-            Outcome(
-                key: $0.key, isSuccess: false,
-                text: "is not running yet" + ($0.reason.map { ": \($0)" } ?? ""))
-        }
+    private static func timedOut(_ entry: PendingJob) -> Outcome {
+        if let failure = entry.failure { return Self.failed(entry.job.key, failure) }
+        return Outcome(
+            key: entry.job.key, isSuccess: false,
+            text: "is not running yet" + (entry.reason.map { ": \($0)" } ?? ""))
     }
 
-    /// Returns whether a job's rollout succeeded, with a description, or `nil` if the outcome is
-    /// not yet known.
-    private static func evaluate(
-        _ document: KeyDocument, _ key: inout PendingJob, _ now: Duration
-    ) -> (Bool, String)? {
-        let failure = document.last.flatMap { last in
-            last.token > key.baselineToken && last.failed ? last : nil
+    private static func failed(_ key: String, _ run: RunDocument) -> Outcome {
+        let text =
+            run.failedBeforeReady
+            ? "failed to start on \(run.host)\(Formatting.details(run))"
+            : "did not stay running: \(Formatting.outcome(run))"
+        return Outcome(key: key, isSuccess: false, text: text, hint: run.hint(for: key))
+    }
+
+    /// Returns the outcome of a job's rollout, or `nil` if it is not known yet.
+    private func evaluate(_ document: KeyDocument, _ entry: inout PendingJob, _ now: Duration)
+        -> Outcome?
+    {
+        let key = entry.job.key
+        let last = document.last.flatMap { $0.token > entry.job.baselineToken ? $0 : nil }
+        if let last, let outcome = Self.evaluate(end: last, document, &entry) { return outcome }
+        func success(_ text: String) -> Outcome {
+            let warning = entry.failure.map {
+                "; warning: an earlier run \(Formatting.outcome($0))"
+            }
+            return Outcome(key: key, isSuccess: true, text: text + (warning ?? ""))
         }
         switch document.state {
         case .running:
             let token = document.token ?? 0
-            if let failure, failure.token > token { return nil }
-            guard let running = key.running, running.token == token else {
-                key.running = (token, now)
+            if entry.ready?.token != token { entry.ready = (token, now) }
+            // A tick is not watched, nor is a run that the change did not restart.
+            let isWatched = document.timeZone == nil && token > entry.job.baselineToken
+            guard !isWatched || now - (entry.ready?.since ?? now) >= self.minHealthyTime else {
                 return nil
             }
-            guard now - running.since >= Self.minUptime else { return nil }
-            guard document.ready != false else {
-                return document.problem.map { (false, "is not ready: \($0)") }
-            }
-            return (true, "running on \(document.host ?? "?") (pid \(document.pid ?? 0))")
+            return success("running on \(document.host ?? "?") (pid \(document.pid ?? 0))")
+        case .starting where document.timeZone != nil && document.pid != nil:
+            return success("starting on \(document.host ?? "?")")
         case .stopped:
-            return (true, document.reason.map { "not started: \($0)" } ?? "stays stopped")
+            return success(document.reason.map { "not started: \($0)" } ?? "stays stopped")
         case .scheduled where document.tasks != nil:
-            return (document.tasks?.note == nil, document.tasks?.note ?? "accepts tasks")
-        case .scheduled where document.nextTickSeconds != nil && failure == nil:
+            let note = document.tasks?.note
+            return Outcome(key: key, isSuccess: note == nil, text: note ?? "accepts tasks")
+        case .scheduled where document.nextTickSeconds != nil:
             guard document.reason?.hasSuffix(KeyDocument.noMatchingHostReason) != true else {
                 return nil
             }
-            return (
-                true, "scheduled, next run in \(Formatting.duration(document.nextTickSeconds ?? 0))"
-            )
-        case .scheduled where document.reason?.hasPrefix("paused") == true && failure == nil:
-            return (true, Formatting.localizingTimes(document.reason ?? "paused"))
-        case _
-        where document.state.isWaiting && failure == nil && document.last?.exitReason == .exited
-            && document.last?.code == 0
-            && document.last?.token ?? 0 > key.baselineToken:
-            return (true, "exited 0 on \(document.last?.host ?? "?") and will restart")
-        case .finished where failure == nil:
-            return (
-                true,
-                document.last.map { "has finished: \(Formatting.outcome($0))" } ?? "has finished"
-            )
-        case .scheduled, .pending, .backoff, .finished, .failed:
-            guard let failure else { return nil }
-            guard failure.exitReason == .failedToStart else {
-                return (false, "did not stay running: \(Formatting.outcome(failure))")
+            return success(
+                "scheduled, next run in \(Formatting.duration(document.nextTickSeconds ?? 0))")
+        case .scheduled where document.reason?.hasPrefix("paused") == true:
+            return success(Formatting.localizingTimes(document.reason ?? "paused"))
+        case .finished:
+            return success(
+                document.last.map { "has finished: \(Formatting.outcome($0))" } ?? "has finished")
+        case .scheduled, .pending, .backoff:
+            if let last, last.hasSucceeded {
+                return success("exited \(last.code ?? 0) on \(last.host) and will restart")
             }
-            let reason = failure.message.map { ": \($0)" } ?? ""
-            return (false, "failed to start on \(failure.host)\(reason)")
-        case .unknown, .starting, .locked, .frozen, .stopping: return nil
+            guard let failed = document.waitingFor?.first(where: self.failedKeys.contains) else {
+                return nil
+            }
+            return Outcome(
+                key: key, isSuccess: false, text: "is waiting for \(failed), which is not running")
+        case .unknown, .starting, .locked, .frozen, .stopping, .failed: return nil
         }
     }
+
+    /// Returns the outcome that the end of a new run decides, or `nil` if the rollout continues.
+    private static func evaluate(
+        end run: RunDocument, _ document: KeyDocument, _ entry: inout PendingJob
+    ) -> Outcome? {
+        let wasWatched = entry.ready.map { run.token >= $0.token } ?? false
+        guard run.failed else {
+            // A drain or a rebalance is no fault of the job, so the next run is watched instead.
+            guard wasWatched, !run.hasSucceeded, run.cause != .moved else {
+                if run.cause == .moved, wasWatched { entry.ready = nil }
+                return nil
+            }
+            return Self.failed(entry.job.key, run)
+        }
+        let isRetried =
+            document.desiredState == .running && document.timeZone == nil
+            && document.state != .failed
+        guard isRetried, document.state != .finished, !wasWatched,
+            run.failedBeforeReady || entry.job.hasReadinessCheck && run.cause == nil
+        else { return Self.failed(entry.job.key, run) }
+        // These failures are retried on the same host before the job moves, which takes a while.
+        // One on a second host shows that the host is not to blame.
+        let isSlow = run.exitReason != .failedToStart && run.cause != .preStartFailed
+        let isOnSecondHost = entry.failure.map { $0.host != run.host } ?? false
+        let isElsewhere = document.host.map { $0 != run.host } ?? false
+        guard !(isSlow && isOnSecondHost),
+            document.untriedHosts?.isEmpty == false || isElsewhere && document.state == .running
+        else { return Self.failed(entry.job.key, run) }
+        entry.failure = run
+        return nil
+    }
+}
+
+extension RunDocument {
+    /// Whether the run ended by itself with an exit code that counts as success.
+    var hasSucceeded: Bool { self.exitReason == .exited && self.cause == nil && !self.failed }
 }

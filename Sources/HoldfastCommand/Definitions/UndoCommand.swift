@@ -11,7 +11,7 @@ struct UndoCommand: ParsableCommand {
         discussion: """
             This also restores a deleted job. A second 'undo' reverts the first. The last five \
             definitions of a job are kept for 30 days. To print one, run 'holdfast get JOB \
-            --previous N'.
+            --previous N'. The new run is awaited and watched as in 'holdfast apply'.
 
             A definition is not kept if its JSON exceeds 64 KiB. If more than 500 jobs are \
             deleted in one minute, only the first 500 are certain to be kept.

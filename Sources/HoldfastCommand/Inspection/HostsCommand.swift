@@ -53,7 +53,7 @@ struct HostsCommand: ParsableCommand {
         switch host.state {
         case .up: "now"
         case .removed: ""
-        case .suspected, .down, .neverSeen:
+        case .suspected, .down, .neverSeen, .unknown:
             host.lastSeenSeconds.map { "\(Formatting.duration($0)) ago" } ?? "never"
         }
     }
@@ -61,7 +61,7 @@ struct HostsCommand: ParsableCommand {
     private static func note(_ host: HostDocument) -> String {
         var notes: [String] = []
         switch host.state {
-        case .up: break
+        case .up, .unknown: break
         case .suspected: notes.append("not responding")
         case .down: notes.append("down")
         case .neverSeen: notes.append("never connected")

@@ -37,7 +37,7 @@ struct PsCommand: ParsableCommand {
     @Option(help: "List only jobs in this state. Can be repeated.")
     var state: [KeyStateArgument<KeyDocument.State>] = []
 
-    @Flag(help: "List only jobs that reached their restart limit or whose last run failed.")
+    @Flag(help: "List only jobs that are failing, or that were killed after their grace period.")
     var failed = false
 
     @Flag(help: "Print the list as JSON.")
@@ -53,6 +53,7 @@ struct PsCommand: ParsableCommand {
         var all: [KeyDocument] = []
         var table = Self.table
         var isEmpty = true
+        var hints: [String] = []
         try client.forEachPage(matching: self.pattern, in: states, withJobs: self.json) { page in
             let keys = self.failed ? page.filter(\.hasFailed) : page
             guard !self.json else {
@@ -62,6 +63,9 @@ struct PsCommand: ParsableCommand {
             }
             guard !keys.isEmpty else { return }
             isEmpty = false
+            for key in keys where self.failed && hints.count < Self.maxHints {
+                hints += key.last?.hint(for: key.key).map { ["hint: \(key.key): \($0)"] } ?? []
+            }
             Self.add(keys, to: &table, now: Formatting.now)
             Output.text(table.drainLines(.standardOutput).map { $0 + "\n" }.joined())
         }
@@ -69,6 +73,7 @@ struct PsCommand: ParsableCommand {
             try Output.json(KeyList(keys: all))
             JobRedactionNotice.printNotice(all)
         }
+        for hint in hints { Output.error(TerminalSanitizer.sanitize(hint)) }
         if self.failed, !isEmpty { throw ExitCode(ExitStatusCode.negative.rawValue) }
         guard isEmpty, !self.json else { return }
         if self.failed { return Output.error("no failed jobs") }
@@ -77,6 +82,8 @@ struct PsCommand: ParsableCommand {
                 ? "no jobs; create some with 'holdfast apply FILE'"
                 : "no matching jobs; run 'holdfast ps' to list all jobs")
     }
+
+    private static let maxHints = 5
 
     static let table = Table(
         ["KEY", "STATE", "HOST", "PID", "UPTIME", "RESTARTS", "NOTE"],
@@ -99,7 +106,11 @@ struct PsCommand: ParsableCommand {
         switch key.state {
         case .scheduled, .pending, .backoff, .failed, .finished:
             notes += key.last.map { [Formatting.outcome($0)] } ?? []
-        case .unknown, .stopped, .starting, .running, .locked, .frozen, .stopping: break
+        case .starting:
+            if key.hasFailed, let last = key.last, last.failed {
+                notes.append("last run: \(Formatting.outcome(last))")
+            }
+        case .unknown, .stopped, .running, .locked, .frozen, .stopping: break
         }
         if let idleReason = key.reasonAfterFailure, let last = key.last {
             notes = [Formatting.outcome(last)] + (key.nextAttemptSeconds == nil ? [idleReason] : [])
@@ -111,6 +122,7 @@ struct PsCommand: ParsableCommand {
         if let delay = key.nextAttemptSeconds {
             notes.append("next attempt in \(Formatting.duration(delay))")
         }
+        notes += [key.statusText, key.description].compactMap(\.self)
         return notes.joined(separator: "; ")
     }
 }

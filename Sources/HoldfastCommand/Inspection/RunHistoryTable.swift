@@ -17,6 +17,8 @@ struct RunHistoryTable: Sendable {
         var latenessSeconds: Double?
         var outcome: String
         var color: TerminalStyle.Color?
+        var cpuSeconds: Double?
+        var peakMemoryBytes: UInt64?
     }
 
     /// The runs and ticks, oldest first.
@@ -32,12 +34,15 @@ struct RunHistoryTable: Sendable {
                 started: since, host: key.host ?? "", token: token, outcome: key.state.rawValue,
                 color: key.state.color)
         }
+        var lastLines: [Token: String] = [:]
         for run in [key?.last].compactMap(\.self) + (list?.runs ?? []) {
-            runs[run.token] = Row(run)
+            (runs[run.token], lastLines[run.token]) = (Row(run), Formatting.lastLine(run))
         }
         // If the job has no schedule, any recorded ticks belong to an earlier definition.
         let ticks = key?.job != nil && key?.timeZone == nil ? nil : history?.ticks
-        for row in (ticks ?? []).compactMap({ Row($0, formatter) }) {
+        for tick in ticks ?? [] {
+            let lastLine = tick.token.flatMap { lastLines[$0] } ?? ""
+            guard let row = Row(tick, lastLine: lastLine, formatter) else { continue }
             if let token = row.token { runs[token] = row } else { ticksWithoutRun.append(row) }
         }
         // Order runs by fencing token, because the clocks of their hosts may disagree.
@@ -72,17 +77,24 @@ struct RunHistoryTable: Sendable {
 
     func lines(last count: Int = .max, _ style: TerminalStyle) -> [String] {
         let hasTicks = self.rows.contains { $0.latenessSeconds != nil }
+        let shown = self.rows.suffix(count)
+        let hasCPU = shown.contains { $0.cpuSeconds != nil }
+        let hasMemory = shown.contains { $0.peakMemoryBytes != nil }
+        let usageTitles = (hasCPU ? ["CPU"] : []) + (hasMemory ? ["MEM"] : [])
         var table = Table(
-            ["STARTED"] + (hasTicks ? ["LATE"] : []) + ["HOST", "DURATION", "TOKEN", "RESULT"],
-            rightAligned: ["LATE", "DURATION", "TOKEN"])
-        for row in self.rows.suffix(count) {
+            ["STARTED"] + (hasTicks ? ["LATE"] : []) + ["HOST", "DURATION", "TOKEN"] + usageTitles
+                + ["RESULT"],
+            rightAligned: ["LATE", "DURATION", "TOKEN", "CPU", "MEM"])
+        for row in shown {
+            var usage = hasCPU ? [row.cpuSeconds.map(Formatting.preciseDuration) ?? ""] : []
+            if hasMemory { usage.append(row.peakMemoryBytes.map(Formatting.size) ?? "") }
             let late = hasTicks ? [row.latenessSeconds.map(Formatting.preciseDuration) ?? ""] : []
             let texts =
                 [self.formatter.format(row.started, isAligned: true)] + late
                 + [row.host, row.durationText ?? "", row.token.map(String.init) ?? ""]
-            table.add(texts.map { .init($0) } + [.init(row.outcome, row.color)])
+            table.add((texts + usage).map { .init($0) } + [.init(row.outcome, row.color)])
         }
-        return table.lines(style, optionalColumns: ["LATE"])
+        return table.lines(style, optionalColumns: ["LATE", "MEM", "CPU"])
     }
 }
 
@@ -102,14 +114,19 @@ extension RunHistoryTable.Row {
             started: WallTime(
                 milliseconds: ended.milliseconds - Int64((run.durationSeconds ?? 0) * 1000)),
             ended: ended, host: run.host, token: run.token,
-            outcome: (hasFailed && run.exitReason != .failedToStart ? "failed: " : "")
+            outcome: (hasFailed && run.exitReason != .failedToStart && !run.wasEndedBySupervisor
+                ? "failed: " : "")
                 + Formatting.outcomeWithoutHost(run),
-            color: hasFailed || run.exitReason == .lost ? .failure : nil)
+            color: hasFailed || run.exitReason == .lost
+                ? .failure : run.killedAfterGrace == true ? .warning : nil,
+            cpuSeconds: run.cpuSeconds, peakMemoryBytes: run.peakMemoryBytes)
     }
 
-    fileprivate init?(_ tick: ScheduleTickDocument, _ formatter: RelativeTimeFormatter) {
+    fileprivate init?(
+        _ tick: ScheduleTickDocument, lastLine: String, _ formatter: RelativeTimeFormatter
+    ) {
         guard let time = Timestamp.parse(tick.tick) else { return nil }
-        let result = tick.result ?? ""
+        let result = (tick.result ?? "") + lastLine
         var outcome =
             switch tick.outcome {
             case .ran: result
@@ -131,6 +148,7 @@ extension RunHistoryTable.Row {
             ended: tick.ended.flatMap(Timestamp.parse), tick: time, host: tick.host ?? "",
             token: hasRun ? tick.token : nil,
             latenessSeconds: tick.isManual ? nil : tick.lateSeconds, outcome: outcome,
-            color: tick.outcome == .ran ? nil : tick.outcome.color)
+            color: tick.outcome == .ran ? nil : tick.outcome.color,
+            cpuSeconds: tick.cpuSeconds, peakMemoryBytes: tick.peakMemoryBytes)
     }
 }

@@ -97,11 +97,19 @@ struct ShowCommand: ParsableCommand {
         _ document: KeyDocument, _ clock: RelativeTimeFormatter, includesLastRun: Bool = true
     ) {
         Output.line(Self.stateLine(document, clock, .standardOutput))
-        guard includesLastRun, let last = document.last else { return }
-        Output.line(
-            "last run: "
-                + Formatting.explainExecFailure(
-                    Self.lastRunLine(last, clock, .standardOutput), document.job))
+        for (title, text) in [
+            ("description", document.description), ("status", document.statusText),
+        ] {
+            if let text { Output.line("\(title): \(TerminalSanitizer.sanitize(text))") }
+        }
+        guard let last = document.last else { return }
+        if includesLastRun {
+            Output.line(
+                "last run: "
+                    + Formatting.explainExecFailure(
+                        Self.lastRunLine(last, clock, .standardOutput), document.job))
+        }
+        if let hint = last.hint(for: document.key) { Output.wrappedLine("hint: \(hint)") }
     }
 
     private static func stateLine(
@@ -144,7 +152,9 @@ struct ShowCommand: ParsableCommand {
 
     /// Throws the `ExitCode` that corresponds to a job's state, unless that code is 0.
     static func checkState(_ document: KeyDocument) throws {
-        if document.problem != nil { throw ExitCode(ExitStatusCode.negative.rawValue) }
+        if document.problem != nil || document.state == .starting && document.hasFailed {
+            throw ExitCode(ExitStatusCode.negative.rawValue)
+        }
         switch document.state {
         case .failed: throw ExitCode(ExitStatusCode.negative.rawValue)
         case .scheduled, .pending, .backoff, .finished:

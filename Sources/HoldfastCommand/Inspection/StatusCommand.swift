@@ -107,7 +107,8 @@ struct StatusCommand: ParsableCommand {
 
     private static func describeJobs(_ jobs: StatusDocument.JobCounts) -> String {
         let counts = [
-            (jobs.running, "running"), (jobs.frozen, "frozen"), (jobs.pending, "pending"),
+            (jobs.running, "running"), (jobs.starting ?? 0, "starting"), (jobs.frozen, "frozen"),
+            (jobs.pending, "pending"),
             (jobs.backoff, "in backoff"), (jobs.scheduled, "scheduled"),
             (jobs.stopped, "stopped"), (jobs.finished ?? 0, "finished"), (jobs.failed, "failed"),
             (jobs.locked, "locked"),

@@ -12,11 +12,13 @@ struct WhereisCommand: ParsableCommand {
             The output has the form 'HOST PID'. An on-demand job is started first. The answer is \
             read from a quorum, so it was correct at some point during the request.
 
+            Without --wait, a job that has a process is printed even if it is not ready yet.
+
             For a lock, standard error also names the user of each holder.
 
             EXIT STATUS:
               0   The job is running, or the lock is held.
-              3   The job is not running.
+              3   The job is not running, or was not ready when --wait expired.
               4   The job or lock does not exist.
               69  There is no quorum, or the agent is unreachable.
 
@@ -24,7 +26,7 @@ struct WhereisCommand: ParsableCommand {
               # Find a job.
               holdfast whereis web
 
-              # Wait up to 30 seconds for the job to start.
+              # Wait up to 30 seconds for the job to be ready.
               holdfast whereis web --wait 30s
 
               # Print the last known location when there is no quorum.
@@ -39,7 +41,7 @@ struct WhereisCommand: ParsableCommand {
 
     @Option(
         help: .init(
-            "Maximum time to wait for the job to start, such as 30s.", valueName: "duration"),
+            "Maximum time to wait for the job to be ready, such as 30s.", valueName: "duration"),
         transform: Duration.waitArgument)
     var wait: Duration?
 
@@ -53,7 +55,9 @@ struct WhereisCommand: ParsableCommand {
 
     func run() throws {
         let client = try self.connection.client()
-        let document = try TerminalWaitNotice.during("\(self.key) to start") {
+        let document = try TerminalWaitNotice.during(
+            "\(self.key) to start", progress: self.wait == nil ? nil : client.progress(of: self.key)
+        ) {
             try client.wait {
                 try await $0.describe(
                     self.key.text, stale: self.stale, wait: self.wait,
@@ -67,7 +71,7 @@ struct WhereisCommand: ParsableCommand {
         if document.basis == .cached {
             Output.error("holdfast: this answer is from the host's cache and may be out of date")
         }
-        try RunLocationPrinter.show(document, quiet: self.json)
+        try RunLocationPrinter.show(document, quiet: self.json, mustBeReady: self.wait != nil)
         guard !self.json, let lock = document.lock else { return }
         for holder in lock.holders { Output.error(Self.describe(holder)) }
         Output.error(LockBreakHints.breakLock(self.key.text))

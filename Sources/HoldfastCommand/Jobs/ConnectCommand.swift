@@ -16,7 +16,7 @@ struct ConnectCommand: ParsableCommand {
         discussion: """
             The job must have a 'port' or a 'socket', and can run on any host. An on-demand job \
             is started. While the job starts or fails over, the command waits up to the 'timeout' \
-            of the port or socket.
+            of the port or socket, and then for a run that is still within its 'ready.timeout'.
 
             End of input is forwarded to the job. The command exits when the job finishes its \
             response.
@@ -52,7 +52,9 @@ struct ConnectCommand: ParsableCommand {
                 "the job has no 'port' or 'socket'",
                 "add one to the jobs file, then apply the file", .badData)
         }
-        let socket = try TerminalWaitNotice.during("\(self.key) to accept the connection") {
+        let socket = try TerminalWaitNotice.during(
+            "\(self.key) to accept the connection", progress: client.progress(of: self.key)
+        ) {
             try self.openConnection(client)
         }
         guard DetachedThread.start({ Self.sendInput(to: socket) }) else {
@@ -76,7 +78,7 @@ struct ConnectCommand: ParsableCommand {
 
     /// Connects to the job through the agent's proxy, and returns the socket once the job has
     /// accepted the connection.
-    private func openConnection(_ client: HoldfastClient) throws -> CInt {
+    private func openConnection(_ client: HoldfastClient, mayWait: Bool = true) throws -> CInt {
         let path = JobSocketDirectory(beside: client.address).anyJobSocketPath
         // Retry, because a host can take a few seconds to learn about a new port.
         for _ in 0..<100 {
@@ -100,7 +102,11 @@ struct ConnectCommand: ParsableCommand {
             guard reply != nil else { break }
             usleep(100_000)
         }
-        let document = try client.wait { try await $0.describe(self.key.text) }
+        var document = try client.wait { try await $0.describe(self.key.text) }
+        if mayWait, document.state == .starting {
+            document = try client.waitForCurrentRun(self.key, document)
+            if document.state == .running { return try self.openConnection(client, mayWait: false) }
+        }
         try RunLocationPrinter.show(document, quiet: true)
         throw self.failure(
             "the job is running on \(document.host ?? "a host") but does not accept connections",

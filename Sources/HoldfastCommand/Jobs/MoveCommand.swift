@@ -50,7 +50,9 @@ struct MoveCommand: ParsableCommand {
         let client = try self.connection.client()
         let before = try client.send(EndpointRequest(.getKey, self.key.text))
         let token = before.token ?? before.last?.token ?? 0
-        let document = try TerminalWaitNotice.during("\(self.key) to move") {
+        let document = try TerminalWaitNotice.during(
+            "\(self.key) to move", progress: client.progress(of: self.key)
+        ) {
             try self.move(client, from: token)
         }
         if self.waitOptions.json { try Output.json(document) }

@@ -11,6 +11,9 @@ struct RestartCommand: ParsableCommand {
             The current run is stopped before the new run starts. The output has the form 'HOST \
             PID'.
 
+            The command waits until the new run is ready. Without --wait, it keeps waiting after \
+            30s for a run that is still within its 'stop.grace' or 'ready.timeout'.
+
             EXIT STATUS:
               0   The job is running, or is scheduled for its next tick.
               1   The job failed.
@@ -31,12 +34,9 @@ struct RestartCommand: ParsableCommand {
 
     func run() throws {
         let client = try self.connection.client()
-        let document = try TerminalWaitNotice.during(
-            "\(self.key) to restart", progress: client.startFailureReporter(for: self.key)
-        ) {
-            try client.send(
-                EndpointRequest(.restartJob, self.key.text).with(.wait, self.waitOptions.timeout))
-        }
+        let document = try client.start(
+            self.key, "restart", self.waitOptions,
+            with: EndpointRequest(.restartJob, self.key.text))
         if self.waitOptions.json { try Output.json(document) }
         guard !self.waitOptions.noWait else { return }
         try RunLocationPrinter.showOutcome(document, quiet: self.waitOptions.json)

@@ -116,13 +116,9 @@ struct RunCommand: ParsableCommand {
         Output.warnOfDaemon(in: self.command)
         let client = try self.connection.client()
         if self.attach { throw ExitCode(try self.runAttached(job, client)) }
-        let document = try TerminalWaitNotice.during(
-            "\(self.key) to start", progress: client.startFailureReporter(for: self.key)
-        ) {
-            try client.send(
-                EndpointRequest(.runJob, self.key.text, body: job).with(
-                    .wait, self.waitOptions.timeout))
-        }
+        let document = try client.start(
+            self.key, "start", self.waitOptions,
+            with: try EndpointRequest(.runJob, self.key.text, body: job))
         try self.warnIfDefinitionDiffers(document, job)
         if self.waitOptions.json { try Output.json(document) }
         guard !self.waitOptions.noWait else { return }
@@ -148,7 +144,7 @@ struct RunCommand: ParsableCommand {
                 self.key, client, startsWithin: self.waitOptions.timeout ?? .zero)
             let outcome = try task.run(job) { Output.write($0) }
             let willRetry = outcome.wasLost && retries > 0 && InterruptHandler.exitStatus == nil
-            if outcome.wasLost || outcome.exitReason != .exited {
+            if outcome.wasLost || outcome.exitReason != .exited || outcome.cause != nil {
                 let next =
                     willRetry
                     ? "; retrying"

@@ -5,11 +5,14 @@ internal import HoldfastCore
 enum RunLocationPrinter {
     /// Prints the host and process ID of a running job or of each lock holder.
     ///
-    /// With `quiet`, only checks the state, for callers that have already printed JSON.
+    /// With `quiet`, only checks the state, for callers that have already printed JSON. Without
+    /// `mustBeReady`, a job that is starting counts as running once it has a process.
     ///
     /// - Throws: `CommandFailure` with the job's state and the matching exit status if the job is
     ///   not running.
-    static func show(_ document: KeyDocument, quiet: Bool = false) throws(CommandFailure) {
+    static func show(_ document: KeyDocument, quiet: Bool = false, mustBeReady: Bool = true)
+        throws(CommandFailure)
+    {
         if document.state == .locked, let lock = document.lock {
             guard !quiet else { return }
             for holder in lock.holders {
@@ -17,10 +20,16 @@ enum RunLocationPrinter {
             }
             return
         }
-        guard document.state == .running, let host = document.host, let pid = document.pid else {
-            throw Self.notRunning(document)
-        }
-        if !quiet { Output.line("\(TerminalSanitizer.shellQuote(host)) \(pid)") }
+        guard document.state == .running || document.state == .starting && !mustBeReady,
+            document.pid != nil
+        else { throw Self.notRunning(document) }
+        if !quiet { Self.print(document) }
+    }
+
+    /// Prints the host and process ID of a job's run, whatever its state.
+    static func print(_ document: KeyDocument) {
+        guard let host = document.host, let pid = document.pid else { return }
+        Output.line("\(TerminalSanitizer.shellQuote(host)) \(pid)")
     }
 
     /// Prints the result of starting a job: its location, that it has finished, or when its next
@@ -33,7 +42,8 @@ enum RunLocationPrinter {
                     summary: "job '\(document.key)' failed", why: Formatting.outcome(last),
                     next: last.exitReason == .failedToStart
                         ? "fix the error, then run the command again"
-                        : "run 'holdfast logs \(TerminalSanitizer.shellQuote(document.key))' to see "
+                        : last.hint(for: document.key)
+                            ?? "run 'holdfast logs \(TerminalSanitizer.shellQuote(document.key))' to see "
                             + "its output",
                     exitStatus: .negative)
             }
@@ -53,7 +63,7 @@ enum RunLocationPrinter {
         return CommandFailure(
             summary: document.state == .unknown
                 ? "cannot determine whether '\(document.key)' is running"
-                : "'\(document.key)' is not running",
+                : "'\(document.key)' is not \(document.ready == false && document.state == .starting ? "ready" : "running")",
             why: Self.cause(document),
             next: Self.hint(document, key),
             exitStatus: document.state == .unknown ? .unavailable : .notRunning)
@@ -76,6 +86,11 @@ enum RunLocationPrinter {
     }
 
     private static func hint(_ document: KeyDocument, _ key: String) -> String {
+        if document.hasFailed, document.state != .stopped,
+            let hint = document.last?.hint(for: document.key)
+        {
+            return document.state == .failed ? "\(hint); then run 'holdfast start \(key)'" : hint
+        }
         // A job that failed to start has no log to check.
         let hasRun = document.last?.exitReason != .failedToStart
         return switch document.state {

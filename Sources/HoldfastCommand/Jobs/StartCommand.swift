@@ -12,6 +12,9 @@ struct StartCommand: ParsableCommand {
             its restart limit is tried again. Ticks (scheduled runs) that were due while the job \
             was stopped never run.
 
+            The command waits until the job is ready. Without --wait, it keeps waiting after 30s \
+            for a run that is still within its 'ready.timeout'.
+
             EXIT STATUS:
               0   The job is running, or is scheduled for its next tick.
               1   The job failed.
@@ -32,12 +35,8 @@ struct StartCommand: ParsableCommand {
 
     func run() throws {
         let client = try self.connection.client()
-        let document = try TerminalWaitNotice.during(
-            "\(self.key) to start", progress: client.startFailureReporter(for: self.key)
-        ) {
-            try client.send(
-                EndpointRequest(.startJob, self.key.text).with(.wait, self.waitOptions.timeout))
-        }
+        let document = try client.start(
+            self.key, "start", self.waitOptions, with: EndpointRequest(.startJob, self.key.text))
         if self.waitOptions.json { try Output.json(document) }
         guard !self.waitOptions.noWait else { return }
         try RunLocationPrinter.showOutcome(document, quiet: self.waitOptions.json)

@@ -24,5 +24,5 @@ struct WaitOptions: ParsableArguments {
     }
 
     /// How long to wait for the change, or `nil` with `--no-wait`.
-    var timeout: Duration? { self.noWait ? nil : self.wait ?? .seconds(30) }
+    var timeout: Duration? { self.noWait ? nil : self.wait ?? StartTimeout.defaultLimit }
 }

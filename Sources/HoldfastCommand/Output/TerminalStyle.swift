@@ -69,7 +69,7 @@ extension HostDocument.State {
     var color: TerminalStyle.Color? {
         switch self {
         case .up: .success
-        case .suspected: .warning
+        case .suspected, .unknown: .warning
         case .down: .failure
         case .neverSeen, .removed: .dim
         }

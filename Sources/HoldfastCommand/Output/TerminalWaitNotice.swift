@@ -1,7 +1,6 @@
 internal import Glibc
 internal import Holdfast
 internal import HoldfastAPI
-internal import HoldfastCore
 internal import NIOPosix
 internal import Synchronization
 
@@ -60,22 +59,5 @@ final class TerminalWaitNotice: Sendable {
         }
         defer { notice.isFinished.store(true, ordering: .releasing) }
         return try body()
-    }
-}
-
-extension HoldfastClient {
-    /// Returns a closure that reports why a job has failed to start, for use while a command waits
-    /// for the job.
-    func startFailureReporter(for key: Key) -> @Sendable () -> String? {
-        { [self] in
-            let document = try? self.wait { try await $0.describe(key.text, stale: true) }
-            guard let document, document.state.isWaiting, let last = document.last,
-                last.exitReason == .failedToStart
-            else { return nil }
-            return
-                "\(TerminalSanitizer.shellQuote(document.key)) \(Formatting.outcome(last)); retrying"
-                + (last.message?.contains("cannot change to") == true
-                    ? " ('run' uses the current directory unless you pass --directory)" : "")
-        }
     }
 }

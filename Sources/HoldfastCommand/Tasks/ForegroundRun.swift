@@ -99,7 +99,8 @@ final class ForegroundRun: Sendable {
                 return outcome
             }
             if let token = document.token, token > baselineToken { observedToken = token }
-            if document.state == .running, let token = document.token, token > baselineToken,
+            if document.state == .running || document.state == .starting && document.pid != nil,
+                let token = document.token, token > baselineToken,
                 let host = document.host
             {
                 self.streamOutput(token, on: host, hasEnded: false, output)
@@ -269,8 +270,13 @@ extension RunDocument {
     var wasLost: Bool { self.interrupted == true }
 
     /// The run's exit status as a shell would report it, or 74 if its host was lost.
+    ///
+    /// It is 0 for every code in `success_codes`, and never 0 for a run that failed.
     var shellExitStatus: Int32 {
         if self.wasLost { return ExitStatusCode.inputOutput.rawValue }
+        if self.hasSucceeded { return 0 }
+        // A run can fail with status 0, for example if a child ran out of memory.
+        if self.failed, self.code == 0 { return ExitStatusCode.negative.rawValue }
         return self.code ?? self.signal.map { 128 + $0 } ?? 127
     }
 }

@@ -447,7 +447,7 @@ extension TaskDocument.State {
         case .running: .success
         case .failed, .held: .failure
         case .done, .dropped: .dim
-        case .pending: nil
+        case .pending, .unknown: nil
         }
     }
 }

@@ -110,7 +110,7 @@ struct AlertController: Controller {
             jobs.append(
                 AlertPolicy.JobStatus(
                     key: key, spec: job.spec, alert: alert,
-                    isHealthy: record.isHealthy(at: time) && !cache.isUnready(key, record),
+                    isHealthy: record.isHealthy(at: time),
                     isWanted: job.isWanted || alert?.kind == .overdue,
                     state: self.storedStates[key]?.state))
         }

@@ -78,6 +78,7 @@ package struct AlertPolicy: Sendable {
     /// A script may use them to choose its destination.
     private struct HookEnvironment: Hashable {
         var environment: [EnvironmentVariable]
+        var files: [RunPlan.EnvironmentFile]
         var directory: String?
     }
 
@@ -186,7 +187,9 @@ package struct AlertPolicy: Sendable {
     /// Assigns each update the ID of the message that will carry it.
     private static func assignMessageIDs(_ updates: [Update], at now: Int64) -> [Update] {
         let byEnvironment = Dictionary(grouping: updates) {
-            HookEnvironment(environment: $0.spec.environment, directory: $0.spec.directory)
+            HookEnvironment(
+                environment: $0.spec.environment, files: $0.spec.plan.environmentFiles,
+                directory: $0.spec.directory)
         }
         return
             (byEnvironment.count > Self.maxEnvironments

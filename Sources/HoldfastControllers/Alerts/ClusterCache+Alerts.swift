@@ -24,10 +24,6 @@ extension ClusterCache {
             id, others: index.failedCount + index.heldCount - 1)
     }
 
-    package func isUnready(_ key: Key, _ record: KeyRecord) -> Bool {
-        record.holder.flatMap { self.unreadyRuns[$0.session.host]?[key] } == record.token
-    }
-
     /// Returns the dependencies for which a job without a run waits, most serious first (C17).
     ///
     /// An incomplete cache omits the dependencies that it does not have.
@@ -55,16 +51,8 @@ extension ClusterCache {
         of key: Key, _ record: KeyRecord, _ candidates: [PlacementOrder.Candidate]?,
         at now: EventTime
     ) -> KeyAlert? {
-        guard let job = record.job, job.spec.queue == nil, record.task == nil else { return nil }
-        if let holder = record.holder {
-            guard let within = job.spec.port?.connectTimeout, self.isUnready(key, record),
-                .milliseconds(self.clusterTime(at: now).milliseconds - holder.since.milliseconds)
-                    > within
-            else { return nil }
-            return KeyAlert(
-                .notReady, token: record.token, host: holder.session.host,
-                "running, but not listening after \(DurationFormat.format(within))")
-        }
+        guard let job = record.job, job.spec.queue == nil, record.task == nil, record.holder == nil
+        else { return nil }
         guard job.isWanted else {
             // The record of a job that has never started does not show when the job was declared.
             guard let duration = job.spec.alertHooks.expectedEvery, job.spec.start == .onDemand,

@@ -35,9 +35,6 @@ package struct ClusterCache: Sendable {
     package var health: NodeHealth
     /// When the connection to each peer last closed.
     package var disconnections: [HostName: EventTime] = [:]
-    /// The runs that are not listening on their ports yet, as their hosts report them to the
-    /// voters.
-    package var unreadyRuns: [HostName: [Key: Token]] = [:]
     /// The number of records in `keys` that are tombstones awaiting collection (X2).
     package private(set) var keyTombstoneCount = 0
     private var keyOrder = SortedKeyCache<Key>()

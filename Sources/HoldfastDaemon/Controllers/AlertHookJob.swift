@@ -48,6 +48,8 @@ struct AlertHookJob {
         else {
             return completion("")
         }
+        let last = self.node.cache.keys[key]?.record.lastOutcome
+        let lastLine = last?.token == token ? last?.details.lastLine : nil
         var (bytes, text) = ([UInt8](), LogTextFormatter())
         func append(_ event: LogStreamEvent) {
             bytes = (bytes + text.bytes(of: event)).suffix(Self.excerptBytes)
@@ -57,7 +59,8 @@ struct AlertHookJob {
             guard !isFinished else { return }
             isFinished = true
             cancel.take()?()
-            completion(Self.sanitize(bytes[...]))
+            let line = lastLine.map { "\nlast output of the probe or hook: \($0)" } ?? ""
+            completion(Self.sanitize(bytes[...] + line.utf8))
         }
         self.node.loop.assumeIsolated().scheduleTask(in: Self.excerptTimeout, end)
         let query = LogQuery(
@@ -123,7 +126,7 @@ struct AlertHookJob {
             let strictest = ExecRestrictions(directories: ["/usr/bin"])
             environment.removeAll { !strictest.permits(entry: "\($0.name)=\($0.value)") }
         }
-        return JobSpec(
+        var job = JobSpec(
             command: first.command,
             environment: environment.sorted { ByteEqualString($0.name) < ByteEqualString($1.name) },
             directory: first.state.reason.contains(LaunchStep.directory.description)
@@ -134,6 +137,13 @@ struct AlertHookJob {
             restart: RestartPolicy(
                 condition: .onFailure, delay: .seconds(10), maximumDelay: .seconds(600),
                 limit: .init(count: 20, within: .seconds(86_400))))
+        // An environment file may be the reason why the job failed to start.
+        if hasAccount, !first.state.reason.contains("env_file") {
+            job.plan.environmentFiles = spec.plan.environmentFiles.map {
+                RunPlan.EnvironmentFile(path: $0.path, isOptional: true)
+            }
+        }
+        return job
     }
 
     private static func text(_ updates: [AlertPolicy.Update], _ output: [Key: String]) -> String {

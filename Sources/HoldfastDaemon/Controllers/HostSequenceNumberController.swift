@@ -1,11 +1,11 @@
 import HoldfastAPI
 import HoldfastCore
-import HoldfastLinux
 import HoldfastNode
 import HoldfastRecords
 import HoldfastSequences
 import Logging
 import NIOCore
+import SystemPackage
 
 /// Gives jobs this host's sequence number before each launch, and notifies them when the number
 /// changes.
@@ -15,37 +15,39 @@ import NIOCore
 ///
 /// Confined to the API loop.
 final class HostSequenceNumberController {
-    /// The host number that a job's process was last given.
-    private struct DeliveredNumber {
-        var token: Token
-        var number: UInt64
-        /// The process's start time in clock ticks since boot, or `nil` until it has been read.
-        var startTicks: UInt64?
-    }
-
     /// A running process on this host whose host number may change.
     private struct Run {
         var key: Key
-        var token: Token
-        var processID: Int32
+        var record: KeyRecord
         var spec: JobSpec
         var number: HostSequenceNumberSetting
 
         var reader: RenumberingConsumerName { RenumberingConsumerName(self.key.text) }
-        var lane: BlockingWorkPool.Lane { .jobs(user: self.spec.user) }
+        var token: Token { self.record.token }
     }
 
     private let node: APILoopNodeClient
     private let sequences: IDSequenceService
     private let logger: Logger
-    private var delivered: [Key: DeliveredNumber] = [:]
+    private let relay: RunControlRelay
+    /// The host number that each run was last given.
+    ///
+    /// It is kept outside the data directory, because a host that lost its sequence state has no
+    /// other record of a change.
+    private var delivered: RunValueStore
     /// The keys whose process is being checked or notified.
     private var keysInFlight: Set<Key> = []
 
     /// The interval at which failed notifications are retried.
     private static let interval = TimeAmount.seconds(5)
+    private static let signalTimeout = Duration.seconds(10)
 
-    init(node: APILoopNodeClient, sequences: IDSequenceService, logger: Logger) {
+    init(
+        node: APILoopNodeClient, sequences: IDSequenceService, relay: RunControlRelay,
+        directory: String, logger: Logger
+    ) {
+        self.relay = relay
+        self.delivered = RunValueStore(directory: directory + "/.numbers")
         self.node = node
         self.sequences = sequences
         self.logger = logger
@@ -66,8 +68,7 @@ final class HostSequenceNumberController {
     private func assign(_ number: HostSequenceNumberSetting, for launch: PendingLaunch) {
         self.sequences.mine(number.sequence, isAgreed: number.isAgreed) { result in
             if case .success(let assigned) = result, let key = try? Key(launch.name.key) {
-                self.delivered[key] = DeliveredNumber(
-                    token: launch.name.token, number: assigned.number)
+                self.store(assigned.number, for: key, launch.name.token)
                 let reader = RenumberingConsumerName(key.text)
                 // The new process starts with the current number, so all earlier changes are
                 // acknowledged.
@@ -88,13 +89,15 @@ final class HostSequenceNumberController {
     /// Notifies each process on this host whose host number is out of date.
     private func reconcile() {
         let keys = self.node.cache.numberedKeys
-        self.delivered = self.delivered.filter { keys.contains($0.key) }
+        for key in self.delivered.known.keys where !keys.contains(key) {
+            self.delivered.remove(key)
+        }
         for key in keys where !self.keysInFlight.contains(key) {
             guard let run = self.run(of: key), !run.number.isAgreed else { continue }
             self.keysInFlight.insert(key)
             self.sequences.mine(run.number.sequence, isAgreed: false) { result in
                 guard case .success(let assigned) = result,
-                    self.deliveredNumber(of: run) != assigned.number
+                    self.delivered.find(run.key, run.token) != assigned.number
                 else {
                     self.keysInFlight.remove(key)
                     return
@@ -106,29 +109,10 @@ final class HostSequenceNumberController {
 
     private func run(of key: Key) -> Run? {
         guard let record = self.node.cache.keys[key]?.record, let holder = record.holder,
-            holder.session.host == self.node.host, case .running(let processID) = holder.phase,
+            holder.session.host == self.node.host, case .running = holder.phase,
             let spec = record.job?.spec, let number = spec.number
         else { return nil }
-        return Run(
-            key: key, token: record.token, processID: processID, spec: spec, number: number)
-    }
-
-    /// Returns the number that this agent gave to a run's process, or `nil` if it gave none.
-    private func deliveredNumber(of run: Run) -> UInt64? {
-        guard let entry = self.delivered[run.key], entry.token == run.token else { return nil }
-        if entry.startTicks == nil { self.readStartTime(of: run) }
-        return entry.number
-    }
-
-    private func readStartTime(of run: Run) {
-        self.node.blocking.run(in: run.lane) { [processID = run.processID] in
-            ProcStat.of(processID)
-        } then: { (procStat: ProcStat??) in
-            guard let entry = self.delivered[run.key], entry.token == run.token,
-                entry.startTicks == nil
-            else { return }
-            self.delivered[run.key]?.startTicks = procStat??.startTicks
-        }
+        return Run(key: key, record: record, spec: spec, number: number)
     }
 
     /// Determines which number the process has, and notifies the process if it differs from `new`.
@@ -139,38 +123,27 @@ final class HostSequenceNumberController {
                 return
             }
             let inferred = changes.reversed().reduce(new) { $1.new == $0 ? $1.old : $0 }
-            let old = self.deliveredNumber(of: run) ?? inferred
+            let old = self.delivered.find(run.key, run.token) ?? inferred
             guard old == new else { return self.notify(run, old: old, new: new, changes) }
-            self.compareWithLaunch(run, new)
-        }
-    }
-
-    /// Compares `new` with the number in the process's environment.
-    ///
-    /// A host that lost its sequence state has no other record of a change.
-    private func compareWithLaunch(_ run: Run, _ new: UInt64) {
-        self.node.blocking.run(in: run.lane) { [processID = run.processID] in
-            ProcStat.environmentVariable("HOLDFAST_NUMBER", of: processID) ?? ""
-        } then: { (text: String?) in
-            guard let text else {
-                self.keysInFlight.remove(run.key)
-                return
-            }
-            guard let first = UInt64(text), first != new else {
-                return self.markDelivered(run, new)
-            }
-            self.sequences.request(.map(run.number.sequence, first)) { result in
-                guard result != .success(.number(new)) else { return self.markDelivered(run, new) }
-                self.notify(run, old: first, new: new, [])
-            }
+            self.markDelivered(run, new)
         }
     }
 
     /// Records that the process has the current number.
     private func markDelivered(_ run: Run, _ number: UInt64) {
         self.keysInFlight.remove(run.key)
-        self.delivered[run.key] = DeliveredNumber(token: run.token, number: number)
-        self.readStartTime(of: run)
+        self.store(number, for: run.key, run.token)
+    }
+
+    private func store(_ number: UInt64, for key: Key, _ token: Token) {
+        do {
+            try self.delivered.set(number, for: key, token)
+        } catch {
+            // The next agent falls back on the changes that the job has not acknowledged.
+            self.logger.warning(
+                "cannot record the host number of a job",
+                metadata: ["key": "\(key)", "cause": "\(error)"])
+        }
     }
 
     // MARK: Renumbering
@@ -216,35 +189,16 @@ final class HostSequenceNumberController {
         // A scheduled run exits by itself, and the next tick gets the new number.
         case .restart where run.spec.schedule != nil: finish(true)
         case .restart: self.node.request(.change(run.key, .restart)) { finish($0.isChosen) }
+        // A run may not have installed its signal handler before it is ready.
+        case .signal where run.record.holder?.isReady != true: self.keysInFlight.remove(run.key)
         case .signal(let signal):
-            let started = self.delivered[run.key].flatMap {
-                $0.token == run.token ? $0.startTicks : nil
-            }
-            self.node.blocking.run(in: run.lane) { [processID = run.processID] in
-                Self.send(signal, to: processID, started: started)
-            } then: {
-                finish($0 == true)
-            }
+            self.relay.send(
+                .control(.signal(signal)), to: run.key, run.record, timeout: Self.signalTimeout
+            ) { finish($0 == .done) }
         case .run(let command):
             guard let key = Self.commandKey(of: run.key) else { return finish(false) }
             let job = Self.job(command.map(\.text), run.spec, old, new, on: self.node.host)
             self.node.request(.change(key, .run(job))) { finish($0.isChosen) }
-        }
-    }
-
-    /// Signals a process that is identified by its PID and start time.
-    ///
-    /// Its environment is no proof of identity, because some programs overwrite it.
-    private static func send(_ signal: Int32, to processID: Int32, started: UInt64?) -> Bool {
-        guard let started = started ?? ProcStat.of(processID)?.startTicks else { return false }
-        do throws(SystemCallFailure) {
-            let process = try PidFD(processID: processID)
-            // Check the start time after opening the pidfd, so that both refer to the same process.
-            guard ProcStat.of(processID)?.startTicks == started else { return false }
-            try process.send(signal: signal)
-            return true
-        } catch {
-            return false
         }
     }
 
@@ -259,7 +213,7 @@ final class HostSequenceNumberController {
     static func job(
         _ command: [String], _ spec: JobSpec, _ old: UInt64, _ new: UInt64, on host: HostName
     ) -> JobSpec {
-        JobSpec(
+        var job = JobSpec(
             command: command + ["\(old)", "\(new)"],
             environment: spec.environment + [
                 EnvironmentVariable(name: "HOLDFAST_NEW", value: "\(new)"),
@@ -267,6 +221,9 @@ final class HostSequenceNumberController {
             ], directory: spec.directory, user: spec.user, group: spec.group,
             placement: Placement(require: [Label(name: "host", value: host.text)]),
             restart: RestartPolicy(condition: .onFailure), attributes: spec.attributes)
+        job.plan.environmentFiles = spec.plan.environmentFiles
+        job.plan.stateDirectory = spec.plan.stateDirectory
+        return job
     }
 }
 

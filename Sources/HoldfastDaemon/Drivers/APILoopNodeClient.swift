@@ -50,6 +50,8 @@ package final class APILoopNodeClient {
     var onEntryChange: [(EntryID, EntryRecord?, EntryRecord) -> Void] = []
     /// Called when some changes may never be passed to `onEntryChange` (X5).
     var onMissedChanges: (() -> Void)?
+    /// Called with the request number and the result of each action that was sent by `control`.
+    var onControlResult: ((UInt64, RunControl.Result) -> Void)?
     /// Called with each status update of a lock request.
     var onLock: ((LockID, LockUpdate) -> Void)?
 
@@ -155,6 +157,11 @@ package final class APILoopNodeClient {
     /// Stops runs on this host gracefully, according to their jobs' stop settings.
     func stop(_ runs: [RunID]) { self.commands.post(.stop(runs)) }
 
+    /// Asks the guard to perform an action on a run of this host.
+    func control(_ run: RunID, request: UInt64, _ control: RunControl) {
+        self.commands.post(.control(run, request: request, control))
+    }
+
     /// Stops all remaining processes on this host, releases its session and calls `body`.
     ///
     /// `reopenSession` reverses the release.
@@ -171,11 +178,6 @@ package final class APILoopNodeClient {
         self.lastRequestID += 1
         self.refreshHandlers[self.lastRequestID] = body
         self.commands.post(.refresh(self.lastRequestID, detail))
-    }
-
-    /// Records in the cache which runs of a host are not listening on their ports yet.
-    func record(unready runs: [Key: Token], of host: HostName) {
-        self.cache.unreadyRuns[host] = runs.isEmpty ? nil : runs
     }
 
     /// Whether the cache has every key and entry.
@@ -311,6 +313,7 @@ package final class APILoopNodeClient {
         case .sessionReleased:
             self.onSessionReleased?()
             self.onSessionReleased = nil
+        case .controlled(let request, let result): self.onControlResult?(request, result)
         case .watchProcess(let process): self.onWatchProcess?(process)
         case .readZone(let name): self.readZone(name)
         case .portNeeded(let launch): self.onPortNeeded?(launch)

@@ -35,6 +35,10 @@ package enum NodeCommand: Sendable {
     case advertise(PeerAddress)
     /// Asks the guard to stop these runs gracefully.
     case stop([RunID])
+    /// Asks the guard to perform an action on a run.
+    ///
+    /// `controlled` reports the result.
+    case control(RunID, request: UInt64, RunControl)
     /// Stops all processes under the guard and releases the session.
     ///
     /// `sessionReleased` confirms it.
@@ -80,6 +84,8 @@ package enum NodeNotification: Sendable {
     /// The ID must be passed back in `NodeCommand.reply`.
     case unauthenticatedRequest(UInt64, UnauthenticatedRequest)
     case sessionReleased
+    /// The guard's result for the `NodeCommand.control` with this request number.
+    case controlled(request: UInt64, RunControl.Result)
     case watchProcess(ProcessIdentity)
     case readZone(String)
     /// A launch needs a TCP port for its process to listen on.

@@ -248,6 +248,8 @@ package final class NodeDriver {
             self.step(.addressChanged("\(address)"))
         case .stop(let runs):
             for run in runs { self.guardChannel?.send(.stop(run, immediately: false)) }
+        case .control(let run, let request, let control):
+            self.guardChannel?.send(.control(run, request: request, control))
         case .releaseSession: self.releaseSession()
         case .reopenSession: self.guardChannel?.reconnect()
         case .refresh(let id, let detail):
@@ -461,6 +463,9 @@ package final class NodeDriver {
     package func guardReported(_ report: GuardReport, logPipe: OwnedDescriptor?) {
         self.collectLog(of: report, logPipe)
         if case .hello = report { self.stuckKeys = [] }
+        if case .controlled(_, let request, let result) = report {
+            self.notifications.post(.controlled(request: request, result))
+        }
         if case .stuck(let names) = report {
             self.stuckKeys = names.compactMap { try? Key($0.key) }
         }

@@ -7,6 +7,7 @@ import HoldfastServer
 /// Confined to the API loop. It lives as long as the process.
 package final class APIServices {
     let jobs: JobService
+    let control: RunControlService
     let locks: LockService
     let schedules: ScheduleService
     let entries: EntryService
@@ -34,6 +35,7 @@ package final class APIServices {
         let context = APIServiceContext(node: node, hostInfo: hostInfo)
         let waiters = KeyStateWaiters(context)
         self.jobs = JobService(context, waiters, relay)
+        self.control = RunControlService(context)
         self.locks = LockService(context, waiters)
         self.schedules = ScheduleService(context)
         self.entries = EntryService(context, processes)
@@ -50,6 +52,7 @@ package final class APIServices {
     func makeRouter(policy: HostJobLaunchPolicy) -> Router {
         let router = Router(AnyEndpoint.all)
         self.jobs.register(with: router, policy: policy)
+        self.control.register(with: router)
         self.locks.register(with: router)
         self.schedules.register(with: router)
         self.entries.register(with: router)

@@ -113,6 +113,7 @@ final class ClusterService {
         let problems = diagnosis.problems
         // A host with an incomplete cache, such as a non-voter, counts only its own jobs.
         let isLocalOnly = !self.node.isCacheComplete
+        var failures: [(Key, RunOutcome)] = []
         for (key, cached) in cache.keys
         where !isLocalOnly || cached.record.holder?.session.host == self.hostInfo.host {
             guard !cached.record.isIdleSlot else { continue }
@@ -120,10 +121,11 @@ final class ClusterService {
             // A frozen lock holder does not count as a paused job.
             let isHeld = cached.record.lock != nil && state == .frozen
             Self.count(isHeld ? .locked : state, in: &jobs)
-            if state != .failed,
-                Self.hasFailedLast(cached.record) || builder.alertText(key, cached.record) != nil
-            {
-                jobs.lastFailed = (jobs.lastFailed ?? 0) + 1
+            guard Self.hasFailedLast(cached.record) || builder.alertText(key, cached.record) != nil
+            else { continue }
+            if state != .failed { jobs.lastFailed = (jobs.lastFailed ?? 0) + 1 }
+            if let last = cached.record.lastOutcome, Self.hasNotableCause(last) {
+                failures.append((key, last))
             }
         }
         let quorum = StatusDocument.Quorum(
@@ -136,7 +138,8 @@ final class ClusterService {
             missing: self.missingHosts(status, cache, now), voterState: self.voteState(status),
             session: Self.session(status),
             containment: status.containment?.description ?? "no guard", users: self.hostInfo.users,
-            warnings: self.warnings(status) + diagnosis.warnings + self.loopLagWarnings(now),
+            warnings: self.warnings(status) + diagnosis.warnings + self.loopLagWarnings(now)
+                + Self.warnings(about: failures),
             jobs: jobs,
             loop: StatusDocument.LeaseLoop(longestWaitSeconds: self.node.loopLag.longest.inSeconds),
             summary: StatusFormatter.summary(
@@ -148,13 +151,30 @@ final class ClusterService {
         return document
     }
 
+    /// The maximum number of failed jobs that `holdfast status` names.
+    private static let maxFailureWarnings = 3
+
+    /// Returns whether Holdfast or the kernel ended a run for a reason that its log does not show.
+    private static func hasNotableCause(_ run: RunOutcome) -> Bool {
+        run.cause.isSupervisionFailure || run.cause == .outOfMemory
+            || run.cause != .spontaneous && run.details.wasKilledAfterGrace
+    }
+
+    private static func warnings(about failures: [(Key, RunOutcome)]) -> [String] {
+        let shown = failures.sorted { $0.0 < $1.0 }.prefix(Self.maxFailureWarnings)
+        let rest = MembershipFormatter.count(failures.count - shown.count, "more job")
+        return shown.map { "job '\($0)' ended on \($1.session.host): \($1.explanation ?? "")" }
+            + (failures.count > shown.count ? ["\(rest) failed; run 'holdfast ps --failed'"] : [])
+    }
+
     private static func count(
         _ state: KeyDocument.State, in jobs: inout StatusDocument.JobCounts
     ) {
         switch state {
         case .running, .stopping: jobs.running += 1
         case .frozen: jobs.frozen += 1
-        case .pending, .starting: jobs.pending += 1
+        case .pending: jobs.pending += 1
+        case .starting: jobs.starting = (jobs.starting ?? 0) + 1
         case .scheduled: jobs.scheduled += 1
         case .backoff: jobs.backoff += 1
         case .stopped: jobs.stopped += 1
@@ -174,10 +194,11 @@ final class ClusterService {
 
     /// Returns whether the job's last run failed.
     ///
-    /// A service that is running again counts as healthy.
+    /// A service that is ready again counts as healthy.
     private static func hasFailedLast(_ record: KeyRecord) -> Bool {
         record.job?.isWanted == true && record.task == nil && record.lastOutcome?.status == .failed
-            && (record.isScheduled || record.holder == nil)
+            && (record.isScheduled || record.holder == nil
+                || record.holder?.isReady == false && record.restarts > 0)
     }
 
     private static func session(_ status: NodeStatus) -> StatusDocument.Session {

@@ -13,20 +13,35 @@ extension JobService {
         self.registerDefinitions(with: router, policy: policy)
         router.handle(.startJob) {
             $0.cancelOnDisconnect(
-                self.start($0[.key], wait: $0[.wait], auditor: $0.auditor, $0.reply))
+                self.start($0[.key], wait: $0[.wait], auditor: $0.auditor, self.reply(to: $0)))
         }
         router.handle(.stopJob) {
             $0.cancelOnDisconnect(
-                self.stop($0[.key], wait: $0[.wait], auditor: $0.auditor, $0.reply))
+                self.stop($0[.key], wait: $0[.wait], auditor: $0.auditor, self.reply(to: $0)))
         }
         router.handle(.moveJob) {
             $0.cancelOnDisconnect(
                 self.move(
-                    $0[.key], to: $0[.destination], wait: $0[.wait], auditor: $0.auditor, $0.reply))
+                    $0[.key], to: $0[.destination], wait: $0[.wait], auditor: $0.auditor,
+                    self.reply(to: $0)))
         }
         router.handle(.restartJob) {
             $0.cancelOnDisconnect(
-                self.restart($0[.key], wait: $0[.wait], auditor: $0.auditor, $0.reply))
+                self.restart($0[.key], wait: $0[.wait], auditor: $0.auditor, self.reply(to: $0)))
+        }
+    }
+
+    /// Returns the function that adapts a document to what a client may see.
+    private func presenter(for redaction: RedactionPolicy) -> (KeyDocument) -> KeyDocument {
+        let builder = self.context.documentBuilder
+        return { redaction.redact(builder.addingOutput(to: $0, for: redaction)) }
+    }
+
+    /// Returns the handler that sends the result of a change to its client.
+    private func reply<Body>(to request: APIRequest<Body, KeyDocument>) -> ReplyHandler<KeyDocument>
+    {
+        { result in
+            request.withRedactionPolicy { request.reply(result.map(self.presenter(for: $0))) }
         }
     }
 
@@ -39,10 +54,8 @@ extension JobService {
                         includesDefinitions: !request[.omitDefinitions]
                     ) { page in
                         request.charged {
-                            reply(
-                                page.map {
-                                    KeyList(keys: $0.keys.map(redaction.redact), next: $0.next)
-                                })
+                            let present = self.presenter(for: redaction)
+                            reply(page.map { KeyList(keys: $0.keys.map(present), next: $0.next) })
                         }
                     }
                 }
@@ -54,11 +67,15 @@ extension JobService {
                 let cancel = self.whereis(
                     request[.key], start: start, stale: request[.stale], wait: request[.wait],
                     auditor: request.auditor
-                ) { request.reply($0.map(redaction.redact)) }
+                ) { request.reply($0.map(self.presenter(for: redaction))) }
                 request.cancelOnDisconnect(cancel)
             }
         }
-        router.handle(.listRuns) { self.runs($0[.key], stale: $0[.stale], $0.reply) }
+        router.handle(.listRuns) { request in
+            request.withRedactionPolicy {
+                self.runs(request[.key], stale: request[.stale], for: $0, request.reply)
+            }
+        }
         router.handle(.listRevisions) { self.previous($0[.key], $0.reply) }
         router.handle(.logParts) { request in
             try Self.authorizeLogs(request) { query, refusal in
@@ -106,7 +123,8 @@ extension JobService {
             } then: { job in
                 request.cancelOnDisconnect(
                     self.run(
-                        key, job, wait: request[.wait], auditor: request.auditor, request.reply))
+                        key, job, wait: request[.wait], auditor: request.auditor,
+                        self.reply(to: request)))
             }
         }
         router.handle(.deleteJob) {

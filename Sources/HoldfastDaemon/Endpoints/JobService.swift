@@ -232,7 +232,10 @@ final class JobService {
         }
     }
 
-    func runs(_ key: Key, stale: Bool, _ completion: @escaping ReplyHandler<RunList>) {
+    func runs(
+        _ key: Key, stale: Bool, for redaction: RedactionPolicy,
+        _ completion: @escaping ReplyHandler<RunList>
+    ) {
         self.node.controllers.runs(of: key, stale: stale) { response, runs in
             guard case .entry = response else {
                 return completion(
@@ -249,7 +252,10 @@ final class JobService {
             else {
                 return completion(.failure(.unknownKey(key)))
             }
-            completion(.success(RunList(runs: runs.map(KeyDocumentBuilder.describe))))
+            let documents = runs.map {
+                RunDocument($0, includesOutput: redaction.mayReadLog(of: $0.token, record?.job))
+            }
+            completion(.success(RunList(runs: documents)))
         }
     }
 
@@ -286,7 +292,7 @@ final class JobService {
         let completion = CancellableReply(completion)
         self.node.request(.change(key, .run(job))) { response in
             auditor.record("run", of: key, response)
-            // Another client's run that is still starting has no PID to report yet.
+            // Another client's run that is still starting is awaited too.
             if case .refused(.running, _) = response {
                 self.completeChange(
                     key, response, "run", wait: wait, until: { $0.state != .starting }, completion)

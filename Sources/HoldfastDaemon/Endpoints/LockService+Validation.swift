@@ -72,21 +72,8 @@ extension LockService {
             isPrivileged: peer.userID == 0 || peer.userID == getuid())
         request.earlierNonces = earlier.compactMap { Identifier128($0) }
         request.requiresConfirmation = input.scope == .process
-        request.ancestors = Self.ancestors(of: peer.processID)
+        request.ancestors = ProcessAncestry.ancestors(of: peer.processID)
         return request
-    }
-
-    private static let maxAncestors = 64
-
-    /// Returns the PIDs of a process and its ancestors, from child to parent.
-    static func ancestors(of processID: Int32) -> [Int32] {
-        var found: [Int32] = []
-        var next = processID
-        while next > 1, found.count < Self.maxAncestors, let parent = ProcStat.parent(of: next) {
-            found.append(next)
-            next = parent
-        }
-        return found
     }
 
     private static func hold(_ input: AcquireLockRequest) -> ProcessAttachmentMode {

@@ -80,7 +80,7 @@ final class QueueService {
             id: name.id.text, state: task.state, command: task.command,
             added: Timestamp.format(task.added))
         (document.priority, document.attempts) = (Int(task.priority), task.attemptCount)
-        document.runs = task.attempts.map { KeyDocumentBuilder.describe($0.outcome) }
+        document.runs = task.attempts.map { RunDocument($0.outcome, includesOutput: true) }
         if task.isHeldByRecovery { document.recovered = true }
         if task.phase == .waiting { document.due = Timestamp.format(task.due) }
         document.slot = task.attempts.last.flatMap {

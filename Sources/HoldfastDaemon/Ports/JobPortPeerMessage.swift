@@ -13,8 +13,6 @@ enum JobPortPeerMessage: Equatable {
     case list([Key: PublishedPort])
     /// The error messages for the ports on which the sender cannot listen.
     case listenErrors([String])
-    /// The sender's runs that are not listening on their ports yet.
-    case unready([Key: Token])
 
     /// The maximum number of jobs with a port in a cluster.
     ///
@@ -41,12 +39,6 @@ enum JobPortPeerMessage: Equatable {
         case .listenErrors(let texts):
             out.write(UInt8(3))
             out.write(list: texts) { $0.write($1) }
-        case .unready(let runs):
-            out.write(UInt8(4))
-            out.write(list: runs.sorted { $0.key < $1.key }) {
-                $0.write($1.key.text)
-                $0.write($1.value)
-            }
         }
     }
 
@@ -65,11 +57,6 @@ enum JobPortPeerMessage: Equatable {
                 try input.list(limit: Self.maxListenErrors) { (r) throws(WireFormatError) in
                     try r.text(limit: Limits.textBytes)
                 })
-        case 4:
-            let pairs = try input.list(limit: .max) { (r) throws(WireFormatError) in
-                (try r.key(), try r.counter())
-            }
-            self = .unready(Dictionary(pairs) { $1 })
         default: throw .unknown
         }
     }

@@ -40,14 +40,6 @@ final class JobPortProxyController {
     private var keysWithClients: Set<Key> = []
     private var routes: [Key: PortProxy.Route] = [:]
     private var listenErrorRounds: [HostName: Int] = [:]
-    /// The round in which each host last reported runs that are not listening yet.
-    private var unreadyReportRounds: [HostName: Int] = [:]
-    /// The runs on this host that were seen listening.
-    private var ready: [Key: Token] = [:]
-    /// The runs on this host that were probed at least once.
-    private var probed: [Key: Token] = [:]
-    private var probing: Set<BlockingWorkPool.Lane> = []
-    private let startTime = WallClock.read()
     private var round = 0
     /// The number of consecutive rounds in which this host has known all jobs that have ports.
     private var informedRounds = 0
@@ -88,7 +80,7 @@ final class JobPortProxyController {
                 this.eventLoop.execute { this.value.serveClients(of: key, hasWaitingClients: true) }
             } socketBelongsToRun: { socket, processID in
                 PeerCredentials.of(socket: socket).map {
-                    LockService.ancestors(of: $0.processID).contains(processID)
+                    ProcessAncestry.isListener($0.processID, userID: $0.userID, inRun: processID)
                 }
                     ?? false
             }
@@ -153,12 +145,7 @@ final class JobPortProxyController {
         where self.round - round > 3 * Self.roundsPerReport {
             self.recordListenErrors([], of: host)
         }
-        for (host, round) in self.unreadyReportRounds
-        where self.round - round > 3 * Self.roundsPerReport {
-            self.record(unready: [:], of: host)
-        }
         guard !self.ports.isEmpty || !self.routes.isEmpty else { return }
-        self.probeReadiness(repeats: isReportRound)
         self.portListeners.eventLoop.submit { [box = self.portListeners] in
             (box.value?.proxy.keysWithClients ?? [:], box.value?.listenErrors ?? [:])
         }.hop(to: self.node.loop).assumeIsolated().whenSuccess { busy, errors in
@@ -206,15 +193,9 @@ final class JobPortProxyController {
         for key in Set(ports.keys).union(self.routes.keys) {
             let route = ports[key] == nil ? nil : self.route(of: key, builder)
             guard route != self.routes[key] else { continue }
-            if route == nil {
-                self.runPorts.release(key)
-                (self.ready[key], self.probed[key]) = (nil, nil)
-            }
+            if route == nil { self.runPorts.release(key) }
             self.routes[key] = route
             changes.append((key, route))
-        }
-        if changes.contains(where: { $1?.host == self.node.host }) {
-            self.probeReadiness(repeats: false)
         }
         let offers = self.offers(for: ports)
         let peers = self.node.reachableMembers.filter { !$0.isLeaving }.map(PeerInfo.init)
@@ -321,81 +302,6 @@ final class JobPortProxyController {
         }
     }
 
-    // MARK: Readiness
-
-    /// Probes which runs on this host have started to listen, and reports the others to the voters.
-    private func probeReadiness(repeats: Bool) {
-        var targets: [BlockingWorkPool.Lane: [Probe]] = [:]
-        for (key, route) in self.pendingRuns {
-            let user = self.node.cache.keys[key]?.record.job?.spec.user
-            let lane: BlockingWorkPool.Lane =
-                route.target?.pathname == nil ? .listeningPorts : .jobs(user: user)
-            targets[lane, default: []].append(
-                Probe(key: key, token: route.token, target: route.target))
-        }
-        for (lane, probes) in targets where self.probing.insert(lane).inserted {
-            self.node.blocking.run(in: lane) {
-                Self.listening(among: probes)
-            } then: { (listening: [Probe]?) in
-                self.probing.remove(lane)
-                for probe in probes where self.routes[probe.key] != nil {
-                    self.probed[probe.key] = probe.token
-                }
-                for probe in listening ?? [] where self.routes[probe.key] != nil {
-                    self.ready[probe.key] = probe.token
-                }
-                self.reportUnready(repeats: false)
-            }
-        }
-        self.reportUnready(repeats: repeats)
-    }
-
-    private struct Probe: Sendable {
-        var key: Key
-        var token: Token
-        var target: SocketAddress?
-    }
-
-    /// Returns the probes whose target is listening.
-    ///
-    /// It must not run on the API loop, because a job's path may hang and users control the number
-    /// of sockets.
-    private static func listening(among probes: [Probe]) -> [Probe] {
-        let ports = probes.contains { $0.target?.port != nil } ? ListeningPorts.read() : nil
-        return probes.filter { probe in
-            if let path = probe.target?.pathname { return access(path, F_OK) == 0 }
-            return probe.target?.port.map { ports?.contains($0) ?? true } ?? false
-        }
-    }
-
-    /// The runs on this host that have not been seen listening yet.
-    private var pendingRuns: [Key: PortProxy.Route] {
-        self.routes.filter { $1.host == self.node.host && self.ready[$0] != $1.token }
-    }
-
-    private func reportUnready(repeats: Bool) {
-        var unready: [Key: Token] = [:]
-        for (key, route) in self.pendingRuns {
-            // A run that is older than this agent has probably been listening for a long time.
-            let since = self.node.cache.keys[key]?.record.holder?.since.milliseconds ?? 0
-            guard since >= self.startTime.milliseconds || self.probed[key] == route.token else {
-                continue
-            }
-            unready[key] = route.token
-        }
-        let hasChanged = unready != self.node.cache.unreadyRuns[self.node.host] ?? [:]
-        guard hasChanged || repeats && !unready.isEmpty else { return }
-        self.record(unready: unready, of: self.node.host)
-        for voter in self.voters where voter != self.node.host {
-            self.node.send(.port(.unready(unready)), to: voter)
-        }
-    }
-
-    private func record(unready: [Key: Token], of host: HostName) {
-        self.unreadyReportRounds[host] = unready.isEmpty ? nil : self.round
-        self.node.record(unready: unready, of: host)
-    }
-
     // MARK: Peer messages
 
     private var voters: [HostName] { self.node.cache.configuration?.voters.map(\.host) ?? [] }
@@ -422,7 +328,6 @@ final class JobPortProxyController {
             self.portsFromVoter = ports
             self.scheduleUpdate()
         case .listenErrors(let texts): self.recordListenErrors(texts, of: host)
-        case .unready(let runs): self.record(unready: runs, of: host)
         }
     }
 

@@ -1,6 +1,5 @@
 import Glibc
 import HoldfastCore
-import HoldfastSystem
 import SystemPackage
 
 /// Assigns a TCP port to each run on this host, and saves the assignments on disk for the next
@@ -12,20 +11,12 @@ struct RunPortAllocator {
     /// The ports to choose from, which lie below the kernel's ephemeral range.
     private static let range: ClosedRange<UInt16> = 20_000...32_767
 
-    private let directory: String
-    private var assignments: [Key: (token: Token, port: UInt16)] = [:]
+    private var assignments: RunValueStore
 
-    init(directory: String) { self.directory = directory + "/.runs" }
-
-    /// Returns the path of a key's assignment.
-    ///
-    /// It is a dangling symbolic link to "TOKEN PORT", which can be created atomically.
-    private func path(_ key: Key) -> String {
-        "\(self.directory)/.\(String(StableHash.of(key.text), radix: 16))"
-    }
+    init(directory: String) { self.assignments = RunValueStore(directory: directory + "/.runs") }
 
     mutating func allocate(for key: Key, _ token: Token) throws(LaunchError) -> UInt16 {
-        let assigned = Set(self.assignments.values.map(\.port))
+        let assigned = Set(self.assignments.known.values.compactMap(UInt16.init(exactly:)))
         let candidates = (0..<100).map { _ in UInt16.random(in: Self.range) }
         guard let port = candidates.first(where: { !assigned.contains($0) && Self.isFree($0) })
         else {
@@ -33,37 +24,20 @@ struct RunPortAllocator {
                 reason:
                     "no free port in the range \(Self.range.lowerBound)-\(Self.range.upperBound)")
         }
-        // The directory is private, because another user who knew the port could bind it first.
-        mkdir(self.directory, 0o700)
-        unlink(self.path(key))
-        guard symlink("\(token) \(port)", self.path(key)) == 0 else {
+        do {
+            try self.assignments.set(UInt64(port), for: key, token)
+        } catch {
             throw LaunchError(
-                reason:
-                    "cannot record the job's port in \(self.directory): \(Errno.last)"
-            )
+                reason: "cannot record the job's port in \(self.assignments.directory): \(error)")
         }
-        self.assignments[key] = (token, port)
         return port
     }
 
     mutating func find(_ key: Key, _ token: Token) -> UInt16? {
-        if let assignment = self.assignments[key] {
-            return assignment.token == token ? assignment.port : nil
-        }
-        var text = [UInt8](repeating: 0, count: 64)
-        let count = max(0, readlink(self.path(key), &text, text.count))
-        let words = String(decoding: text[..<count], as: UTF8.self).split(separator: " ")
-        guard words.count == 2, Token(words[0]) == token, let port = UInt16(words[1]) else {
-            return nil
-        }
-        self.assignments[key] = (token, port)
-        return port
+        self.assignments.find(key, token).flatMap(UInt16.init(exactly:))
     }
 
-    mutating func release(_ key: Key) {
-        self.assignments[key] = nil
-        unlink(self.path(key))
-    }
+    mutating func release(_ key: Key) { self.assignments.remove(key) }
 
     private static func isFree(_ port: UInt16) -> Bool {
         let file = socket(AF_INET, CInt(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)

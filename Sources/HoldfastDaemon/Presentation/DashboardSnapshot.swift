@@ -70,7 +70,7 @@ extension DashboardSnapshot {
             [("", quorum.ok ? "1" : "0")])
         metric(
             "problem", "Whether 'holdfast status' reports this kind of problem on this host.",
-            ClusterProblemDocument.Kind.allCases.map { kind in
+            ClusterProblemDocument.Kind.allCases.filter { $0 != .unknown }.map { kind in
                 let isPresent = self.status.problems.contains { $0.kind == kind }
                 return (label("kind", kind.rawValue), isPresent ? "1" : "0")
             })
@@ -88,7 +88,8 @@ extension DashboardSnapshot {
             "jobs", "Number of jobs and locks in each state.",
             [
                 ("running", jobs.running), ("frozen", jobs.frozen), ("pending", jobs.pending),
-                ("backoff", jobs.backoff), ("scheduled", jobs.scheduled),
+                ("starting", jobs.starting ?? 0), ("backoff", jobs.backoff),
+                ("scheduled", jobs.scheduled),
                 ("stopped", jobs.stopped), ("finished", jobs.finished ?? 0),
                 ("failed", jobs.failed), ("locked", jobs.locked),
             ].map { (label("state", $0.0), "\($0.1)") })
@@ -256,10 +257,14 @@ extension DashboardSnapshot {
 
     private static func failureReason(_ key: KeyDocument) -> String {
         let lastRun = key.last.map { last in
-            switch last.exitReason {
+            // The page needs no authentication, so it omits the details in the message.
+            if let cause = last.cause, last.failed {
+                return "\(cause.rawValue) on \(last.host)"
+            }
+            return switch last.exitReason {
             case .exited: "exited with status \(last.code ?? 0) on \(last.host)"
             case .signaled, .coreDumped: "killed by signal \(last.signal ?? 0) on \(last.host)"
-            case .stopped, .failedToStart, .lost, .neverStarted:
+            case .stopped, .failedToStart, .lost, .neverStarted, .unknown:
                 "\(last.exitReason.rawValue) on \(last.host)"
             }
         }
@@ -290,7 +295,7 @@ extension DashboardSnapshot {
     private static let classes = [
         "running": "good", "up": "good", "locked": "good", "failed": "bad", "down": "bad",
         "paused": "doubtful", "frozen": "doubtful", "suspected": "doubtful", "pending": "doubtful",
-        "backoff": "doubtful",
+        "backoff": "doubtful", "starting": "doubtful",
     ]
 
     /// Escapes text for HTML, because names and reasons come from untrusted users.

@@ -123,6 +123,7 @@ package struct HostDiagnosis {
         case .jobStuck: self.stuckJob
         case .jobKeepsLosingHost: self.repeatedlyLostJob
         case .scheduleBlocked: self.blockedSchedule
+        case .unknown: nil
         }
     }
 

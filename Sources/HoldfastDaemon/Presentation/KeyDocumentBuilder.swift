@@ -5,6 +5,7 @@ import HoldfastGuardCore
 import HoldfastLinux
 import HoldfastNode
 import HoldfastRecords
+import HoldfastServer
 import HoldfastSessions
 import HoldfastSpec
 import SystemPackage
@@ -44,7 +45,8 @@ struct KeyDocumentBuilder {
             key: key.text, state: state, reason: reason, basis: basis,
             job: withJob ? record.job.map { JobDocument($0.spec) } : nil,
             desiredState: record.job.map { $0.isWanted ? .running : .stopped } ?? .absent,
-            restarts: UInt64(record.restarts), last: record.lastOutcome.map(Self.describe))
+            restarts: UInt64(record.restarts),
+            last: record.lastOutcome.map { RunDocument($0, includesOutput: false) })
         if case .launchFailed(let step, let number)? = record.lastOutcome?.termination {
             document.last?.message = Self.reason(step, number, of: record)
         }
@@ -62,14 +64,13 @@ struct KeyDocumentBuilder {
                     && problem.hasSuffix(KeyDocument.noMatchingHostReason)
             document.reason = problem + (isRedundant ? "" : reason.map { "; " + $0 } ?? "")
         }
-        if state == .running, self.cache.isUnready(key, record) {
-            document.ready = false
-            document.reason = document.reason ?? "not listening yet"
-        }
         if state == .pending || self.cache.hasWaitingTick(key, record, at: self.now) {
             let dependencies = self.cache.unmetDependencies(of: record).map(\.key.text)
             document.waitingFor = dependencies.isEmpty ? nil : dependencies
         }
+        self.describeProgress(record, in: &document)
+        document.description = record.job?.spec.summary
+        document.readyTimeoutSeconds = record.job?.spec.readinessLimit?.inSeconds
         document.timeZone = record.job?.spec.schedule?.zone
         if let task = record.task {
             (document.reason, document.last) = (reason ?? "task \(task.id)", nil)
@@ -81,7 +82,7 @@ struct KeyDocumentBuilder {
             document.session = "\(holder.session)"
             document.since = Timestamp.format(holder.since)
             if case .running(let processID) = holder.phase, !state.isWaiting {
-                document.pid = processID
+                (document.pid, document.ready) = (processID, holder.isReady)
             }
             if holder.session.host == self.host,
                 case .serving(_, let left) = self.status.session
@@ -100,6 +101,40 @@ struct KeyDocumentBuilder {
         return document
     }
 
+    /// Adds the fields that tell a waiting client whether the job is still expected to start.
+    private func describeProgress(_ record: KeyRecord, in document: inout KeyDocument) {
+        if document.state == .stopping
+            || document.state == .starting && record.holder?.status != nil
+            || document.waitingFor != nil && self.isDependencyInProgress(of: record)
+        {
+            document.inProgress = true
+        }
+        guard let spec = record.job?.spec, spec.restart.moveAfter != nil, record.shouldRun,
+            record.lastOutcome?.status == .failed, document.state != .running,
+            record.hostFailures.triedCount < HostFailures.requiredHostCount
+        else { return }
+        let untried = self.candidates.filter {
+            record.hostFailures[$0.host]?.wasTried != true
+                && PlacementOrder.isEligible($0, spec.placement)
+        }
+        if !untried.isEmpty { document.untriedHosts = untried.map(\.host.text) }
+    }
+
+    /// Returns whether a chain of unmet dependencies ends at a run that follows no failure.
+    private func isDependencyInProgress(of record: KeyRecord) -> Bool {
+        var record = record
+        for _ in 0..<Self.maxDependencyDepth {
+            guard let unmet = self.cache.unmetDependency(of: record), !unmet.needsOperator,
+                let dependency = self.cache.keys[unmet.key]?.record, dependency.restarts == 0
+            else { return false }
+            if dependency.holder != nil { return true }
+            record = dependency
+        }
+        return false
+    }
+
+    private static let maxDependencyDepth = 32
+
     /// The hosts that accept jobs, or `nil` on a non-voter, which does not know all of them.
     private var allCandidates: [PlacementOrder.Candidate]? {
         self.cache.configuration?.voter(self.host) == nil ? nil : self.candidates
@@ -115,7 +150,39 @@ struct KeyDocumentBuilder {
             }
         }
         let derived = self.cache.derivedAlert(of: key, record, self.allCandidates, at: self.now)
-        return (record.overdueAlert(at: time) ?? derived)?.text
+        return (record.overdueAlert(at: time) ?? derived)?.text ?? self.graceText(record, at: time)
+    }
+
+    /// Describes a last run that had to be killed when it was stopped or moved.
+    ///
+    /// Such a run does not fail, but it may have lost data. It is reported while the job stays
+    /// stopped, and otherwise for a limited time.
+    private func graceText(_ record: KeyRecord, at time: WallTime) -> String? {
+        guard let job = record.job, record.task == nil, let last = record.lastOutcome,
+            last.details.wasKilledAfterGrace, last.cause != .spontaneous, last.status != .failed
+        else { return nil }
+        let age = Duration.milliseconds(time.milliseconds - last.endedAt.milliseconds)
+        guard !job.isWanted || age < HostDiagnosis.reportingPeriod else { return nil }
+        return "the last run on \(last.session.host) was \(RunOutcome.graceText)"
+    }
+
+    /// Adds the texts that a job chose, for a client that may read the job's logs.
+    ///
+    /// Documents lack them by default, so that no endpoint reveals them by accident.
+    func addingOutput(to document: KeyDocument, for redaction: RedactionPolicy) -> KeyDocument {
+        guard let key = try? Key(document.key), let record = self.cache.keys[key]?.record else {
+            return document
+        }
+        var document = document
+        if document.token == record.token, redaction.mayReadLog(of: record.token, record.job) {
+            document.statusText = record.holder?.statusText.map(TerminalSanitizer.sanitize)
+        }
+        if let last = record.lastOutcome, last.token == document.last?.token,
+            redaction.mayReadLog(of: last.token, record.job)
+        {
+            document.last?.lastLine = last.details.lastLine.map(TerminalSanitizer.sanitize)
+        }
+        return document
     }
 
     /// Adds a lock's state to a document.
@@ -193,10 +260,8 @@ struct KeyDocumentBuilder {
         }
         let isOutdated = holder.generation != record.job?.generation
         if !record.shouldRun || isOutdated { return (.stopping, nil) }
-        switch holder.phase {
-        case .starting: return (.starting, nil)
-        case .running: return (.running, nil)
-        }
+        guard !holder.isReady else { return (.running, nil) }
+        return (.starting, holder.phase == .starting ? nil : record.job?.spec.readinessText)
     }
 
     /// Returns `text` prefixed with the failure of the last run, if that run failed.
@@ -311,50 +376,6 @@ struct KeyDocumentBuilder {
         return (.frozen, reason)
     }
 
-    static func describe(_ last: RunOutcome) -> RunDocument {
-        var document = RunDocument(
-            token: last.token, host: last.session.host.text, exitReason: .lost,
-            at: Timestamp.format(last.endedAt), durationSeconds: last.duration.inSeconds)
-        let wasStopped = last.cause == .stopped || last.cause == .moved
-        switch last.termination {
-        case .exited(let code):
-            document.exitReason = wasStopped ? .stopped : .exited
-            document.code = Int32(code)
-        case .signalled(let signal, let dumpedCore):
-            document.exitReason = wasStopped ? .stopped : dumpedCore ? .coreDumped : .signaled
-            document.signal = Int32(signal)
-        case .launchFailed(let step, let errorNumber):
-            document.exitReason = .failedToStart
-            document.message = Self.reason(step, errorNumber)
-        case .refused(let reason):
-            document.exitReason = .failedToStart
-            document.message = reason
-        case .lost: document.exitReason = .lost
-        case .neverStarted:
-            document.exitReason = .neverStarted
-            if last.cause == .spontaneous {
-                document.message = "the guard already has a newer or still active run of this job"
-            }
-        }
-        document.failed = last.status == .failed
-        if last.status == .interrupted { document.interrupted = true }
-        if last.details.orphanCount > 0 { document.leftovers = last.details.orphanCount }
-        switch last.cause {
-        case .spontaneous, .stopped: break
-        case .fenced:
-            if last.termination != .lost { document.message = "host lost quorum" }
-        case .outOfMemory: document.message = "out of memory"
-        case .hostShutdown: document.message = "host shut down"
-        case .timedOut: document.message = "timed out"
-        case .notReady: document.message = "not ready"
-        case .unhealthy: document.message = "unhealthy"
-        case .preStartFailed: document.message = "pre_start failed"
-        case .daemonExited: document.message = "daemon died"
-        case .moved: document.message = "moved to another host"
-        }
-        return document
-    }
-
     /// Returns the message for a failed launch step.
     ///
     /// If `record` is given, a directory error names the job's directory and user.
@@ -372,5 +393,12 @@ struct KeyDocumentBuilder {
         return record.restarts > 0 || record.idleReason != .none
             ? "cannot \(stepDescription) \(location): \(error)"
             : "cannot \(stepDescription): \(error) (the current job definition uses \(location))"
+    }
+}
+
+extension RedactionPolicy {
+    /// Returns whether the client may read the output of one run of a job.
+    func mayReadLog(of token: Token, _ job: JobDefinition?) -> Bool {
+        self.seesSecrets || self.owns(jobOf: job?.spec.user) && token > job?.visibleRunFloor ?? .max
     }
 }

@@ -246,6 +246,9 @@ struct ScheduleTickDocumentBuilder {
         let due = self.calendar?.due(tick) ?? tick
         document.lateSeconds = self.seconds(from: due, to: run.startedAt)
         document.result = result
+        document.cause = RunDocument.Cause(run.cause, run.termination, run.details)
+        document.cpuSeconds = run.details.cpuSeconds
+        document.peakMemoryBytes = run.details.peakMemoryBytes
         switch run.termination {
         case .exited(let code): document.code = Int32(code)
         case .signalled(let signal, _): document.signal = Int32(signal)
@@ -276,20 +279,14 @@ struct ScheduleTickDocumentBuilder {
             case .lost: "lost"
             case .neverStarted: "never started"
             }
-        if run.wasReplaced { return "\(how), replaced by a newer tick" }
-        return switch run.cause {
-        case .spontaneous: how
-        case .stopped: "\(how), stopped on request"
-        case .fenced: run.termination == .lost ? how : "\(how), host lost quorum"
-        case .outOfMemory: "\(how), out of memory"
-        case .notReady: "\(how), not ready"
-        case .unhealthy: "\(how), unhealthy"
-        case .preStartFailed: "\(how), pre_start failed"
-        case .daemonExited: "\(how), daemon died"
-        case .hostShutdown: "\(how), host shut down"
-        case .timedOut: "\(how), timed out"
-        case .moved: "\(how), moved to another host"
+        if run.wasReplaced {
+            return "\(how), replaced by a newer tick"
+                + (run.details.wasKilledAfterGrace ? ", \(RunOutcome.graceText)" : "")
         }
+        guard let explanation = run.cause.explanation(run.termination, run.details) else {
+            return how
+        }
+        return run.cause.isSupervisionFailure ? explanation : "\(how), \(explanation)"
     }
 
     private func describe(_ held: UnacknowledgedLostTick) -> ScheduleTickDocument {

@@ -45,6 +45,7 @@ package enum StatusFormatter {
                 "degraded: " + problems.map(\.kind.rawValue).joined(separator: ", "), at: 0)
         }
         if jobs.frozen > 0 { parts.append("\(jobs.frozen) frozen") }
+        if let count = jobs.starting { parts.append("\(count) starting") }
         if jobs.pending > 0 { parts.append("\(jobs.pending) pending") }
         if jobs.backoff > 0 { parts.append("\(jobs.backoff) in backoff") }
         if jobs.scheduled > 0 { parts.append("\(jobs.scheduled) scheduled") }

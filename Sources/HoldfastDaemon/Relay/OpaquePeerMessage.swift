@@ -12,10 +12,11 @@ enum OpaquePeerMessage: Equatable {
     case deadlockProbe(DeadlockProbe)
     /// Asks the host to reject all of its requests that are waiting for this lock.
     case clearLockQueue(Key)
+    case control(RunControlMessage)
 
     private enum Kind: UInt8 {
         case log = 1
-        case sequence, audit, port, deadlockProbe, clearLockQueue
+        case sequence, audit, port, deadlockProbe, clearLockQueue, control
     }
 
     /// The maximum size of a sequence message that is sent ahead of bulk data.
@@ -40,6 +41,9 @@ enum OpaquePeerMessage: Equatable {
         case .clearLockQueue(let key):
             out.write(Kind.clearLockQueue.rawValue)
             out.write(key.text)
+        case .control(let message):
+            out.write(Kind.control.rawValue)
+            message.write(to: &out)
         }
         return out.bytes
     }
@@ -59,6 +63,7 @@ enum OpaquePeerMessage: Equatable {
         case .port: self = .port(try JobPortPeerMessage(reading: &input))
         case .deadlockProbe: self = .deadlockProbe(try DeadlockProbe(reading: &input))
         case .clearLockQueue: self = .clearLockQueue(try input.key())
+        case .control: self = .control(try RunControlMessage(reading: &input))
         }
         try input.finish()
     }

@@ -5,7 +5,7 @@ import NIOCore
 
 /// The clients that are waiting for a key to reach a state.
 ///
-/// Each event for the key reevaluates their conditions.
+/// Each change and event of the key reevaluates their conditions.
 ///
 /// Confined to the API loop.
 final class KeyStateWaiters {
@@ -40,6 +40,7 @@ final class KeyStateWaiters {
             guard let key = entry.event.key else { return }
             self?.reevaluate(key)
         }
+        context.node.onKeyChange.append { [weak self] key, _, _ in self?.reevaluate(key) }
     }
 
     // MARK: Waiting

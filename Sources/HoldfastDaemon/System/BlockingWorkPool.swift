@@ -18,10 +18,7 @@ final class BlockingWorkPool {
         case requests(user: UInt32)
         /// The lane for reading the command lines of one user's lock holders.
         case commands(user: UInt32)
-        /// The lane for accessing the processes and paths of the jobs that run as one user.
-        case jobs(user: String?)
         case boundProcesses
-        case listeningPorts
         case timeZones
 
         /// Whether an unprivileged user can create this lane.
@@ -30,7 +27,7 @@ final class BlockingWorkPool {
         fileprivate var isUnprivileged: Bool {
             switch self {
             case .requests(let user), .commands(let user): user != 0 && user != getuid()
-            case .jobs, .boundProcesses, .listeningPorts, .timeZones: false
+            case .boundProcesses, .timeZones: false
             }
         }
 

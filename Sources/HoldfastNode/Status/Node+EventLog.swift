@@ -105,21 +105,8 @@ extension Node {
                 "not started: the guard has a newer or still active run of this job"
             case .neverStarted: "assigned to a host but never started"
             }
-        let cause =
-            switch last.cause {
-            case .spontaneous: ""
-            case .stopped: ", stopped on request"
-            case .fenced where last.termination == .lost || last.termination == .neverStarted: ""
-            case .fenced: ", fenced because the lease was not renewed"
-            case .outOfMemory: ", out of memory"
-            case .hostShutdown: ", host shutting down"
-            case .timedOut: ", timed out"
-            case .notReady: ", not ready"
-            case .unhealthy: ", unhealthy"
-            case .preStartFailed: ", pre_start failed"
-            case .daemonExited: ", daemon died"
-            case .moved: ", moving to another host"
-            }
+        let isUnexplained = last.cause == .fenced && last.termination == .neverStarted
+        let cause = (isUnexplained ? nil : last.explanation).map { ", \($0)" } ?? ""
         let restart =
             record.holder == nil && record.shouldRun && record.delay > .zero
                 && record.canStart(at: last.endedAt)

@@ -42,8 +42,6 @@ package struct KeyAlert: Hashable, Sendable {
         ///
         /// This is a problem only if it persists.
         case waiting = 7
-        /// The job is running but is not listening on its port.
-        case notReady = 8
     }
 
     package var kind: Kind
@@ -93,7 +91,7 @@ extension KeyRecord {
         {
             return KeyAlert(
                 result.status == .failed ? .failed : .lost, token: result.token, host: result.host,
-                result.termination.text(cause: result.cause))
+                result.termination.text(result.cause, result.details))
         }
         return self.overdueAlert(at: now) ?? self.waitingAlert(at: now)
     }
@@ -102,11 +100,12 @@ extension KeyRecord {
         "no tick runs until \(InstantParser.format(until, zone: .utc)), because the clock was set back"
     }
 
-    private var isRunning: Bool { if case .running? = self.holder?.phase { true } else { false } }
+    private var isRunning: Bool { self.holder?.isReady == true }
 
     private func waitingAlert(at now: WallTime) -> KeyAlert? {
         let idleMilliseconds = now.milliseconds - (self.lastOutcome?.endedAt.milliseconds ?? 0)
-        guard self.shouldRun, !self.isRunning, self.canStart(at: now),
+        // A launched run that does not become ready fails at its own timeout.
+        guard self.shouldRun, self.holder?.phase ?? .starting == .starting, self.canStart(at: now),
             .milliseconds(idleMilliseconds) >= self.delay
         else { return nil }
         return KeyAlert(
@@ -117,7 +116,7 @@ extension KeyRecord {
     private func alert(_ kind: KeyAlert.Kind, _ last: RunOutcome) -> KeyAlert {
         KeyAlert(
             kind, token: last.token, host: last.session.host,
-            last.termination.text(cause: last.cause))
+            last.termination.text(last.cause, last.details))
     }
 
     /// The result of the latest tick that ran and finished.
@@ -171,7 +170,7 @@ extension KeyRecord {
 
     /// Returns whether the current run has lasted long enough to reset the failure count (C3).
     private func isStable(at now: WallTime) -> Bool {
-        guard let job = self.job, let holder, case .running = holder.phase else { return false }
+        guard let job = self.job, let holder, holder.isReady else { return false }
         let period = max(Self.minimumStablePeriod, job.spec.restart.maximumDelay)
         return now.milliseconds - holder.since.milliseconds > period.wholeNanoseconds / 1_000_000
     }
@@ -203,7 +202,7 @@ extension QueuedTask {
         else { return nil }
         let isHeld = self.phase == .held
         var text =
-            "task '\(id)' \(isHeld ? "is held" : "failed"): \(last.termination.text(cause: last.cause))"
+            "task '\(id)' \(isHeld ? "is held" : "failed"): \(last.termination.text(last.cause, last.details))"
         if isHeld, self.lossCount > 1 { text += " (\(self.lossCount) runs were lost)" }
         if others > 0 { text += " (and \(others) more failed or held)" }
         return KeyAlert(
@@ -213,18 +212,8 @@ extension QueuedTask {
 
 extension RunOutcome.Termination {
     /// Returns a human-readable description of how a run ended.
-    fileprivate func text(cause: RunOutcome.Cause) -> String {
-        switch cause {
-        case .timedOut: "timed out"
-        case .outOfMemory: "ran out of memory"
-        case .notReady: "did not become ready"
-        case .unhealthy: "was unhealthy"
-        case .preStartFailed: "failed in pre_start"
-        case .daemonExited: "lost its daemon"
-        case .hostShutdown: "stopped by a host shutdown"
-        case .fenced where self != .lost: "terminated because the host lost quorum"
-        case .spontaneous, .stopped, .moved, .fenced: self.text
-        }
+    fileprivate func text(_ cause: RunOutcome.Cause, _ details: RunDetails) -> String {
+        cause.explanation(self, details) ?? self.text
     }
 
     private var text: String {

@@ -22,28 +22,34 @@ struct RolloutTrackerTests {
         return run
     }
 
-    /// Passes one document to a tracker every 100 ms, and returns the first outcome and the index
+    /// Passes one document to a tracker at each step, and returns the first outcome and the index
     /// at which it appeared.
     ///
     /// `previousToken` is the highest fencing token before the rollout.
     private static func firstOutcome(
-        _ documents: [KeyDocument], previousToken: UInt64 = 4
+        _ documents: [KeyDocument], previousToken: UInt64 = 4, timeout: Duration? = nil,
+        step: Duration = .milliseconds(100), hasReadinessCheck: Bool = false
     ) -> (RolloutTracker.Outcome?, after: Int) {
-        var rollout = RolloutTracker([("web", previousToken)])
+        var rollout = RolloutTracker(
+            [.init("web", above: previousToken, hasReadinessCheck: hasReadinessCheck)],
+            minHealthyTime: .seconds(1), timeout: timeout)
         for (index, document) in documents.enumerated() {
-            let resolved = rollout.update(["web": document], at: .milliseconds(100 * index))
+            let resolved = rollout.update(["web": document], at: step * index)
             if let outcome = resolved.first { return (outcome, index) }
         }
         return (nil, documents.count)
     }
 
-    @Test("A run succeeds after one second, and a new run restarts that period")
+    @Test("A run succeeds after the minimum healthy time, which a move restarts")
     func requiresStableRun() {
         let running = [KeyDocument](repeating: Self.document(.running, token: 5), count: 20)
         let (outcome, after) = Self.firstOutcome(running)
         #expect(outcome == .init(key: "web", isSuccess: true, text: "running on h2 (pid 77)"))
         #expect(after == 10)
-        let next = [KeyDocument](repeating: Self.document(.running, token: 6), count: 20)
+        var moved = Self.document(.running, token: 6)
+        moved.last = Self.finishedRun(5, .stopped, failed: false)
+        moved.last?.cause = .moved
+        let next = [KeyDocument](repeating: moved, count: 20)
         #expect(Self.firstOutcome(Array(running.prefix(9)) + next).after == 19)
     }
 
@@ -80,13 +86,90 @@ struct RolloutTrackerTests {
 
     @Test("A job that is unresolved at the timeout is reported as not running, with a reason")
     func unresolvedAtTimeout() {
-        var rollout = RolloutTracker([("web", 0), ("db", 0)])
+        var rollout = RolloutTracker(
+            [.init("web", above: 0), .init("db", above: 0)], minHealthyTime: .zero, timeout: nil)
         let document = Self.document(.pending, reason: "no available host matches")
-        #expect(rollout.update(["web": document], at: .zero).isEmpty)
+        #expect(rollout.update(["web": document], at: .seconds(29)).isEmpty)
         #expect(rollout.pendingKeys == ["web", "db"])
+        let outcomes = rollout.update([:], at: .seconds(30))
         #expect(
-            rollout.outcomesAtTimeout().map(\.text)
+            outcomes.map(\.text)
                 == ["is not running yet: no available host matches", "is not running yet"])
-        #expect(rollout.outcomesAtTimeout().allSatisfy { !$0.isSuccess })
+        #expect(outcomes.allSatisfy { !$0.isSuccess })
+    }
+
+    @Test("A run that ends while it is watched fails, even if the next run is already up")
+    func endWhileWatched() {
+        var replaced = Self.document(.running, token: 6)
+        replaced.untriedHosts = ["h3"]
+        let lost = Self.finishedRun(5, .lost, failed: false)
+        for last in [Self.finishedRun(5), Self.finishedRun(5, .stopped, failed: false), lost] {
+            replaced.last = last
+            let (outcome, after) = Self.firstOutcome(
+                [Self.document(.running, token: 5), replaced], hasReadinessCheck: true)
+            #expect(outcome?.isSuccess == false && after == 1, "\(last)")
+        }
+    }
+
+    @Test("A tick, and a run that the change did not restart, are not watched")
+    func unwatchedRuns() {
+        var tick = Self.document(.running, token: 5)
+        tick.timeZone = "UTC"
+        #expect(Self.firstOutcome([tick]).0?.isSuccess == true)
+        #expect(Self.firstOutcome([Self.document(.running, token: 4)]).0?.isSuccess == true)
+    }
+
+    @Test("The default timeout waits for a starting run, and no timeout cuts the watch short")
+    func slowStart() {
+        var starting = Self.document(.starting, token: 5)
+        starting.inProgress = true
+        let running = [KeyDocument](repeating: Self.document(.running, token: 5), count: 20)
+        let slow = [KeyDocument](repeating: starting, count: 600) + running
+        #expect(Self.firstOutcome(slow, step: .seconds(1)).0?.isSuccess == true)
+        let explicit = Self.firstOutcome(slow, timeout: .seconds(45), step: .seconds(1))
+        #expect(explicit.0?.isSuccess == false && explicit.after == 45)
+        #expect(Self.firstOutcome(running, timeout: .milliseconds(200)).0?.isSuccess == true)
+
+        var retried = starting
+        (retried.token, retried.last, retried.untriedHosts) = (6, Self.finishedRun(5), ["h3"])
+        retried.last?.cause = .notReady
+        let never = Array(slow.prefix(90)) + [KeyDocument](repeating: retried, count: 90)
+        let (outcome, after) = Self.firstOutcome(never, step: .seconds(1))
+        #expect(after == 90 && outcome?.hint?.contains("ready.timeout") == true)
+    }
+
+    @Test("A job that cannot start on one host may succeed on another, with a warning")
+    func secondHost() {
+        var backingOff = Self.document(.backoff)
+        (backingOff.last, backingOff.untriedHosts) = (Self.finishedRun(5, .failedToStart), ["h2"])
+        var running = Self.document(.running, token: 6)
+        running.last = backingOff.last
+        let outcome = Self.firstOutcome([backingOff] + Array(repeating: running, count: 20)).0
+        #expect(outcome?.isSuccess == true)
+        #expect(
+            outcome?.text == "running on h2 (pid 77); warning: an earlier run failed to start on "
+                + "h1: no such file")
+    }
+
+    @Test("A job that exits before it is ready fails as soon as a second host agrees")
+    func failsEverywhere() {
+        var first = Self.document(.backoff)
+        (first.last, first.untriedHosts) = (Self.finishedRun(5), ["h2", "h3"])
+        var second = first
+        (second.last, second.untriedHosts) = (Self.finishedRun(8), ["h3"])
+        second.last?.host = "h2"
+        let (outcome, after) = Self.firstOutcome([first, first, second], hasReadinessCheck: true)
+        #expect(outcome?.text == "did not stay running: exited 3 on h2" && after == 2)
+        #expect(Self.firstOutcome([first]).0?.isSuccess == false)
+    }
+
+    @Test("A job fails with a dependency of the same file")
+    func failedDependency() {
+        var rollout = RolloutTracker(
+            [.init("db", above: 0), .init("web", above: 0)], minHealthyTime: .zero, timeout: nil)
+        var (db, web) = (Self.document(.backoff), Self.document(.pending))
+        (db.last, web.waitingFor) = (Self.finishedRun(1), ["db"])
+        let outcomes = rollout.update(["db": db, "web": web], at: .zero)
+        #expect(outcomes.last?.text == "is waiting for db, which is not running")
     }
 }

@@ -11,10 +11,12 @@ struct OpaquePeerMessageTests {
         let messages: [OpaquePeerMessage] = [
             .log(.end(id: 2)), .sequence([1, 2, 3]),
             .audit(AuditBatch(entries: [.init(key: key, text: "stop", isData: false)])),
-            .port(.unready([key: 2])), .deadlockProbe(.init(from: .init(key: key, token: 2))),
-            .clearLockQueue(key),
+            .port(.listRequest(2)), .deadlockProbe(.init(from: .init(key: key, token: 2))),
+            .clearLockQueue(key), .control(.request(id: 9, key, 2, .reload)),
+            .control(.request(id: 9, key, 2, .control(.signal(10)))),
+            .control(.response(id: 9, .failed("exited 1"))),
         ]
-        #expect(messages.map(\.bytes.first) == [1, 2, 3, 4, 5, 6])
+        #expect(messages.map(\.bytes.first) == [1, 2, 3, 4, 5, 6, 7, 7, 7])
         for message in messages {
             #expect(try OpaquePeerMessage(bytes: message.bytes) == message)
             #expect(OpaquePeerMessage.isSequence(message.bytes) == (message == messages[1]))
@@ -26,8 +28,17 @@ struct OpaquePeerMessageTests {
 
     @Test("An empty message, an unknown kind and trailing bytes are rejected")
     func malformed() {
-        for bytes in [[], [0], [7], OpaquePeerMessage.log(.end(id: 2)).bytes + [0]] {
+        for bytes in [[], [0], [8], OpaquePeerMessage.log(.end(id: 2)).bytes + [0]] {
             #expect(throws: WireFormatError.self) { try OpaquePeerMessage(bytes: bytes) }
+        }
+    }
+
+    @Test("Another host cannot name the command that runs inside a job")
+    func commandIsRejected() throws {
+        let request = RunControlMessage.request(
+            id: 9, try Key("job"), 2, .control(.command(["/bin/sh"])))
+        #expect(throws: WireFormatError.self) {
+            try OpaquePeerMessage(bytes: OpaquePeerMessage.control(request).bytes)
         }
     }
 

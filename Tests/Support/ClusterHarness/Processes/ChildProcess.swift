@@ -58,7 +58,7 @@ final class ChildProcess {
             &attributes, Self.setsidFlag | Int16(POSIX_SPAWN_SETSIGMASK))
         let variables = [
             "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
-            "SWIFT_BACKTRACE=enable=no",
+            "SWIFT_BACKTRACE=enable=no", "HOLDFAST_MIN_HEALTHY_TIME=1s",
         ]
         var arguments = command.map { strdup($0) } + [nil]
         var values = (variables + environment).map { strdup($0) } + [nil]

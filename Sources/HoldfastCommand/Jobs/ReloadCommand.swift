@@ -1,0 +1,55 @@
+internal import ArgumentParser
+internal import HoldfastAPI
+internal import HoldfastCore
+
+/// `holdfast reload`: makes a running job reload its configuration.
+struct ReloadCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "reload",
+        abstract: "Reload a running job without restarting it.",
+        discussion: """
+            The job's 'reload' field names a signal or a command. A signal goes to the job's main \
+            process. A command runs as the job's user on the job's host, with MAINPID set, and \
+            its output goes to the job's log.
+
+            The job can run on any host. The request is never delivered twice, and never to a \
+            later run. The output has the form 'HOST PID'.
+
+            EXIT STATUS:
+              0   The signal was sent, or the reload command succeeded.
+              1   The reload command failed.
+              3   The job is not running.
+              4   The job does not exist.
+              65  The job has no 'reload' field, or must be restarted to use it.
+              69  There is no quorum, or the agent or the job's host is unreachable.
+              75  The job is starting, frozen or reloading, or the outcome is unknown.
+
+            EXAMPLES:
+              # Reload a job after a change to its configuration files.
+              holdfast reload web
+            """)
+
+    @Argument(help: "The job's name.", completion: .keys, transform: Key.argument)
+    var key: Key
+
+    @Option(
+        help: .init(
+            "Maximum time to wait for the result. A timeout does not cancel the reload. "
+                + "(default: 2m)", valueName: "duration"),
+        transform: Duration.waitArgument)
+    var wait: Duration?
+
+    @Flag(help: "Print the job's status as JSON.")
+    var json = false
+
+    @OptionGroup var connection: ConnectionOptions
+
+    func run() throws {
+        let client = try self.connection.client()
+        let document = try TerminalWaitNotice.during("\(self.key) to reload") {
+            try client.send(
+                EndpointRequest(.reloadJob, self.key.text).with(.wait, self.wait ?? .seconds(120)))
+        }
+        if self.json { try Output.json(document) } else { RunLocationPrinter.print(document) }
+    }
+}

@@ -1,0 +1,35 @@
+internal import HoldfastAPI
+
+extension RunDocument {
+    /// Whether the cause of the run's failure shows that it never became ready.
+    var failedBeforeReady: Bool {
+        self.exitReason == .failedToStart || self.cause == .preStartFailed
+            || self.cause == .notReady
+    }
+
+    /// Whether the run failed a check, so that its exit status does not explain its end.
+    var wasEndedBySupervisor: Bool {
+        [.notReady, .unhealthy, .preStartFailed, .daemonDied].contains(self.cause)
+    }
+
+    /// The next step for a run that Holdfast or the kernel ended, or `nil` if none is known.
+    func hint(for key: String) -> String? {
+        let logs = "'holdfast logs \(TerminalSanitizer.shellQuote(key)) --run \(self.token)'"
+        switch self.cause {
+        case .outOfMemory?: return "raise 'limits.memory', or reduce the job's memory use"
+        case .notReady?:
+            return "check \(logs); raise 'ready.timeout' if the job needs longer to start"
+        case .unhealthy?:
+            return "check \(logs); raise 'health.timeout' or 'health.retries' if the job was "
+                + "only slow"
+        case .preStartFailed?: return "check the output of 'pre_start' with \(logs)"
+        case .daemonDied?:
+            return "check \(logs); run the program in the foreground, or set 'pid_file' to the "
+                + "file in which it writes its PID"
+        case nil: return nil
+        case _ where self.killedAfterGrace == true:
+            return "set 'stop.signal' to the signal that stops the program, or raise 'stop.grace'"
+        default: return nil
+        }
+    }
+}

@@ -1,0 +1,197 @@
+import HoldfastAPI
+import HoldfastControllers
+import HoldfastCore
+import HoldfastNode
+import HoldfastRecords
+import HoldfastServer
+
+/// Serves the API requests that act on a job's current run, such as a reload or a signal.
+///
+/// Confined to the API loop.
+final class RunControlService {
+    /// An action that was performed, with the status of its run.
+    struct Outcome {
+        var result: RunControl.Result
+        var document: KeyDocument
+    }
+
+    /// The default time to wait for the result.
+    ///
+    /// Clients time out after 30 s.
+    private static let defaultTimeout = Duration.seconds(20)
+    /// The HTTP status for an action that was attempted and failed.
+    private static let failedStatus = 424
+
+    let relay: RunControlRelay
+    private let context: APIServiceContext
+
+    init(_ context: APIServiceContext) {
+        self.context = context
+        self.relay = RunControlRelay(context.node)
+    }
+
+    func register(with router: Router) {
+        router.handle(.reloadJob) { self.serve($0, .reload, "reload", auditedAs: "reload") }
+        router.handle(.signalJob) { request in
+            let name = request[.signalName]
+            guard let signal = SignalName.number(name.uppercased()) else {
+                throw APIFailure.badRequest(
+                    "cannot signal '\(request[.key])'", why: "'\(name)' is not a signal",
+                    next: "use a name such as HUP or USR1, or a number from 1 to 64")
+            }
+            self.serve(
+                request, .control(.signal(signal)), "signal",
+                auditedAs: "signal \(SignalName.text(signal))")
+        }
+    }
+
+    private func serve(
+        _ request: APIRequest<Void, KeyDocument>, _ action: RunControlMessage.Action,
+        _ verb: String, auditedAs name: String
+    ) {
+        let (key, auditor) = (request[.key], request.auditor)
+        let reply = request.audited(name, key: key)
+        self.perform(action, on: key, token: request[.runToken], verb: verb, wait: request[.wait]) {
+            if case .failure(let failure) = $0, failure.status == Self.failedStatus {
+                auditor.record(AuditRecord(name, key: key, .failed))
+            }
+            reply($0.map(\.document))
+        }
+    }
+
+    /// Performs an action on a job's current run, wherever it runs.
+    ///
+    /// - Parameters:
+    ///   - action: The action.
+    ///   - key: The job.
+    ///   - token: The token that the run must have, or `nil` for the current run.
+    ///   - verb: The action in error messages, which completes "cannot … 'web'".
+    ///   - wait: How long to wait for the result.
+    ///   - completion: Receives an error if the action was refused or failed, or if its result is
+    ///     unknown.
+    func perform(
+        _ action: RunControlMessage.Action, on key: Key, token: Token?, verb: String,
+        wait: Duration?, _ completion: @escaping ReplyHandler<Outcome>
+    ) {
+        let summary = "cannot \(verb) '\(key)'"
+        self.context.node.request(.read(key)) { response in
+            guard case .chosen(let record) = response else {
+                // A read has no effect, so its outcome is never unknown.
+                return completion(.failure(self.context.failure(summary, .noQuorum)))
+            }
+            guard let record, record.isInUse else {
+                return completion(.failure(self.context.unknownKey(key)))
+            }
+            let document = self.context.documentBuilder.describe(key, record, basis: .consistent)
+            if let failure = self.refusal(action, key, record, document, token, summary) {
+                return completion(.failure(failure))
+            }
+            let timeout = wait.flatMap { $0 > .zero ? $0 : nil } ?? Self.defaultTimeout
+            self.relay.send(action, to: key, record, timeout: timeout) { result in
+                completion(Self.outcome(result, document, summary, timeout))
+            }
+        }
+    }
+
+    /// Returns the reason not to send an action, as far as the job's record shows it.
+    private func refusal(
+        _ action: RunControlMessage.Action, _ key: Key, _ record: KeyRecord,
+        _ document: KeyDocument, _ token: Token?, _ summary: String
+    ) -> APIFailure? {
+        let name = TerminalSanitizer.shellQuote(key.text)
+        if let lock = record.lock {
+            return .isLock(
+                summary, key, lock, next: "find the lock's holder with 'holdfast whereis \(name)'")
+        }
+        if record.job?.spec.queue != nil {
+            return APIFailure(
+                status: 409, summary: summary, why: "'\(key)' is a queue, not a job",
+                next: "see 'holdfast queue --help'", exit: .badData)
+        }
+        if action == .reload, record.job?.spec.reload == nil {
+            return APIFailure(
+                status: 409, summary: summary, why: "the job has no 'reload' field",
+                next: "add one to the jobs file, such as 'reload: HUP', or run "
+                    + "'holdfast restart \(name)'", exit: .badData)
+        }
+        if let token, token != document.token {
+            return APIFailure(
+                status: 409, summary: summary, why: "run \(token) is not the job's current run",
+                next: "see 'holdfast history \(name)'; nothing was sent", exit: .notRunning)
+        }
+        guard let host = record.holder?.session.host, document.token != nil else {
+            return APIFailure(
+                status: 409, summary: summary,
+                why: "the job is not running: its state is \(document.state.rawValue)",
+                next: document.state.isWaiting
+                    ? "see 'holdfast why \(name)'" : "start it with 'holdfast start \(name)'",
+                exit: .notRunning)
+        }
+        if document.state == .frozen { return Self.failure(.frozen, document, summary) }
+        if document.pid == nil { return Self.failure(.starting, document, summary) }
+        if action == .reload, document.state == .stopping {
+            return Self.failure(.stopping, document, summary)
+        }
+        let node = self.context.node
+        // Only a voter exchanges messages with every host, and so knows which are reachable.
+        guard host != node.host, node.cache.configuration?.voter(node.host) != nil,
+            node.cache.isUnreachable(host, at: NodeDriver.now())
+        else { return nil }
+        return APIFailure(
+            status: 503, summary: summary, why: "its host \(host) is unreachable",
+            next: "check 'holdfast hosts', then try again; nothing was sent", exit: .unavailable)
+    }
+
+    private static func outcome(
+        _ result: RunControl.Result?, _ document: KeyDocument, _ summary: String,
+        _ timeout: Duration
+    ) -> Result<Outcome, APIFailure> {
+        let (name, host) = (TerminalSanitizer.shellQuote(document.key), document.host ?? "its host")
+        switch result {
+        case nil:
+            return .failure(
+                .outcomeUnknown(
+                    "the outcome of the request is unknown",
+                    why: "\(host) reported no result within \(DurationFormat.format(timeout))",
+                    checkWith: "holdfast logs \(name)"))
+        case .refused(let refusal)?: return .failure(Self.failure(refusal, document, summary))
+        case .failed(let reason)?:
+            return .failure(
+                APIFailure(
+                    status: Self.failedStatus, summary: "\(summary) on \(host)", why: reason,
+                    next: "see 'holdfast logs \(name)'", exit: .negative))
+        case let result?: return .success(Outcome(result: result, document: document))
+        }
+    }
+
+    static func failure(_ refusal: RunControl.Refusal, _ document: KeyDocument, _ summary: String)
+        -> APIFailure
+    {
+        let (name, host) = (TerminalSanitizer.shellQuote(document.key), document.host ?? "its host")
+        let wait = "wait with 'holdfast whereis \(name) --wait 5m', then try again"
+        let (why, next, exit): (String, String, ExitStatusCode) =
+            switch refusal {
+            case .notRunning:
+                ("the run on \(host) has ended", "see 'holdfast show \(name)'", .notRunning)
+            case .starting: ("the job is still starting on \(host)", wait, .temporary)
+            case .frozen:
+                (
+                    "the job is frozen on \(host)", "check 'holdfast status', then try again",
+                    .temporary
+                )
+            case .stopping:
+                ("the job is stopping on \(host)", "see 'holdfast show \(name)'", .notRunning)
+            case .busy:
+                (
+                    "an earlier request is still in progress on \(host)", "try again later",
+                    .temporary
+                )
+            case .unsupervised:
+                (
+                    "the run on \(host) was started before the job had a reload command",
+                    "run 'holdfast restart \(name)' once", .badData
+                )
+            }
+        return APIFailure(status: 409, summary: summary, why: why, next: next, exit: exit)
+    }
+}

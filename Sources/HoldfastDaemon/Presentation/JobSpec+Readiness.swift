@@ -1,0 +1,34 @@
+import HoldfastCore
+import HoldfastRecords
+
+extension JobSpec {
+    /// The time that a run has to become ready, or `nil` if it is ready once it is executed.
+    var readinessLimit: Duration? {
+        guard self.needsRunner else { return nil }
+        return self.plan.ready?.timeout ?? self.port?.connectTimeout
+            ?? ReadinessCheck.defaultTimeout
+    }
+
+    /// Describes the conditions that a starting run must meet, or returns `nil` if there are none.
+    ///
+    /// Every user can read the text, so it quotes no command or path.
+    var readinessText: String? {
+        let plan = self.plan
+        var conditions: [String] = []
+        if !plan.preStart.isEmpty { conditions.append("pre_start") }
+        if plan.pidFile != nil { conditions.append("its PID file") }
+        if plan.ready?.waitsForNotification == true { conditions.append("READY=1") }
+        if plan.ready?.probe != nil { conditions.append("its ready probe") }
+        switch self.port?.endpoint {
+        case .port?: conditions.append("a listener on its port")
+        case .socket?: conditions.append("a listener on its socket")
+        case nil: break
+        }
+        if let after = plan.ready?.after {
+            conditions.append("\(DurationFormat.format(after)) of uptime")
+        }
+        guard let last = conditions.popLast(), let limit = self.readinessLimit else { return nil }
+        let others = conditions.isEmpty ? "" : conditions.joined(separator: ", ") + " and "
+        return "waiting up to \(DurationFormat.format(limit)) for \(others)\(last)"
+    }
+}

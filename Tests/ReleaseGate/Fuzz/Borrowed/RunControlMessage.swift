@@ -1,0 +1,1 @@
+../../../../Sources/HoldfastDaemon/Control/RunControlMessage.swift
