@@ -17,6 +17,29 @@ struct ClientJobTests {
         try await body(server, HoldfastClient(socket: server.socket))
     }
 
+    @Test("A job's probes, hooks and limits mean the same as in a jobs file")
+    func supervisionFields() throws {
+        var job = Job(command: ["a"])
+        (job.summary, job.move, job.pidFile, job.successCodes) = ("s", .never, "/p", [0, 3])
+        job.ready = .init(waitsForNotification: true, probe: .tcp(port: 1), timeout: .seconds(9))
+        job.health = .init(probe: .http(path: "/h", port: 2), interval: .seconds(2), retries: 5)
+        job.preStart = [.init(["b"]), .init(["c"], runsAsRoot: true)]
+        (job.environmentFiles, job.dependencies, job.stopCommand) = (["-/e"], ["db"], ["d"])
+        (job.reload, job.runtimeDirectory, job.stateDirectory) = (.signal("HUP"), "r", "t")
+        (job.ulimits, job.capabilities, job.protections) = (["nofile": "1:2"], [], [.home, .tmp])
+        job.limits = .init(memoryBytes: 1 << 30, cpus: 0.5, pids: 8)
+        let text = """
+            {version: 1, jobs: {a: {command: [a], description: s, pid_file: /p,
+              restart: {policy: on-failure, move_after: never}, success_codes: [0, 3],
+              ready: {notify: true, tcp: 1, timeout: 9s}, pre_start: [[b], {command: [c], user: root}],
+              health: {http: {path: /h, port: 2}, interval: 2s, retries: 5}, env_file: -/e,
+              depends_on: db, stop: {command: [d]}, reload: HUP, runtime_directory: r,
+              state_directory: t, ulimits: {nofile: "1:2"}, capabilities: [], protect: [tmp, home],
+              limits: {memory: 1G, cpus: 0.5, pids: 8}}}}
+            """
+        #expect(try job.document.spec() == JobsFile.parse(text: text, file: "f").jobs[0].spec)
+    }
+
     @Test("run creates a job once with the given definition, and whereis finds it")
     func runCreatesJobOnce() async throws {
         try await Self.withClient { server, holdfast in

@@ -1,10 +1,10 @@
 public import HoldfastAPI
-internal import HoldfastCore
 internal import HoldfastJSON
 
 /// The definition of a job: a command and the policies for running it.
 ///
-/// Omitted settings have the same defaults as in a jobs file.
+/// Omitted settings have the same defaults as in a jobs file. Set the properties that the
+/// initializer does not take, such as ``ready`` and ``limits``, after creating the job.
 public struct Job: Hashable, Sendable {
     /// The policy for restarting a job after it exits.
     public enum Restart: String, Hashable, Sendable {
@@ -55,6 +55,44 @@ public struct Job: Hashable, Sendable {
     ///
     /// `nil` selects the default.
     public var stopGrace: Duration?
+    /// The command that asks the job to stop instead of the stop signal, or an empty list.
+    public var stopCommand: [String] = []
+    /// A one-line description of the job.
+    public var summary: String?
+    /// When the job moves to another host after failures.
+    ///
+    /// `nil` selects the default.
+    public var move: Move?
+    /// The conditions under which a run counts as ready.
+    public var ready: Readiness?
+    /// The periodic check of a run that has become ready.
+    public var health: Health?
+    /// The absolute paths of files with environment variables, which are read at each start.
+    ///
+    /// A file whose path is preceded by `-` may be missing.
+    public var environmentFiles: [String] = []
+    /// The commands that run in order before each start.
+    public var preStart: [Hook] = []
+    /// The action that reloads the job.
+    public var reload: Reload?
+    /// The absolute path of the file in which a daemon writes its process ID.
+    public var pidFile: String?
+    /// The exit statuses that count as success.
+    public var successCodes: [UInt8] = [0]
+    /// The names of the jobs that must be ready or have succeeded before this job starts.
+    public var dependencies: [String] = []
+    /// The name of a directory below `/run` that is emptied at each start.
+    public var runtimeDirectory: String?
+    /// The name of a directory below `/var/lib`, whose contents do not move with the job.
+    public var stateDirectory: String?
+    /// The per-process limits in the notation of a jobs file, such as `["nofile": "1024:4096"]`.
+    public var ulimits: [String: String] = [:]
+    /// The limits that apply to all processes of a run together.
+    public var limits = ResourceLimits()
+    /// The job's only capabilities, such as `net_bind_service`, or `nil` for those of its user.
+    public var capabilities: [String]?
+    /// The sandboxing options.
+    public var protections: Set<Protection> = []
 
     /// Creates a job definition.
     ///
@@ -98,7 +136,7 @@ public struct Job: Hashable, Sendable {
             "require": Self.stringMap(self.requiredLabels),
             "prefer": Self.stringMap(self.preferredLabels),
         ])
-        return .object(omittingNil: [
+        let fields: [String: JSON?] = [
             "command": .array(self.command.map { .string($0) }),
             "env": Self.stringMap(self.environment),
             "directory": self.directory.map { .string($0) },
@@ -106,12 +144,15 @@ public struct Job: Hashable, Sendable {
             "group": self.group.map { .string($0) },
             "hosts": labels == .object([]) ? nil : labels,
             "start": self.startsOnDemand ? .string("on-demand") : nil,
-            "restart": .object([.init("policy", .string(self.restart.rawValue))]),
+            "restart": .object(omittingNil: [
+                "policy": .string(self.restart.rawValue), "move_after": self.move?.json,
+            ]),
             "on_quorum_loss": self.onQuorumLoss.map { .string($0.rawValue) },
-            "stop": self.stopGrace.map {
-                .object([.init("grace", .string(DurationFormat.format($0)))])
-            },
-        ])
+            "stop": .nonEmptyObject([
+                "command": .strings(self.stopCommand), "grace": .duration(self.stopGrace),
+            ]),
+        ]
+        return .object(omittingNil: fields.merging(self.supervisionFields) { $1 })
     }
 
     private static func stringMap(_ values: [String: String]) -> JSON? {
