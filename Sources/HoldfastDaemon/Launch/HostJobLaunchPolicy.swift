@@ -1,4 +1,5 @@
 import Glibc
+import HoldfastCore
 import HoldfastGuardCore
 package import HoldfastSpec
 
@@ -78,6 +79,39 @@ package struct HostJobLaunchPolicy: Sendable {
         } catch {
             return error.reason
         }
+    }
+
+    /// Returns why an operator may not declare a job with this plan and what to change, or `nil`
+    /// if it is allowed.
+    func operatorRefusal(of plan: RunPlan) -> (why: String, remedy: String)? {
+        guard !self.allow.root else { return nil }
+        let rule = "this host has operators or 'allow: {root: false}', so"
+        if plan.preStart.contains(where: \.runsAsRoot) {
+            return ("\(rule) hooks cannot run as root", "remove 'user: root' from 'pre_start'")
+        }
+        if plan.capabilities?.isEmpty == false {
+            return ("\(rule) jobs cannot have capabilities", "remove 'capabilities'")
+        }
+        for limit in plan.ulimits {
+            let maximum = Self.unprivilegedMaximum(of: limit.resource)
+            guard limit.hard > maximum else { continue }
+            let name = "'ulimits.\(limit.resource.keyword)'"
+            return ("\(rule) jobs cannot raise a hard limit", "lower \(name) to \(maximum) or less")
+        }
+        return nil
+    }
+
+    /// Returns the hard limit that jobs inherit from the guard's unit.
+    private static func unprivilegedMaximum(of resource: RunPlan.Ulimit.Resource) -> UInt64 {
+        var limit = rlimit()
+        switch resource {
+        // The agent's unit lowers these two limits, so its own values do not apply.
+        case .nofile: return 1 << 20
+        case .core: return .max
+        case .memlock: getrlimit(__rlimit_resource_t(__RLIMIT_MEMLOCK.rawValue), &limit)
+        case .nproc: getrlimit(__rlimit_resource_t(__RLIMIT_NPROC.rawValue), &limit)
+        }
+        return UInt64(limit.rlim_max)
     }
 
     private static func refusal(_ why: String) -> LaunchError {

@@ -4,7 +4,7 @@ import HoldfastRecords
 import HoldfastServer
 
 /// Prevents privilege escalation by rejecting an operator's jobs whose user or group has
-/// administrator rights (G16).
+/// administrator rights, or that use a setting that needs root (G16).
 ///
 /// The host that launches a job performs the same check, but only against its own configuration,
 /// which may not define any operators.
@@ -20,12 +20,18 @@ struct PrivilegeEscalationCheck: Sendable {
         self.permissionHint = request.access.permissionHint(for: request.peer)
     }
 
-    /// Checks each distinct pair of user and group once.
+    /// Checks the settings of each job, and each distinct pair of user and group once.
     ///
     /// The account lookups may block.
     ///
     /// - Throws: `APIFailure` with status 403 for the first rejected job.
     func check(_ jobs: [(Key, JobSpec)]) throws(APIFailure) {
+        for (key, job) in jobs {
+            guard let (why, remedy) = self.policy.operatorRefusal(of: job.plan) else { continue }
+            throw APIFailure(
+                status: 403, summary: "an operator cannot apply job '\(key)'", why: why,
+                next: "\(remedy), or \(self.permissionHint)", exit: .notPermitted)
+        }
         var checked: Set<[String?]> = [[nil, nil]]
         for (key, job) in jobs where checked.insert([job.user, job.group]).inserted {
             guard let why = self.policy.operatorRefusal(user: job.user, group: job.group) else {

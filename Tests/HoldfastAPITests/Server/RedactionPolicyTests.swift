@@ -20,6 +20,24 @@ struct RedactionPolicyTests {
         return JobDocument(job)
     }
 
+    @Test("Hooks, probes and the paths of environment files are withheld like the command")
+    func redactsHooks() throws {
+        let job = try JobDocument(
+            json: """
+                {"shell": "x", "env_file": "/hidden", "pre_start": "x hidden", "reload": "x hidden",
+                 "ready": {"command": "hidden", "timeout": "7s"}, "stop": {"command": "hidden"},
+                 "health": {"http": "http://localhost/?token=hidden"}, "depends_on": "db"}
+                """)
+        let (redacted, withheld) = JobDocument(try job.spec()).withoutSecrets()
+        #expect(!redacted.json.contains("hidden"), "\(redacted.json)")
+        #expect(["7s", "grace", "interval", "db"].allSatisfy { redacted.json.contains($0) })
+        #expect(
+            withheld == [
+                "shell", "env_file", "pre_start", "ready.command", "health.http", "reload",
+                "stop.command",
+            ])
+    }
+
     /// Starts a server with one job of root, two jobs of user 65534 (by name and by ID) and one
     /// key-value entry.
     private static func makeServer(_ others: HostConfiguration.AccessControl.Visibility) throws

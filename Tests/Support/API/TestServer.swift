@@ -36,6 +36,7 @@ package final class TestServer: Sendable {
     private let dataDirectory: String
     private let access: APIAuthorizationPolicy
     private let limits: APILimits
+    private let allowsRoot: Bool
     private let agent = Mutex<Agent?>(nil)
 
     /// Starts the agent, and waits until it can run jobs.
@@ -43,13 +44,14 @@ package final class TestServer: Sendable {
     /// If `isInCluster` is `false`, the host has not created or joined a cluster yet.
     package init(
         access: APIAuthorizationPolicy? = nil, limits: APILimits = APILimits(),
-        isInCluster: Bool = true
+        isInCluster: Bool = true, allowsRoot: Bool = true
     ) throws {
         self.directory = try TemporaryTestDirectory.make("api")
         self.dataDirectory = try TemporaryTestDirectory.make("api-data", inMemory: true)
         self.socket = self.directory + "/holdfast.sock"
         self.access = access ?? APIAuthorizationPolicy(agentUserID: getuid())
         self.limits = limits
+        self.allowsRoot = allowsRoot
         try self.start(cluster: isInCluster ? "dev" : nil)
     }
 
@@ -58,11 +60,13 @@ package final class TestServer: Sendable {
         let cluster = try SingleHostCluster(
             host: host, cluster: name, directory: self.dataDirectory, fakeGuard: self.fakeGuard)
         let state: NIOLoopBound<State> = try cluster.run { node, promise in
+            var configuration = HostConfiguration(
+                name: host, dataDirectory: self.dataDirectory + "/data",
+                logsDirectory: self.dataDirectory, socket: self.socket, guardSocket: "",
+                listen: nil, users: .any)
+            configuration.allow.root = self.allowsRoot
             let api = APILoopState(
-                configuration: HostConfiguration(
-                    name: host, dataDirectory: self.dataDirectory + "/data",
-                    logsDirectory: self.dataDirectory, socket: self.socket, guardSocket: "",
-                    listen: nil, users: .any),
+                configuration: configuration,
                 hostInfo: SingleHostCluster.info(of: host), node: node,
                 sequences: cluster.sequences, portListeners: .makeEmptyBox(eventLoop: node.loop),
                 logger: SingleHostCluster.logger, access: self.access, limits: self.limits)
