@@ -1,6 +1,7 @@
 internal import ArgumentParser
 internal import HoldfastAPI
 internal import HoldfastCore
+internal import HoldfastJSON
 internal import HoldfastRecords
 internal import HoldfastSpec
 
@@ -12,6 +13,13 @@ struct JobOptions: ParsableArguments {
         help: .init("Set an environment variable. Can be repeated.", valueName: "name=value"),
         transform: Self.parseVariable)
     var environment: [EnvironmentVariable] = []
+
+    @Option(
+        name: .customLong("env-file"),
+        help: .init(
+            "Read environment variables from this file on the job's host. Can be repeated.",
+            valueName: "path"), completion: .file())
+    var environmentFiles: [String] = []
 
     @Option(
         help: .init("The working directory. (default: the current directory)", valueName: "path"),
@@ -41,6 +49,12 @@ struct JobOptions: ParsableArguments {
         transform: { try Self.parseValue($0, of: .nice) })
     var nice: Int32?
 
+    @Option(help: .init("The memory limit, such as 512M or 2G.", valueName: "size"))
+    var memory: String?
+
+    @Option(help: .init("The CPU limit in cores, such as 0.5.", valueName: "number"))
+    var cpus: String?
+
     /// Builds a job definition from the options, and validates it by the same rules as a jobs file.
     func makeJob(
         _ command: [String], _ placement: Placement = Placement(),
@@ -51,7 +65,7 @@ struct JobOptions: ParsableArguments {
         // If a variable is set twice, the last value wins, as in env(1).
         var variables: [ByteEqualString: EnvironmentVariable] = [:]
         for variable in self.environment { variables[ByteEqualString(variable.name)] = variable }
-        let spec = JobSpec(
+        var spec = JobSpec(
             command: command,
             environment: variables.values.sorted {
                 ByteEqualString($0.name) < ByteEqualString($1.name)
@@ -61,7 +75,18 @@ struct JobOptions: ParsableArguments {
             placement: placement,
             restart: RestartPolicy(condition: restart),
             attributes: [.umask: self.umask, .nice: self.nice].compactMapValues(\.self))
-        return JobDocument(try JobDocument(spec).spec())
+        spec.plan.environmentFiles = try self.environmentFiles.map {
+            .init(path: try Self.absolutePath($0))
+        }
+        // The parser of jobs files converts and validates the limits.
+        let limits = JSON.object(omittingNil: [
+            "memory": self.memory.map { .string($0) }, "cpus": self.cpus.map { .string($0) },
+        ])
+        guard case .object(let fields) = JobDocument(spec).fields else {
+            preconditionFailure("a job definition is an object")
+        }
+        return JobDocument(
+            try JobDocument(fields: .object(fields + [.init("limits", limits)])).spec())
     }
 
     static func absolutePath(_ path: String) throws(CommandFailure) -> String {
