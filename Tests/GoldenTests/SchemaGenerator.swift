@@ -156,9 +156,16 @@ struct SchemaGenerator {
     ) throws -> [Schema] {
         let string: Schema = ["type": .string("string")]
         switch type {
-        case "integer", "boolean": return [["type": .string(type)]]
+        case "integer", "number", "boolean": return [["type": .string(type)]]
         case "signal", "size": return [string, ["type": .string("integer")]]
         case "list of strings": return [Self.collection("array", of: string)]
+        case "list of integers": return [Self.collection("array", of: ["type": .string("integer")])]
+        case "list of hooks":
+            let hook =
+                try self.jobSchemas(of: "command", field, all)
+                + self.jobSchemas(of: "mapping", field, all)
+            let choices = JSON.array(hook.map { .object(omittingNil: $0) })
+            return [Self.collection("array", of: ["anyOf": choices])]
         case "command": return [string, Self.collection("array", of: string)]
         case "mapping" where all.contains { $0.path.dropLast() == field.path[...] }:
             let words = field.path.flatMap { $0.split(separator: "_") }
