@@ -51,6 +51,8 @@ struct ApplyCommand: ParsableCommand {
         let bytes = try InputFile.read(self.file)
         let jobs = try JobsFile.parse(bytes: bytes, file: InputFile.displayName(self.file))
         let client = try self.options.connection.client()
+        try jobs.checkDependencies(client)
+        if self.prune { try jobs.checkDependencies { _ in .pruned } }
         let pruned = self.prune ? try self.confirmedJobsToPrune(notIn: jobs, client) : []
         // The overlap notes are optional, so a failure to fetch them does not prevent the apply.
         Output.notes(jobs.warnings + ((try? jobs.overlapNotes(client)) ?? []))
@@ -60,7 +62,8 @@ struct ApplyCommand: ParsableCommand {
                 "holdfast: the listed jobs will be deleted after the file's jobs are running")
         }
         try self.options.apply(
-            jobs.jobs.map { .init(key: $0.key.text, job: JobDocument($0.spec)) }, from: self.file,
+            jobs.jobsInDependencyOrder.map { .init(key: $0.key.text, job: JobDocument($0.spec)) },
+            from: self.file,
             client)
         if !pruned.isEmpty {
             let deletion = try client.wait { try await $0.deleteJobs(pruned) }

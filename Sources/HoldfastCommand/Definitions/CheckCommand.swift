@@ -50,12 +50,15 @@ struct CheckCommand: ParsableCommand {
         let jobs: JobsFile
         do {
             jobs = try JobsFile.parse(bytes: bytes, file: InputFile.displayName(self.file))
-        } catch {
+            if self.cluster { try jobs.checkDependencies(self.connection.client()) }
+        } catch let error as InvalidConfigFileError {
             for problem in error.errors { Output.error(problem.description) }
             throw ExitCode(ExitStatusCode.negative.rawValue)
         }
         let hostProblems = HostPrerequisiteCheck.checkOnThisHost(jobs)
-        Output.notes(jobs.warnings, all: self.allNotes)
+        Output.notes(
+            jobs.warnings + jobs.advice + (self.cluster ? [] : jobs.externalDependencyNotes),
+            all: self.allNotes)
         Output.warnOfDaemons(in: jobs, all: self.allNotes)
         if self.cluster {
             Output.notes(try jobs.overlapNotes(self.connection.client()), all: self.allNotes)

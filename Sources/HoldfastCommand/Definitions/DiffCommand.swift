@@ -41,6 +41,9 @@ struct DiffCommand: ParsableCommand {
         try self.connection.client().forEachPage(matching: nil, withJobs: true) { keys in
             for key in keys { current[ByteEqualString(key.key)] = key }
         }
+        try file.checkDependencies { key in
+            current[ByteEqualString(key.text)]?.job.map { .init($0) } ?? .missing
+        }
         var (changed, restarts) = (0, 0)
         for job in file.jobs {
             let document = current[ByteEqualString(job.key.text)]
@@ -50,9 +53,17 @@ struct DiffCommand: ParsableCommand {
                 from: old, to: job.spec, hidesEnvironment: !self.environment.showEnv)
             guard document?.job == nil || !difference.fields.isEmpty else { continue }
             changed += 1
-            let isRestarted = old?.isRunEquivalent(to: job.spec) == false && document?.pid != nil
+            // A scheduled job finishes its current run under the old definition.
+            let isRestarted =
+                old?.isRunEquivalent(to: job.spec) == false && document?.host != nil
+                && (old?.schedule == nil || job.spec.schedule == nil)
             restarts += isRestarted ? 1 : 0
             Self.printDifference(job.key, difference, isNew: document?.job == nil, isRestarted)
+            if case .command = job.spec.reload, old?.needsRunner == false, !isRestarted,
+                document?.host != nil
+            {
+                Output.line("  (the 'reload' command works after the job's next start)")
+            }
         }
         guard changed > 0 else { return Output.error("holdfast: nothing would change") }
         Output.error(

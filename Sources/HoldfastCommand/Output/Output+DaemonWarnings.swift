@@ -22,12 +22,17 @@ extension Output {
     ///   - all: Whether to list every such job, even if there are many.
     static func warnOfDaemons(in file: JobsFile, all: Bool = false) {
         let found = file.jobs.compactMap { job in
-            DaemonDelegatingCommand.find(in: job.spec.command).map { (job: job, handoff: $0) }
+            let hooks = job.spec.plan.preStart.map { (JobField.preStart, $0.command) }
+            return ([(.command, job.spec.command)] + hooks).lazy.compactMap { field, command in
+                DaemonDelegatingCommand.find(in: command).map {
+                    (job: job, field: field, handoff: $0)
+                }
+            }.first
         }
         let shown = found.prefix(all ? .max : Self.maxDaemonWarnings)
-        for (job, handoff) in shown {
+        for (job, field, handoff) in shown {
             let position =
-                job.fieldPositions[.command] ?? job.fieldPositions[.shell] ?? job.position
+                job.fieldPositions[field] ?? job.fieldPositions[.shell] ?? job.position
             Self.error(
                 TerminalSanitizer.sanitize(
                     "\(file.file):\(position.line):\(position.column): warning: "

@@ -203,6 +203,15 @@ final class JobService {
             completion(.failure(failure))
             return {}
         }
+        return self.context.checkDependencies(of: jobs, onFailure: { completion(.failure($0)) }) {
+            self.declare(jobs, auditor, completion)
+        }
+    }
+
+    private func declare(
+        _ jobs: [(Key, JobSpec)], _ auditor: Auditor,
+        _ completion: @escaping ReplyHandler<ApplyResult>
+    ) -> Cancellation {
         let run = JobsFileApplyOperation(
             jobs: jobs, node: self.node, revisions: self.revisions,
             concurrency: Self.applyConcurrency,
@@ -289,6 +298,15 @@ final class JobService {
             completion(.failure(failure))
             return {}
         }
+        return self.context.checkDependencies(
+            of: [(key, job)], onFailure: { completion(.failure($0)) },
+            then: { self.declareAndStart(key, job, wait: wait, auditor, completion) })
+    }
+
+    private func declareAndStart(
+        _ key: Key, _ job: JobSpec, wait: Duration?, _ auditor: Auditor,
+        _ completion: @escaping ReplyHandler<KeyDocument>
+    ) -> Cancellation {
         let completion = CancellableReply(completion)
         self.node.request(.change(key, .run(job))) { response in
             auditor.record("run", of: key, response)

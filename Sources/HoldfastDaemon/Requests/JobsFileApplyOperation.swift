@@ -9,7 +9,8 @@ import HoldfastServer
 ///
 /// If the client disconnects, the remaining jobs are not applied.
 ///
-/// Every key is first read from a quorum. If any key is a lock, no job is applied.
+/// Every key is first read from a quorum. If any key is a lock, no job is applied. A job is applied
+/// after its dependencies, so that it waits for their new definitions.
 final class JobsFileApplyOperation {
     enum Outcome {
         case declared([ApplyResult.JobResult])
@@ -29,6 +30,8 @@ final class JobsFileApplyOperation {
     private var hasReadFailed = false
     private var isCancelled = false
     private var noQuorumCount = 0
+    /// The jobs whose outcome is a failure or unknown.
+    private var unappliedKeys: Set<Key> = []
     private var rows: [ApplyResult.JobResult?]
 
     init(
@@ -46,19 +49,20 @@ final class JobsFileApplyOperation {
     }
 
     func start() {
-        self.forEachJob({ self.checkKey($0, then: $1) }, then: self.didCheckKeys)
+        self.forEachJob(
+            Array(self.jobs.indices), { self.checkKey($0, then: $1) }, then: self.didCheckKeys)
     }
 
     func cancel() { self.isCancelled = true }
 
-    /// Runs `body` for every job, at most `concurrency` at a time, and then calls `finish`.
+    /// Runs `body` for the given jobs, at most `concurrency` at a time, and then calls `finish`.
     ///
     /// `body` may complete synchronously. `isDispatching` prevents recursion in that case.
     private func forEachJob(
-        _ body: @escaping (Int, _ done: @escaping () -> Void) -> Void,
+        _ indices: [Int], _ body: @escaping (Int, _ done: @escaping () -> Void) -> Void,
         then finish: @escaping () -> Void
     ) {
-        let count = self.jobs.count
+        let count = indices.count
         guard count > 0 else { return finish() }
         var (next, inFlight, remaining, isDispatching) = (0, 0, count, false)
         func dispatch() {
@@ -68,7 +72,7 @@ final class JobsFileApplyOperation {
             while next < count, inFlight < self.concurrency {
                 next += 1
                 inFlight += 1
-                body(next - 1) {
+                body(indices[next - 1]) {
                     inFlight -= 1
                     remaining -= 1
                     if remaining == 0 { finish() } else { dispatch() }
@@ -98,13 +102,29 @@ final class JobsFileApplyOperation {
             let locked = self.locked.sorted { $0.index < $1.index }
             return self.finish(.locked(locked.map { (self.jobs[$0.index].0, $0.lock) }))
         }
-        self.forEachJob({ self.declare($0, then: $1) }, then: self.didDeclareJobs)
+        self.declare(
+            self.jobs.map { (key: $0, dependencies: $1.dependencies) }.dependencyLevels[...])
+    }
+
+    private func declare(_ levels: ArraySlice<[Int]>) {
+        guard let level = levels.first, !self.isCancelled else { return self.didDeclareJobs() }
+        self.forEachJob(level, { self.declare($0, then: $1) }) {
+            // Unwind the stack, because a level of skipped jobs completes synchronously.
+            self.node.loop.assumeIsolated().execute { self.declare(levels.dropFirst()) }
+        }
     }
 
     private func declare(_ index: Int, then done: @escaping () -> Void) {
         // Stop after a cancellation, because a later request may define these jobs differently.
         guard !self.isCancelled else { return done() }
         let (key, spec) = self.jobs[index]
+        if let other = spec.dependencies.first(where: self.unappliedKeys.contains) {
+            self.unappliedKeys.insert(key)
+            self.rows[index] = ApplyResult.JobResult(
+                key: key.text, outcome: .failed,
+                error: "not attempted, because its dependency '\(other)' may not have been applied")
+            return done()
+        }
         let old = self.node.cache.keys[key]?.record.job
         guard let old, old.spec != spec, !old.isTransient else {
             return self.declare(index, wasDeclared: old != nil, then: done)
@@ -120,6 +140,9 @@ final class JobsFileApplyOperation {
             self.auditor.record(
                 wasDeclared ? "apply (change)" : "apply (create)", of: key, response)
             self.rows[index] = Self.row(key, response, wasDeclared: wasDeclared)
+            if [.failed, .unknown].contains(self.rows[index]?.outcome) {
+                self.unappliedKeys.insert(key)
+            }
             if case .noQuorum = response { self.noQuorumCount += 1 }
             done()
         }

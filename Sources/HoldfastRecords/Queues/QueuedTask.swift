@@ -168,7 +168,11 @@ package struct QueuedTask: Hashable, Sendable {
             (queue.environment.filter { !overridden.contains(ByteEqualString($0.name)) }
             + self.environment)
             .sorted { ByteEqualString($0.name) < ByteEqualString($1.name) }
-        (spec.command, spec.directory) = (self.command, queue.directory ?? self.directory)
+        spec.command = self.command
+        // The state directory is the default working directory.
+        if queue.directory == nil, queue.plan.stateDirectory == nil {
+            spec.directory = self.directory
+        }
         (spec.queue, spec.alertHooks, spec.restart) = (
             nil, AlertHooks(), RestartPolicy(condition: .never)
         )

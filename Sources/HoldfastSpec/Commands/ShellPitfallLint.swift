@@ -28,6 +28,7 @@ struct ShellPitfallLint {
                         + "variable, begin 'shell' with 'export \(variable.name)=…;'"
                 ))
         }
+        warnings += Self.hookWarnings(for: job)
         guard let position = job.fieldPositions[.shell], let line = job.spec.command.last else {
             return warnings
         }
@@ -53,6 +54,32 @@ struct ShellPitfallLint {
                 ))
         }
         return warnings
+    }
+
+    /// Warns about variables in lists of arguments, and about bash syntax in the scripts of hooks.
+    private static func hookWarnings(for job: JobParser) -> [(SourcePosition, String)] {
+        var commands = job.spec.hookCommands
+        // systemd expands the variables of an environment file in the command.
+        if !job.spec.plan.environmentFiles.isEmpty { commands.append((.command, job.spec.command)) }
+        return commands.compactMap { field, command in
+            guard let position = job.fieldPositions[field] else { return nil }
+            if let script = JobFieldCodec.shellScript(of: command) {
+                guard field != .command, let word = Self.bashism(in: script) else { return nil }
+                return (
+                    position,
+                    "'\(field.rawValue)' runs with /bin/sh, where '\(word)' may not work as in "
+                        + "bash; to use bash, write the command as [bash, -c, …]"
+                )
+            }
+            guard !command.contains("-c"), let word = command.first(where: Self.referencesVariable),
+                !word.contains(" ")
+            else { return nil }
+            return (
+                position,
+                "\(quoted(word)) is not expanded in a list of arguments; "
+                    + (field == .command ? "use 'shell'" : "write the command as one string")
+            )
+        }
     }
 
     private static func referencesVariable(_ value: String) -> Bool {

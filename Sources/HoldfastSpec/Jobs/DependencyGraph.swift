@@ -18,6 +18,10 @@ package struct DependencyGraph: Sendable {
         package static let missing = Self(
             objection: ("does not exist", "define that job, or remove it from 'depends_on'"))
 
+        /// A job that is deleted after the others are applied.
+        package static let pruned = Self(
+            objection: ("--prune would delete", "add that job to the file, or omit --prune"))
+
         private init(objection: (reason: String, remedy: String)?) { self.objection = objection }
 
         private init(dependencies: [Key], isQueue: Bool) {
@@ -86,42 +90,31 @@ package struct DependencyGraph: Sendable {
                             + reason, remedy: remedy))
             }
         }
-        return problems + (self.search().cycle.map { [$0] } ?? [])
-    }
-
-    /// The indices of the applied jobs in groups, each of which depends only on earlier groups.
-    package var stages: [[Int]] {
-        let depths = self.search().depths
-        return Dictionary(grouping: self.roots.indices) { depths[self.roots[$0]] ?? 0 }
-            .sorted { $0.key < $1.key }.map(\.value)
+        return problems + (self.firstCycle.map { [$0] } ?? [])
     }
 
     /// Searches depth first, without recursion, because a chain can have 100,000 jobs.
-    ///
-    /// - Returns: The length of the longest chain from each key, which is incomplete if there is
-    ///   a cycle.
-    private func search() -> (depths: [Key: Int], cycle: Problem?) {
-        var depths: [Key: Int] = [:]
-        for root in self.roots where depths[root] == nil {
+    private var firstCycle: Problem? {
+        var finished: Set<Key> = []
+        for root in self.roots where !finished.contains(root) {
             var path = [(key: root, next: 0)]
             var visited: Set = [root]
             while let (key, next) = path.last {
                 let dependencies = self.vertices[key]?.dependencies ?? []
                 guard next < dependencies.count else {
-                    depths[key] = dependencies.map { (depths[$0] ?? 0) + 1 }.max() ?? 0
-                    path.removeLast()
+                    finished.insert(path.removeLast().key)
                     continue
                 }
                 path[path.count - 1].next += 1
                 let other = dependencies[next]
-                guard depths[other] == nil else { continue }
+                guard !finished.contains(other) else { continue }
                 guard visited.insert(other).inserted else {
-                    return (depths, self.problem(path.map(\.key).drop { $0 != other }, from: root))
+                    return self.problem(path.map(\.key).drop { $0 != other }, from: root)
                 }
                 path.append((other, 0))
             }
         }
-        return (depths, nil)
+        return nil
     }
 
     /// Describes a cycle, beginning at one of the applied jobs if it contains any.

@@ -89,6 +89,7 @@ struct JobParser {
         guard self.isValid else { return nil }
         var spec = self.spec
         self.finishProbes(of: &spec, &diagnostics)
+        self.checkSocketPath(at: position, &diagnostics)
         guard diagnostics.count == initialErrorCount else { return nil }
         if spec.queue != nil { spec.command = QueuePolicy.placeholderCommand }
         if spec.schedule != nil {
@@ -108,6 +109,29 @@ struct JobParser {
             return nil
         }
         return spec
+    }
+
+    /// Reports a socket that the agent could not find or reach.
+    private func checkSocketPath(
+        at position: SourcePosition, _ diagnostics: inout DiagnosticCollector
+    ) {
+        guard case .socket(let socket)? = self.spec.port?.endpoint else { return }
+        let (position, plan) = (self.fieldPositions[.socket] ?? position, self.spec.plan)
+        let isAbsolute = socket.text.hasPrefix("/")
+        let path = isAbsolute ? socket.text : "\(self.spec.directory ?? "")/\(socket.text)"
+        if !isAbsolute, self.spec.directory == nil, plan.stateDirectory != nil {
+            diagnostics.report(
+                position,
+                "the socket cannot be relative to 'state_directory', whose path depends on the "
+                    + "host; use an absolute path, or set 'directory'")
+        } else if plan.protections.contains(.tmp),
+            ["/tmp/", "/var/tmp/"].contains(where: path.hasPrefix)
+        {
+            diagnostics.report(
+                position,
+                "'protect: [tmp]' hides the socket from the agent; put the socket elsewhere, such "
+                    + "as in a 'runtime_directory'")
+        }
     }
 
     private func checkSizeLimits(

@@ -2,7 +2,7 @@ package import HoldfastCore
 
 extension JobsFile {
     /// The dependencies between the file's jobs.
-    package var dependencyGraph: DependencyGraph {
+    var dependencyGraph: DependencyGraph {
         DependencyGraph(self.jobs.map { ($0.key, $0.spec) })
     }
 

@@ -85,6 +85,19 @@ struct JobLimitTests {
         LimitCase(testDescription: "on_failure words", limit: 100, error: "more than 100 words") {
             "command: [/bin/true], on_failure: \(Self.words($0))"
         },
+        LimitCase(testDescription: "reload bytes", limit: 90_112, error: "the limit is 90112") {
+            "command: [/bin/true], reload: [/bin/true, \(Self.text($0 - 21))]"
+        },
+        // The encoding of a plan with one hook adds 32 bytes to the last argument.
+        LimitCase(testDescription: "hook bytes", limit: 90_112, error: "the limit is 90112") {
+            "command: [/bin/true], pre_start: [/bin/true, \(Self.text($0 - 42))], \(Self.extras)"
+        },
+        LimitCase(testDescription: "hooks", limit: 32, error: "more than 32 items") {
+            "command: [/bin/true], pre_start: [\(String(repeating: "[/bin/true],", count: $0))]"
+        },
+        LimitCase(testDescription: "description", limit: 1024, error: "at most 1024 bytes") {
+            "command: [/bin/true], description: \(Self.text($0))"
+        },
         LimitCase(testDescription: "labels", limit: 64, error: "more than 64 labels") {
             "command: [/bin/true], hosts: {require: \(Self.labels($0))}"
         },

@@ -1,0 +1,75 @@
+internal import HoldfastCore
+internal import HoldfastRecords
+
+extension JobsFile {
+    /// The time that `holdfast.service` allows for stopping all jobs (`TimeoutStopSec`).
+    package static let hostStopTimeout = Duration.seconds(300)
+
+    /// The parts of variable names that suggest a secret.
+    private static let secretWords: Set<Substring> = ["PASS", "SECRET", "TOKEN", "APIKEY"]
+    /// The last parts of variable names that refer to a secret without containing it.
+    private static let referenceWords: Set<Substring> = ["FILE", "PATH", "DIR", "URL", "COMMAND"]
+
+    /// Notes about risks that may be accepted deliberately.
+    ///
+    /// Unlike `warnings`, they are not repeated by every `apply`.
+    package var advice: [Diagnostic] {
+        var notes: Set<Diagnostic> = []
+        // These jobs may be services that only lack a readiness check.
+        let ambiguous = Set(
+            self.jobs.filter {
+                !$0.spec.isService && $0.spec.schedule == nil
+                    && $0.spec.restart.condition == .onFailure
+            }.map(\.key))
+        for job in self.jobs {
+            func add(_ field: JobField, _ message: String) {
+                notes.insert(self.note(on: field, of: job, message))
+            }
+            let spec = job.spec
+            if spec.plan.stateDirectory != nil,
+                !spec.placement.require.contains(where: { $0.name == "host" })
+            {
+                add(
+                    .stateDirectory,
+                    "'state_directory' is local to each host and does not move with the job; "
+                        + "mount shared storage there, or pin the job with 'hosts.require'")
+            }
+            if let variable = spec.environment.first(where: Self.looksSecret) {
+                add(
+                    .env,
+                    "\(quoted(variable.name)) looks like a secret, and 'env' is stored "
+                        + "unencrypted on every voter and in backups; move it to an 'env_file'")
+            }
+            if spec.stop.grace > Self.hostStopTimeout {
+                add(
+                    .stop,
+                    "'grace' is \(DurationFormat.format(spec.stop.grace)), but systemd kills all "
+                        + "jobs \(DurationFormat.format(Self.hostStopTimeout)) after it begins to "
+                        + "stop Holdfast; drain the host before a shutdown, or raise "
+                        + "TimeoutStopSec in holdfast.service")
+            }
+            for other in spec.dependencies where ambiguous.contains(other) {
+                add(
+                    .dependsOn,
+                    "\(quoted(job.key.text)) waits until \(quoted(other.text)) has exited "
+                        + "successfully; if that job is a service, give it 'ready'")
+            }
+            if spec.plan.pidFile != nil, spec.orphanPolicy == .wait {
+                add(
+                    .leftovers,
+                    "with 'leftovers: wait', processes that outlive the daemon in 'pid_file' "
+                        + "delay its restart; remove 'leftovers'")
+            }
+        }
+        return notes.sorted()
+    }
+
+    private static func looksSecret(_ variable: EnvironmentVariable) -> Bool {
+        let name = variable.name.uppercased()
+        let words = name.split(separator: "_")
+        guard !variable.value.isEmpty, let last = words.last, !Self.referenceWords.contains(last)
+        else { return false }
+        return ["PASSWORD", "PASSWD", "PASSPHRASE", "API_KEY", "PRIVATE_KEY", "SECRET_"]
+            .contains { name.contains($0) } || Self.secretWords.contains(last)
+    }
+}
