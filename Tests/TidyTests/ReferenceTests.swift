@@ -126,7 +126,10 @@ struct ReferenceTests {
     /// The innermost mapping gets its required fields only if `isComplete` is `true`.
     private static func nest(_ text: String, in path: [String], isComplete: Bool = true) -> String {
         path.enumerated().reversed().reduce(text) { inner, step in
-            let isBare = !isComplete && step.offset == path.count - 1
+            // A probe in the path replaces the one that `health` requires.
+            let isBare =
+                !isComplete && step.offset == path.count - 1
+                || path.dropFirst(step.offset + 1).first == "http"
             let others = isBare ? "" : Self.requiredFields[step.element].map { $0 + ", " } ?? ""
             return "\(step.element): {\(others)\(inner)}"
         }

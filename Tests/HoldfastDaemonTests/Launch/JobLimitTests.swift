@@ -88,9 +88,12 @@ struct JobLimitTests {
         LimitCase(testDescription: "reload bytes", limit: 90_112, error: "the limit is 90112") {
             "command: [/bin/true], reload: [/bin/true, \(Self.text($0 - 21))]"
         },
-        // The encoding of a plan with one hook adds 32 bytes to the last argument.
         LimitCase(testDescription: "hook bytes", limit: 90_112, error: "the limit is 90112") {
-            "command: [/bin/true], pre_start: [/bin/true, \(Self.text($0 - 42))], \(Self.extras)"
+            var (plan, sample) = (RunPlan(), ByteWriter())
+            plan.preStart = [.init(command: ["/bin/true", Self.text($0)])]
+            ByteCodec.plan.write(&sample, plan)
+            let word = Self.text($0 - 10 - (sample.bytes.count - $0))
+            return "command: [/bin/true], pre_start: [/bin/true, \(word)], \(Self.extras)"
         },
         LimitCase(testDescription: "hooks", limit: 32, error: "more than 32 items") {
             "command: [/bin/true], pre_start: [\(String(repeating: "[/bin/true],", count: $0))]"
@@ -323,6 +326,7 @@ struct JobLimitTests {
         for name in ["TICK", "ATTEMPT", "PORT", "QUEUE", "TASK"] {
             spec.environment.append(.init(name: "HOLDFAST_" + name, value: Self.text(200)))
         }
+        spec.environment.append(.init(name: "PORT", value: "65535"))
         spec.environment.append(.init(name: "HOME", value: Self.text(Limits.textBytes)))
         let loop = MultiThreadedEventLoopGroup.singleton.next()
         let promise = loop.makePromise(of: LaunchSpec.self)
