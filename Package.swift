@@ -133,6 +133,12 @@ let package = Package(
                 "HoldfastRecords", "HoldfastAPI", "CCap", "CYAML", "HoldfastSystem", system,
             ]),
         module(
+            "HoldfastImport",
+            [
+                "HoldfastCore", "HoldfastJSON", "HoldfastRecords", "HoldfastSpec", "HoldfastSystem",
+                system,
+            ]),
+        module(
             "HoldfastStorage",
             [
                 "HoldfastCore", "HoldfastPaxos", "CSQLite", "CHoldfastStorage", "HoldfastSystem",
@@ -193,7 +199,7 @@ let package = Package(
                 "Holdfast", "HoldfastCore", "HoldfastAddresses", "HoldfastJSON", "HoldfastSessions",
                 "HoldfastRecords",
                 "HoldfastCalendar", "HoldfastSpec", "HoldfastAPI", "HoldfastLinux",
-                "CHoldfastLinux", argumentParser,
+                "CHoldfastLinux", "HoldfastImport", argumentParser,
                 nioCore, nioSSL, nioPosix, "HoldfastSystem", "HoldfastProcesses", system,
             ]),
 
@@ -283,6 +289,9 @@ let package = Package(
                 "HoldfastSessions",
                 "HoldfastRecords", "HoldfastAPI",
             ]),
+        tests(
+            "HoldfastImportTests",
+            ["HoldfastImport", "HoldfastCore", "HoldfastRecords", "HoldfastSpec", system]),
         tool(
             "holdfast-store-writer", ["HoldfastCore", "HoldfastPaxos", "HoldfastStorage"],
             path: "Tests/Support/holdfast-store-writer"),
@@ -408,7 +417,7 @@ if Context.environment["HOLDFAST_GATE"] != nil {
                 "HoldfastNode",
                 "HoldfastPaxos", "HoldfastRecords", "HoldfastSequences", "HoldfastSessions",
                 "HoldfastSpec", "HoldfastCalendar", "HoldfastTrust", "HoldfastAPI",
-                "HoldfastServer", nioCore, nioEmbedded,
+                "HoldfastServer", "HoldfastImport", nioCore, nioEmbedded,
             ],
             path: "Tests/ReleaseGate/Fuzz", exclude: ["Found", "Borrowed/README.md"],
             swiftSettings: settings,

@@ -49,7 +49,7 @@ struct HoldfastCommand: ParsableCommand {
                 name: "Job definition",
                 subcommands: [
                     CheckCommand.self, DiffCommand.self, ApplyCommand.self, UndoCommand.self,
-                    DeleteCommand.self, GetCommand.self,
+                    DeleteCommand.self, GetCommand.self, ImportCommand.self,
                 ]),
             CommandGroup(
                 name: "Execution",
@@ -78,7 +78,7 @@ struct HoldfastCommand: ParsableCommand {
     /// The names of the read-only commands, as typed on the command line.
     static let readOnlyCommandNames: Set = [
         "check", "diff", "get", "show", "whereis", "ps", "hosts", "status", "events", "logs",
-        "doctor", "timers", "next",
+        "doctor", "import", "timers", "next",
         "history", "why", "audit", "kv", "kv get", "kv list", "kv owner", "kv watch",
         "seq", "seq info", "seq map", "seq watch", "queue", "queue ls", "queue show",
     ]

@@ -26,6 +26,7 @@ enum CommandEquivalentHints {
         .init("list jobs", "ps", "list,ls,jobs,job,pods,services,list-units,list-jobs,locks"),
         .init("list hosts", "hosts", "nodes,node,members,member,peers,servers,server,host"),
         .init("validate a jobs file", "check FILE", "validate,lint,verify"),
+        .init("convert a systemd unit", "import systemd FILE", "convert,migrate"),
         .init("preview changes", "diff FILE", "plan,dry-run"),
         .init("create or update jobs", "apply FILE", "create,deploy,submit,update,daemon-reload"),
         .init("roll back a job", "undo JOB", "rollback,roll-back,revert,rollout"),
@@ -46,7 +47,7 @@ enum CommandEquivalentHints {
         .init("run a scheduled job now", "run-now JOB", "trigger,dispatch"),
         .init("pause a schedule", "pause JOB", "suspend"),
         .init("resume a schedule", "resume JOB", "unpause"),
-        .init("move all jobs off a host", "drain HOST", "cordon,evict,move"),
+        .init("move all jobs off a host", "drain HOST", "cordon,evict"),
         .init("let a host run jobs again", "undrain HOST", "uncordon"),
         .init("spread jobs over the hosts", "balance", "rebalance"),
         .init("create a cluster", "init NAME", "bootstrap"),
@@ -101,11 +102,7 @@ enum CommandEquivalentHints {
     ]
 
     static func hint(forCommand name: String) -> String? {
-        guard name != "import" else {
-            return
-                "there is no import; see /usr/share/doc/holdfast/manual/how-to/migrate-crontab.md"
-        }
-        return Self.commands.first { $0.foreignNames.contains(name) }
+        Self.commands.first { $0.foreignNames.contains(name) }
             .map { "to \($0.purpose), run 'holdfast \($0.usage)'" }
     }
 

@@ -8,12 +8,14 @@ enum InputFile {
     /// Returns the name to use for an input file in messages.
     static func displayName(_ path: String) -> String { path == "-" ? "(standard input)" : path }
 
-    /// Reads a file into memory, up to the size limit of a jobs file.
+    /// Reads a file into memory, up to `limit` bytes.
     ///
     /// The result can exceed the limit by one byte, so that the caller can detect and reject an
     /// oversized file.
-    static func read(_ path: String) throws(CommandFailure) -> [UInt8] {
-        let limit = Limits.specFileBytes + 1
+    static func read(_ path: String, limit: Int = Limits.specFileBytes) throws(CommandFailure)
+        -> [UInt8]
+    {
+        let limit = limit + 1
         do {
             guard path != "-" else { return try FileDescriptor.standardInput.read(upTo: limit) }
             return try FileDescriptor.withFile(path) { try $0.read(upTo: limit) }

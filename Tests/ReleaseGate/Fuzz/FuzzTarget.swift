@@ -3,6 +3,7 @@ import HoldfastAddresses
 import HoldfastCalendar
 import HoldfastControllers
 import HoldfastGuardCore
+import HoldfastImport
 import HoldfastJSON
 import HoldfastPaxos
 import HoldfastRecords
@@ -46,7 +47,7 @@ struct FuzzTarget: Sendable {
     static let groups: [String: [FuzzTarget]] = [
         "strangers": Self.unauthenticatedPeers, "hosts": Self.hosts, "records": Self.records,
         "requests": Self.requests, "files": Self.files, "guard": Self.guardFrames,
-        "connections": Self.connections,
+        "connections": Self.connections, "imports": Self.imports,
     ]
 
     private static func text(_ bytes: [UInt8]) -> String { String(decoding: bytes, as: UTF8.self) }
@@ -166,6 +167,16 @@ struct FuzzTarget: Sendable {
         .decodeOnly("rule of cron") { try CronParser.parse(Self.text($0), key: Key("key")) },
         .decodeOnly("rule of systemd") { try CalendarSpecParser.parse(Self.text($0)) },
     ]
+
+    /// An import must print a valid jobs file for every input.
+    private static let imports: [FuzzTarget] = JobImporter.Format.allCases.map { format in
+        .decodeOnly("import of \(format)") { bytes in
+            let text = JobImporter(format, host: .empty)
+                .convert([JobImporter.Input(path: nil, bytes: bytes)]).text
+            precondition((try? JobsFile.parse(text: text, file: "")) != nil, "invalid: \(text)")
+            precondition(TerminalSanitizer.sanitizeMultiline(text) == text, "unescaped control")
+        }
+    }
 
     private static let guardFrames: [FuzzTarget] = [
         FuzzTarget(name: "request") { try GuardFrame.encode(GuardFrame.decodeRequest($0)) },

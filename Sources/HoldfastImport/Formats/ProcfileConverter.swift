@@ -1,0 +1,91 @@
+/// Converts a Procfile to one job for each process type.
+enum ProcfileConverter {
+    /// The port of `web` in foreman and `heroku local`.
+    private static let firstPort = 5000
+
+    /// Converts the file at position `index` among `count` files.
+    static func convert(_ file: InputText, index: Int, of count: Int, _ context: ImportContext) {
+        let directory = context.host.absolute(file.path?.directoryName ?? ".")
+        let environmentPath = context.host.absolute(".env", in: directory)
+        let environment = context.host.exists(environmentPath) ? environmentPath : nil
+        if let environment { Self.checkEnvironment(at: environment, context) }
+
+        let owner = file.path.flatMap(context.host.owner) ?? context.host.userName
+        if owner == "root", context.options.user == nil {
+            context.note(
+                file.whole, "The jobs run as the host's default user. For another, pass --user.")
+        }
+
+        var entries: [(name: String, command: String, line: InputLine)] = []
+        for line in file.contentLines {
+            if let (name, command) = line.text.trimmed.cut(at: ":"), !command.trimmed.isEmpty,
+                !name.isEmpty, name.utf8.allSatisfy({ $0.isWordByte || $0 == 0x2D })
+            {
+                entries.append((name, command.trimmed, line))
+            } else {
+                context.warn(line, "This is not of the form 'NAME: COMMAND'. Correct the line.")
+            }
+        }
+        let lastLines = Dictionary(entries.map { ($0.name, $0.line) }, uniquingKeysWith: { $1 })
+        for (name, command, line) in entries where !context.isFull {
+            guard lastLines[name] == line else {
+                context.warn(line, "A later line has the same name, and replaces this one.")
+                continue
+            }
+            let prefix = count > 1 ? directory.fileName + "/" : ""
+            var job = ImportedJob(key: prefix + name, id: "\(index) \(name)", origin: line)
+            // With `exec`, signals reach the program instead of the shell.
+            let program = command.words[0]
+            let isSimple = !command.has(anyOf: ";&|(") && !program.has("=") && program != "exec"
+            job.setCommand(.shell(isSimple ? "exec " + command : command), line)
+            if let user = context.options.user {
+                job.set("user", user, line)
+            } else if owner != "root" {
+                job.set("user", owner, line, remark: "the owner of the Procfile")
+            }
+            job.set("directory", directory, line)
+            if let environment { job.set("env_file", environment, line) }
+            if name != "release", let release = lastLines["release"] {
+                job.dependencies = [
+                    ImportedDependency(other: "\(index) release", line: release, isRequired: true)
+                ]
+            }
+            let usesPort = command.contains("$PORT") || command.contains("${PORT")
+            if name == "web" {
+                job.set(
+                    "port", "\(Self.firstPort + 100 * index)", line,
+                    remark: "clients connect here; the job must listen on $PORT")
+            } else if usesPort {
+                job.warn(line, "Only 'web' gets a port. Set 'port', so that the job has $PORT.")
+            }
+            if name == "release" || name == "migrate" {
+                job.set("restart", "never", line)
+                job.note(
+                    line,
+                    "The job runs once, and again when its definition changes. After you deploy "
+                        + "new code, run it with 'holdfast start'.")
+            }
+            context.add(job)
+        }
+    }
+
+    /// Warns of each line of a `.env` file that `env_file` reads differently, without its value.
+    private static func checkEnvironment(at path: String, _ context: ImportContext) {
+        for var line in context.open(path: path)?.contentLines ?? [] {
+            guard let (name, value) = line.text.trimmed.cut(at: "=") else { continue }
+            let isQuoted = value.trimmed.unquoted != value.trimmed
+            line.text = name.words.allSatisfy(\.isVariableName) ? name + "=..." : ""
+            if name.hasPrefix("export ") || value.contains("${")
+                || (isQuoted ? value.contains("\\n") : value.contains(" #"))
+            {
+                context.warn(
+                    line,
+                    "'env_file' does not support 'export', '${NAME}', '\\n' or a comment after "
+                        + "a value. Write the line as NAME=value.")
+            } else if name == "PORT" {
+                context.note(
+                    line, "Holdfast sets PORT for 'web'. Put the port for clients in 'port'.")
+            }
+        }
+    }
+}

@@ -1,0 +1,87 @@
+/// Converts a supervisord configuration, with its included files, to one job for each program.
+enum SupervisordConverter {
+    static func convert(_ files: [InputText], _ context: ImportContext) {
+        var sections = files.flatMap { SupervisordSection.parse($0, context) }
+        // supervisord ignores [include] in an included file.
+        for section in sections where section.kind == "include" {
+            sections += Self.included(by: section, context)
+        }
+        func settings(of title: String) -> [String: SupervisordSection.Setting] {
+            sections.filter { $0.title == title }.reduce(into: [:]) {
+                $0.merge($1.settings) { $1 }
+            }
+        }
+        let (global, defaults) = (settings(of: "supervisord"), settings(of: "DEFAULT"))
+        let programs = Set(sections.filter { $0.kind == "program" }.map(\.name))
+        var groups: [String: [String]] = [:]
+        for section in sections where section.kind == "group" {
+            for name in section.settings["programs"]?.value.parts(separatedBy: ", \t\n") ?? [] {
+                groups[name, default: []].append(section.name)
+                guard !programs.contains(name) else { continue }
+                context.warn(section.line, "A program of this group is missing. Pass its file too.")
+            }
+        }
+        for file in files where !programs.isEmpty {
+            context.note(
+                file.whole,
+                "Programs inherit the environment of supervisord, but jobs inherit nothing. Add "
+                    + "the variables that they need to 'env' or 'env_file'.")
+        }
+        for var section in sections where !context.isFull {
+            switch section.kind {
+            case "program":
+                section.settings.merge(defaults) { own, _ in own }
+                for group in groups[section.name]?.map(Optional.some) ?? [nil] {
+                    SupervisordProgram.convert(section, group: group, global: global, context)
+                }
+            case "group", "include", "DEFAULT": break
+            case "supervisord", "supervisorctl", "unix_http_server", "inet_http_server",
+                "rpcinterface":
+                context.note(
+                    section.line,
+                    "Settings of supervisord itself are not needed. Jobs get only its user, "
+                        + "environment, umask and minfds.")
+            case "eventlistener":
+                context.warn(
+                    section.line,
+                    "Holdfast has no event listeners. Use 'on_failure', 'health' or 'limits', or "
+                        + "follow 'holdfast events'.")
+            case "fcgi-program":
+                context.warn(
+                    section.line,
+                    "Holdfast passes no FastCGI socket. Define a job that listens by itself, and "
+                        + "set 'socket' or 'port'.")
+            default: context.warn(section.line, "This section is unknown. Check its spelling.")
+            }
+        }
+    }
+
+    private static func included(by section: SupervisordSection, _ context: ImportContext)
+        -> [SupervisordSection]
+    {
+        guard let files = section.settings["files"] else { return [] }
+        // A pattern with many wildcards could take very long to match.
+        let patterns = files.value.words
+        return patterns.enumerated().flatMap { index, word in
+            let pattern = (word.after("%(here)s/") ?? word)
+                .replacing("%(host_node_name)s", with: context.host.hostName)
+            let isBounded =
+                index < 64 && pattern.parts(separatedBy: "/").count { $0.has(anyOf: "*?[") } <= 3
+            let paths =
+                !isBounded
+                ? []
+                : pattern.hasPrefix("/")
+                    ? context.host.glob(pattern)
+                    : context.host.files(pattern, in: section.directory)
+            if paths.isEmpty {
+                context.warn(
+                    files.line,
+                    "A pattern matches no file on this machine. Pass the included files as "
+                        + "arguments.")
+            }
+            return paths.compactMap(context.open(path:)).flatMap {
+                SupervisordSection.parse($0, context)
+            }
+        }
+    }
+}

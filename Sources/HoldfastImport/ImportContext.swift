@@ -1,0 +1,147 @@
+internal import HoldfastCore
+internal import HoldfastSpec
+internal import HoldfastSystem
+
+/// The state of one import: its input files, the jobs so far, and the comments about whole files.
+final class ImportContext {
+    /// The maximum of `ImportedJob.estimatedBytes` for all jobs.
+    ///
+    /// Escapes can make the text ten times larger, and it must still be a valid jobs file.
+    private static let outputLimit = Limits.specFileBytes / 16
+
+    let options: JobImporter
+    var host: ImportHost { self.options.host }
+
+    private var jobs: [ImportedJob] = []
+    private var comments: [ImportComment] = []
+    private var keys: Set<String> = []
+    /// The last number that was appended to each key to make it unique.
+    private var suffixes: [String: Int] = [:]
+    /// The template names that would capture a job such as `db@main` as their instance.
+    private var instantiatedTemplates: Set<String> = []
+    private var openedPaths: Set<String> = []
+    private var inputBytes = 0
+    private var outputBytes = 0
+    /// Whether the import has reached a size limit, so that further jobs are ignored.
+    private(set) var isFull = false
+
+    init(_ options: JobImporter) { self.options = options }
+
+    func warn(_ line: InputLine, _ advice: String) {
+        self.comments.append(ImportComment(line: line, advice: advice, isWarning: true))
+    }
+
+    func note(_ line: InputLine, _ advice: String) {
+        self.comments.append(ImportComment(line: line, advice: advice, isWarning: false))
+    }
+
+    /// Decodes an input, or returns `nil` if it is too large, is not text, or was opened before.
+    func open(_ input: JobImporter.Input) -> InputText? {
+        let whole = InputLine(file: input.path ?? InputText.standardInputName)
+        if let path = input.path, !self.openedPaths.insert(self.host.absolute(path)).inserted {
+            return nil
+        }
+        self.inputBytes += input.bytes.count
+        guard input.bytes.count <= JobImporter.fileBytes, self.inputBytes <= JobImporter.totalBytes
+        else {
+            self.warn(
+                whole,
+                "The file was not imported. A file can have 1 MiB, and all files together 8 MiB. "
+                    + "Import it in parts.")
+            return nil
+        }
+        guard !input.bytes.contains(where: { $0 <= 1 }) else {
+            self.warn(whole, "The file was not imported, because it is not text. Check its path.")
+            return nil
+        }
+        return InputText(input)
+    }
+
+    /// Reads a file that another file refers to, and warns if that fails.
+    func open(path: String) -> InputText? {
+        guard self.inputBytes <= JobImporter.totalBytes else { return nil }
+        do {
+            return self.open(JobImporter.Input(path: path, bytes: try self.host.read(path)))
+        } catch {
+            self.warn(
+                InputLine(file: path),
+                "The file cannot be read: \(error.fragment). Fix that, and import again.")
+            return nil
+        }
+    }
+
+    /// Sets a job's time zone to the given one, or else to this machine's.
+    func setTimeZone(of job: inout ImportedJob, _ line: InputLine) {
+        job.set("schedule.timezone", self.options.timeZone ?? "UTC", line)
+        guard self.options.timeZone == nil else { return }
+        job.warn(line, "This machine's time zone is unknown. Pass --timezone if it is not UTC.")
+    }
+
+    /// Adds a job under a unique key, after removing the fields that `holdfast check` rejects.
+    ///
+    /// `inputBytes` is the size of the settings that the job shares with others. It counts toward
+    /// the size limit, because they are converted again for each job.
+    func add(_ job: ImportedJob, inputBytes: Int = 0) {
+        guard !self.isFull else { return }
+        var job = job
+        self.outputBytes += job.estimatedBytes + inputBytes
+        guard self.jobs.count < JobImporter.jobCount, self.outputBytes <= Self.outputLimit
+        else {
+            self.isFull = true
+            self.warn(
+                job.origin,
+                "This job and all later ones were not imported, because the jobs file is too "
+                    + "large. Import them separately.")
+            return
+        }
+        job.key = self.uniqueKey(for: &job)
+        job.noteSecrets()
+        var single = [job]
+        ImportValidator.repair(&single)
+        self.jobs += single
+    }
+
+    private func uniqueKey(for job: inout ImportedJob) -> String {
+        let allowed = job.key.utf8.prefix(200).map { byte in
+            byte.isWordByte || "-./".utf8.contains(byte) ? byte : UInt8(ascii: "-")
+        }
+        let trimmed = String(decoding: allowed.drop { !$0.isWordByte }, as: UTF8.self)
+        var base = trimmed.isEmpty ? "job" : trimmed
+        let marker = job.isTemplate ? "@" : ""
+        // A job keeps its `@` only if it cannot inherit from an unrelated template.
+        if let (template, instance) = job.key.cut(at: "@"), !job.isTemplate, !instance.isEmpty,
+            base == "\(template)-\(instance)", !self.keys.contains(template + "@"),
+            !self.keys.contains(job.key)
+        {
+            self.instantiatedTemplates.insert(template + "@")
+            base = job.key
+        }
+        var key = base + marker
+        while self.keys.contains(key) || self.instantiatedTemplates.contains(key) {
+            self.suffixes[base, default: 1] += 1
+            key = "\(base)-\(self.suffixes[base, default: 1])\(marker)"
+        }
+        self.keys.insert(key)
+        if key != job.key + marker, self.options.format != .crontab {
+            job.note(job.origin, "The job was renamed, because its name is taken or unsuitable.")
+        }
+        return key
+    }
+
+    func finish() -> JobImporter.Conversion {
+        ImportedDependency.resolve(in: &self.jobs)
+        ImportValidator.repair(&self.jobs)
+        if self.jobs.isEmpty, !self.comments.contains(where: \.isWarning) {
+            self.warn(
+                InputLine(file: ""), "The input defines no jobs. Check the format and the paths.")
+        }
+        let comments = self.comments + self.jobs.flatMap(\.comments)
+        let warningCount = comments.count(where: \.isWarning)
+        return JobImporter.Conversion(
+            text: ImportWriter(self.jobs, header: self.comments).text,
+            jobCount: self.jobs.filter { !$0.isDisabled }.reduce(0) {
+                $0 + max(1, $1.instances.count)
+            },
+            warningCount: warningCount, noteCount: comments.count - warningCount)
+    }
+}

@@ -1,0 +1,66 @@
+/// A start order between two services, which becomes `depends_on` if both are imported.
+struct ImportedDependency {
+    /// The `id` of the other job.
+    var other: String
+    var line: InputLine
+    /// Whether the other job waits for this one.
+    var isReversed = false
+    /// Whether the job cannot work without the other one.
+    var isRequired = false
+
+    /// Sets `depends_on` in all jobs, and comments on each dependency that it cannot express.
+    static func resolve(in jobs: inout [ImportedJob]) {
+        let enabled = jobs.indices.filter { !jobs[$0].isDisabled }
+        let indices = Dictionary(enabled.map { (jobs[$0].id, $0) }, uniquingKeysWith: min)
+        var edges: [Int: [Int]] = [:]
+        for index in enabled {
+            for dependency in jobs[index].dependencies {
+                let line = dependency.line
+                let other = indices[dependency.other]
+                let (from, to) = dependency.isReversed ? (other, Optional(index)) : (index, other)
+                guard let from, let to, !jobs[to].isScheduled, !jobs[to].isTemplate else {
+                    let advice =
+                        other == nil
+                        ? "A job can wait only for another job. Import the units together, or "
+                            + "check for the other one in 'pre_start'."
+                        : "A job cannot wait for a scheduled job or a template. Check for its "
+                            + "result in 'pre_start'."
+                    if dependency.isRequired {
+                        jobs[index].warn(line, advice)
+                    } else {
+                        jobs[index].note(line, advice)
+                    }
+                    continue
+                }
+                guard !edges[from, default: []].contains(to) else { continue }
+                guard !Self.hasPath(from: to, to: from, in: edges) else {
+                    jobs[index].warn(
+                        line, "This dependency would form a cycle. Choose an order in 'depends_on'."
+                    )
+                    continue
+                }
+                edges[from, default: []].append(to)
+                let keys = (jobs[from].fields["depends_on"]?.value.texts ?? []) + [jobs[to].key]
+                jobs[from].set("depends_on", .list(keys), line)
+                Self.markAsService(&jobs[to])
+            }
+        }
+    }
+
+    /// Gives a service a readiness condition if `depends_on` would otherwise wait for it to finish.
+    private static func markAsService(_ job: inout ImportedJob) {
+        let policy = job.fields["restart"] ?? job.fields["restart.policy"]
+        guard job.isLongRunning, policy?.value.texts != ["always"],
+            !["ready.notify", "ready.after", "pid_file"].contains(where: { job.fields[$0] != nil })
+        else { return }
+        job.set("ready.after", "1s", job.origin, remark: "other jobs wait for this")
+    }
+
+    private static func hasPath(from start: Int, to end: Int, in edges: [Int: [Int]]) -> Bool {
+        var (pending, seen) = ([start], Set([start]))
+        while let next = pending.popLast() {
+            pending += edges[next, default: []].filter { seen.insert($0).inserted }
+        }
+        return seen.contains(end)
+    }
+}

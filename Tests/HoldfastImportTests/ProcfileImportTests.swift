@@ -1,0 +1,38 @@
+import Testing
+
+@testable import HoldfastImport
+
+@Suite("Import of Procfiles")
+struct ProcfileImportTests {
+    @Test("The web process gets a port, and all processes wait for the release")
+    func processes() throws {
+        try ImportFixture(
+            .procfile, ["Procfile": "web: serve -p $PORT\r\n# c\r\nrelease: a && b\r\n"],
+            others: [".env": "TOKEN=hunter2"]
+        ).expectJobs(
+            """
+            web: {shell: exec serve -p $PORT, user: alice, directory: $DIR, env_file: $DIR/.env,
+              port: 5000, depends_on: [release]}
+            release: {shell: a && b, user: alice, directory: $DIR, env_file: $DIR/.env,
+              restart: never}
+            """)
+    }
+
+    @Test("Several applications get their own names and ports")
+    func severalFiles() throws {
+        try ImportFixture(.procfile, ["a/Procfile": "web: A=1 a", "b/Procfile": "web: b"])
+            .expectJobs(
+                """
+                a/web: {shell: A=1 a, user: alice, directory: $DIR/a, port: 5000}
+                b/web: {shell: exec b, user: alice, directory: $DIR/b, port: 5100}
+                """)
+    }
+
+    @Test("A line of .env that would be misread gets a warning without its value")
+    func environmentSyntax() throws {
+        let fixture = try ImportFixture(
+            .procfile, ["Procfile": "a: b"], others: [".env": "A=hunter2 # comment"])
+        #expect(fixture.result.warningCount == 1)
+        #expect(fixture.text.contains("/.env:1: A=...") && !fixture.text.contains("hunter2"))
+    }
+}

@@ -1,0 +1,224 @@
+import HoldfastCore
+import HoldfastRecords
+import Testing
+
+@testable import HoldfastImport
+
+@Suite("Import of systemd units")
+struct SystemdImportTests {
+    @Test("The defaults of systemd are written out")
+    func defaults() throws {
+        try ImportFixture(service: "ExecStart=/opt/a").expectJobs(
+            "a: {command: [/opt/a], user: root, restart: never, stop: {grace: 90s}}")
+    }
+
+    @Test("A service keeps its hooks, limits and protections")
+    func fields() throws {
+        let service = """
+            Type=notify
+            User=shop
+            Group=web
+            UMask=27
+            Environment=A=unit "B=b c" C=%p
+            EnvironmentFile=-$DIR/env
+            ExecStartPre=!/opt/prepare
+            ExecStartPre=-/opt/try
+            ExecStart=/opt/a
+            ExecReload=/opt/check
+            ExecReload=/bin/kill -USR2 $MAINPID
+            ExecStop=/bin/kill -s SIGQUIT ${MAINPID}
+            TimeoutSec=0
+            TimeoutStartSec=2min 30s
+            WatchdogSec=20
+            Restart=on-failure
+            RestartSec=500ms
+            StartLimitBurst=3
+            SuccessExitStatus=143 TEMPFAIL
+            RuntimeDirectory=shop
+            StateDirectory=shop
+            LimitNOFILE=1024:4096
+            LimitCORE=infinity
+            MemoryMax=1.5G
+            CPUQuota=50%
+            AmbientCapabilities=CAP_NET_BIND_SERVICE
+            CapabilityBoundingSet=CAP_NET_BIND_SERVICE CAP_SYS_ADMIN
+            PrivateTmp=yes
+            ProtectHome=no
+            PrivateDevices=no
+            """
+        try ImportFixture(service: service, others: ["env": "A=file"]).expectJobs(
+            """
+            a:
+              command: [/opt/a]
+              user: shop
+              group: web
+              directory: /
+              umask: "027"
+              env: {B: b c, C: a}
+              env_file: -$DIR/env
+              pre_start: [{command: [/opt/prepare], user: root}, {command: /opt/try || true}]
+              reload: {command: set -f; /opt/check && /bin/kill -USR2 $MAINPID}
+              stop: {signal: QUIT, grace: 365d}
+              ready: {notify: true, timeout: 150s}
+              health: {watchdog: 20s}
+              restart: {policy: on-failure, delay: 500ms, max_delay: 500ms, limit: 3 in 10s}
+              success_codes: [0, 75, 143]
+              runtime_directory: shop
+              state_directory: shop
+              ulimits: {nofile: "1024:4096", core: unlimited}
+              limits: {memory: 1536M, cpus: 0.5}
+              capabilities: [net_bind_service]
+              protect: [tmp]
+            """)
+    }
+
+    @Test(
+        "A program gets the arguments that systemd would pass",
+        arguments: [
+            (#""a b" 'c"d' e\sf\x41\101 "" \; \q"#, #"<a b><c"d><e fAA><><;><\q>"#),
+            ("one \\\n# comment\n  two", "<one><two>"),
+            ("$TWO ${TWO} x${TWO}y $UNSET ${UNSET}", "<a><*><a *><xa *y><>"),
+            ("x$TWO $$TWO ${TWO:-x} 100%% %n", "<x$TWO><$TWO><${TWO:-x}><100%><a.service>"),
+            (#"$QUOTED "`id` \"${TWO}\\""#, #"<-g><b c><`id` "a *\>"#),
+        ])
+    func arguments(line: String, output: String) throws {
+        let fixture = try ImportFixture(
+            service: "Environment='TWO=a *' \"QUOTED=-g 'b c'\"\nExecStart=printf <%%s> " + line)
+        #expect(try fixture.output(of: "a") == output)
+        #expect(fixture.result.warningCount == 0)
+    }
+
+    @Test("The commands of a one-shot service run in order, with their prefixes")
+    func oneShot() throws {
+        let service = """
+            Type=oneshot
+            ExecStart=echo dropped
+            ExecStart=
+            ExecStart=-false ; :echo $A
+            ExecStart=@sh name -c 'echo $$0'
+            ExecStart=false
+            ExecStartPost=echo unreachable
+            """
+        #expect(try ImportFixture(service: service).output(of: "a") == "$A\nname\n")
+    }
+
+    @Test("Drop-ins apply in the order of their names, whether given or beside the unit")
+    func dropIns() throws {
+        try ImportFixture(
+            .systemd,
+            [
+                "other/a-b.service.d/20.conf": "[Service]\nEnvironment=\nEnvironment=B=2\nNice=2",
+                "a-b.service": "[Service]\nType=forking\nPIDFile=a.pid\nExecStart=/opt/old",
+            ],
+            others: [
+                "a-b.service.d/10.conf":
+                    "[Service]\nExecStart=\nExecStart=/opt/new\nEnvironment=A=1",
+                "a-.service.d/30.conf": "[Service]\nNice=3",
+            ]
+        ).expectJobs(
+            """
+            a-b: {command: [/opt/new], user: root, restart: never, stop: {grace: 90s}, nice: 3,
+              env: {B: "2"}, pid_file: /run/a.pid}
+            """)
+    }
+
+    @Test("A timer and its service become one job, from either file and from 'systemctl cat'")
+    func timers() throws {
+        let service = "[Service]\nType=oneshot\nExecStart=/opt/a\nTimeoutStartSec=1h\n"
+        let timer = "[Timer]\nOnBootSec=1\nOnCalendar=\nOnCalendar=Mon 02:00\nPersistent=true\n"
+        let listing = "# /lib/systemd/system/a.service\n\(service)\n# /lib/systemd/system/a.timer\n"
+        for fixture in [
+            try ImportFixture(.systemd, ["a.service": service], others: ["a.timer": timer]),
+            try ImportFixture(.systemd, ["a.timer": timer], others: ["a.service": service]),
+            try ImportFixture(.systemd, ["-": listing + timer]),
+        ] {
+            try fixture.expectJobs(
+                """
+                a: {command: [/opt/a], user: root, stop: {grace: 90s}, leftovers: stop,
+                  schedule: {calendar: "Mon 02:00", timezone: Europe/Berlin, timeout: 1h,
+                    missed: {run: once, within: 365d}}}
+                """)
+        }
+    }
+
+    @Test(
+        "A timer never turns into a job that runs at other times without a warning",
+        arguments: [
+            ("OnBootSec=5min\nOnUnitActiveSec=1h", 1, 0), ("OnCalendar=daily UTC", 1, 0),
+            ("OnUnitInactiveSec=1h", 1, 1), ("OnCalendar=daily\nOnCalendar=Sat 12:00", 2, 2),
+            ("OnCalendar=never", 0, 1), ("OnUnitActiveSec=soon", 0, 1), ("", 0, 1),
+        ])
+    func triggers(timer: String, jobCount: Int, warnings: Int) throws {
+        let fixture = try ImportFixture(
+            service: "Type=oneshot\nExecStart=/opt/a", others: ["a.timer": "[Timer]\n" + timer])
+        #expect(
+            fixture.jobs.map { $0.spec.schedule != nil } == Array(repeating: true, count: jobCount))
+        #expect(fixture.result.warningCount == warnings, "\(fixture.text)")
+    }
+
+    @Test("A template expands its instance name and keeps percent signs")
+    func templates() throws {
+        let unit = "[Service]\nExecStart=/opt/a %i %%i %n\n[Install]\nDefaultInstance=x"
+        for fixture in [
+            try ImportFixture(.systemd, ["a@.service": unit]),
+            try ImportFixture(.systemd, ["a@.service": unit, "a@x.service": unit]),
+        ] {
+            #expect(fixture.keys == ["a@x"])
+            #expect(try fixture.job("a@x").command == ["/opt/a", "x", "%i", "a@x.service"])
+        }
+    }
+
+    @Test("Dependencies exist only among the imported jobs, and never form a cycle")
+    func dependencies() throws {
+        let start = "\n[Service]\nExecStart=/opt/a"
+        try ImportFixture(
+            .systemd,
+            [
+                "web.service": "[Unit]\nAfter=network.target db.service other.service" + start,
+                "db.service": "[Unit]\nAfter=web.service\nRequires=other.service" + start,
+                "setup.service": "[Unit]\nBefore=web.service" + start + "\nType=oneshot",
+            ]
+        ).expectJobs(
+            """
+            web: {command: [/opt/a], user: root, restart: never, stop: {grace: 90s},
+              depends_on: [db, setup]}
+            db: {command: [/opt/a], user: root, restart: never, stop: {grace: 90s},
+              ready: {after: 1s}}
+            setup: {command: [/opt/a], user: root, restart: never, stop: {grace: 90s}}
+            """, warnings: 2)
+    }
+
+    @Test(
+        "A directive whose meaning is lost gets a warning with its position",
+        arguments: [
+            "ProtectSystem=strict", "SystemCallFilter=@system-service", "ExecStopPost=/opt/b",
+            "Restart=on-abort", "MemoryMax=50%", "Nice=99", "KillMode=process", "Unheard=of",
+            "CapabilityBoundingSet=~CAP_SYS_ADMIN", "RuntimeMaxSec=1h", "Environment=A=%m",
+            "ExecReload=+/opt/b", "SendSIGKILL=no", "ProtectHome=read-only",
+        ])
+    func warnings(line: String) throws {
+        let fixture = try ImportFixture(service: "User=shop\nExecStart=/opt/a\n" + line)
+        #expect(fixture.keys == ["a"])
+        #expect(fixture.result.warningCount == 1, "\(fixture.text)")
+        #expect(fixture.text.contains("/a.service:4: " + line))
+    }
+
+    @Test(
+        "A job that would run as another user or run something else is commented out",
+        arguments: [
+            "User=%m", "WorkingDirectory=relative", "RootDirectory=/srv", "ExecStart=/opt/b",
+            "ExecStartPre=/opt/b 'open",
+        ])
+    func disabled(line: String) throws {
+        let fixture = try ImportFixture(service: "ExecStart=/opt/a\n" + line)
+        #expect(fixture.jobs.isEmpty)
+        #expect(fixture.text.contains("  # a:\n"))
+        #expect(fixture.result.warningCount == 1)
+    }
+
+    @Test("A dynamic user does not become root")
+    func dynamicUser() throws {
+        #expect(
+            try ImportFixture(service: "ExecStart=/opt/a\nDynamicUser=yes").job("a").user == nil)
+    }
+}
