@@ -71,6 +71,7 @@ let package = Package(
         .executable(name: "holdfast", targets: ["HoldfastCLI"]),
         .executable(name: "holdfastd", targets: ["holdfastd"]),
         .executable(name: "holdfast-guard", targets: ["holdfast-guard"]),
+        .executable(name: "holdfast-run", targets: ["holdfast-run"]),
     ],
     dependencies: [
         // One minor version, because the golden files record its help output.
@@ -92,6 +93,7 @@ let package = Package(
         module("HoldfastCalendar", ["HoldfastCore"]),
         module("HoldfastRecords", ["HoldfastCore", "HoldfastCalendar"]),
         module("HoldfastGuardCore", ["HoldfastCore"]),
+        module("HoldfastRunCore", ["HoldfastCore", "HoldfastGuardCore"]),
         module("HoldfastSequences", ["HoldfastCore", "HoldfastPaxos"]),
         module(
             "HoldfastNode",
@@ -118,6 +120,7 @@ let package = Package(
         .systemLibrary(name: "CSystemd", providers: [.apt(["libsystemd-dev"])]),
         .target(
             name: "CHoldfastLinux", cSettings: [.unsafeFlags(["-Wall", "-Wextra", "-Werror"])]),
+        .target(name: "CHoldfastRun", cSettings: [.unsafeFlags(["-Wall", "-Wextra", "-Werror"])]),
         .target(name: "CHoldfastStorage"),
         module("HoldfastSystem", ["HoldfastCore", system]),
         module("HoldfastProcesses", ["HoldfastLinux", "HoldfastSystem", subprocess, system]),
@@ -125,6 +128,12 @@ let package = Package(
         module(
             "HoldfastLinux", ["HoldfastCore", "HoldfastGuardCore", "CHoldfastLinux", "CCap"]),
         module("HoldfastGuard", ["HoldfastCore", "HoldfastGuardCore", "HoldfastLinux", "CCap"]),
+        module(
+            "HoldfastRun",
+            [
+                "HoldfastCore", "HoldfastGuardCore", "HoldfastRunCore", "CHoldfastLinux",
+                "CHoldfastRun", "CCap",
+            ]),
         module(
             "HoldfastSpec",
             [
@@ -178,7 +187,8 @@ let package = Package(
                 "HoldfastRecords", "HoldfastGuardCore", "HoldfastNode", "HoldfastLinux",
                 "HoldfastSpec", "HoldfastStorage", "HoldfastTransport", "HoldfastAPI",
                 "HoldfastServer", "HoldfastSequences", "HoldfastJSON", "HoldfastTrust",
-                "HoldfastListeners", "CHoldfastLinux", "CSystemd", argumentParser, logging, nioCore,
+                "HoldfastRunCore", "HoldfastListeners", "CHoldfastLinux", "CSystemd",
+                argumentParser, logging, nioCore,
                 nioPosix, "HoldfastSystem", "HoldfastProcesses", system,
             ]),
 
@@ -210,8 +220,12 @@ let package = Package(
         program(
             "holdfast-guard", ["HoldfastGuard", "HoldfastLinux"],
             releaseLinkerFlags: ["-static-executable", "-Xlinker", "--gc-sections"]),
+        // The runner is linked statically, so it starts fast and needs little memory for each job.
+        program(
+            "holdfast-run", ["HoldfastRun"],
+            releaseLinkerFlags: ["-static-executable", "-Xlinker", "--gc-sections"]),
         module(
-            "HoldfastPrograms", ["HoldfastCLI", "holdfastd", "holdfast-guard"],
+            "HoldfastPrograms", ["HoldfastCLI", "holdfastd", "holdfast-guard", "holdfast-run"],
             path: "units/Programs"),
 
         // The simulator and the checkers. They are not shipped.

@@ -87,6 +87,8 @@ static void report(
 
 /* Reports that a step has failed. Returns the child's exit status. */
 static int fail(struct holdfast_launch *plan, int step, long error) {
+    plan->failed_step = step;
+    plan->error = (int32_t)-error;
     report(plan, step, error, HOLDFAST_LAUNCH_FAILED);
     return 127;
 }
@@ -354,6 +356,20 @@ static bool has_rules(const struct holdfast_launch *plan) {
     return *plan->allowed_directories != NULL || *plan->forbidden_programs != NULL;
 }
 
+/* Executes the command. With rules, `program` is the path that check_program resolved. */
+static int execute(struct holdfast_launch *plan, const char *program) {
+    long result;
+    if (has_rules(plan)) {
+        /* Execute by path. With a descriptor, a script would lose its path and process name. */
+        result = call(SYS_execveat, AT_FDCWD, (long)program, (long)plan->arguments,
+                      (long)plan->environment, AT_SYMLINK_NOFOLLOW);
+    } else {
+        result = call(SYS_execve, (long)plan->executable, (long)plan->arguments,
+                      (long)plan->environment, 0, 0);
+    }
+    return fail(plan, HOLDFAST_STEP_EXECUTE, result);
+}
+
 /* Switches to the job's user and directory. Returns 0, or the child's exit status. */
 static int prepare_job(struct holdfast_launch *plan, char *program) {
     long result = set_groups(plan);
@@ -430,15 +446,7 @@ static int run_child(struct holdfast_launch *plan, pid_t parent) {
                       (long)plan->runner_environment, 0, 0);
         return fail(plan, HOLDFAST_STEP_RUNNER, result);
     }
-    if (has_rules(plan)) {
-        /* Execute by path. With a descriptor, a script would lose its path and process name. */
-        result = call(SYS_execveat, AT_FDCWD, (long)program, (long)plan->arguments,
-                      (long)plan->environment, AT_SYMLINK_NOFOLLOW);
-    } else {
-        result = call(SYS_execve, (long)plan->executable, (long)plan->arguments,
-                      (long)plan->environment, 0, 0);
-    }
-    return fail(plan, HOLDFAST_STEP_EXECUTE, result);
+    return execute(plan, program);
 }
 
 int holdfast_launch(struct holdfast_launch *plan) {
@@ -489,4 +497,14 @@ struct holdfast_launch_report holdfast_launch_progress(int socket) {
 void holdfast_launch_await(int socket, int milliseconds) {
     struct pollfd hangup = {.fd = socket};
     while (poll(&hangup, 1, milliseconds) < 0 && errno == EINTR) {}
+}
+
+int holdfast_launch_enter_directory(struct holdfast_launch *plan) {
+    return enter_directory(plan) == 0 ? 0 : -plan->error;
+}
+
+int holdfast_launch_execute(struct holdfast_launch *plan) {
+    char program[PATH_MAX];
+    if (!has_rules(plan) || check_program(plan, program) == 0) execute(plan, program);
+    return -plan->error;
 }

@@ -17,6 +17,7 @@ struct TidyTests {
         "HoldfastCalendar": ["HoldfastCore"],
         "HoldfastRecords": ["HoldfastCore", "HoldfastCalendar"],
         "HoldfastGuardCore": ["HoldfastCore"],
+        "HoldfastRunCore": ["HoldfastCore", "HoldfastGuardCore"],
         "HoldfastLinearizability": [],
         "HoldfastSequences": ["HoldfastCore", "HoldfastPaxos"],
         "HoldfastNode": [
@@ -49,6 +50,11 @@ struct TidyTests {
             "CSQLite", "HoldfastStorage", "HoldfastNode", "HoldfastSpec",
             "HoldfastTransport", "HoldfastDaemon", "HoldfastAPI", "ArgumentParser", "Yams",
             "SystemPackage", "Subprocess",
+        ],
+        // One runner exists for each job, so it must start fast and stay small.
+        "HoldfastRun": [
+            "Foundation", "FoundationEssentials", "NIOCore", "NIOPosix", "Logging", "Dispatch",
+            "HoldfastRecords", "HoldfastSpec", "ArgumentParser", "SystemPackage", "Subprocess",
         ],
         "HoldfastLinux": [
             "Foundation", "FoundationEssentials", "NIOCore", "NIOPosix", "Logging", "Dispatch",

@@ -177,6 +177,8 @@ struct holdfast_launch {
     pid_t process;
     int pidfd;
     int report;                 /* for holdfast_launch_progress; hangs up on exec or exit */
+    /* Set in the process in which a step fails. */
+    int32_t failed_step, error;
 };
 
 enum holdfast_launch_state {
@@ -208,6 +210,14 @@ void holdfast_launch_await(int socket, int milliseconds);
  * failure.
  */
 int holdfast_launch(struct holdfast_launch *plan);
+
+/*
+ * Perform the last steps of a launch in the calling process, so that holdfast-run applies the same
+ * program rules (G17). They use only the command, the directory and the rules. `report` must be -1.
+ * A failure also sets `failed_step`. holdfast_launch_execute returns only if it fails.
+ */
+int holdfast_launch_enter_directory(struct holdfast_launch *plan);
+int holdfast_launch_execute(struct holdfast_launch *plan);
 
 /* ---- background work: background.c ---------------------------------------------------------- */
 

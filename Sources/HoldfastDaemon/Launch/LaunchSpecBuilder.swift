@@ -3,6 +3,7 @@ package import HoldfastCore
 package import HoldfastGuardCore
 import HoldfastNode
 package import HoldfastRecords
+import HoldfastRunCore
 import HoldfastSpec
 package import NIOCore
 package import NIOPosix
@@ -57,7 +58,9 @@ package final class LaunchSpecBuilder {
         // A custom PATH may point to a file system that hangs.
         let searchesCustomPath =
             !spec.command[0].contains("/") && spec.environment.contains { $0.name == "PATH" }
-        guard spec.user != nil || spec.group != nil || policy.needsLookups || searchesCustomPath
+        guard
+            spec.user != nil || spec.group != nil || policy.needsLookups || searchesCustomPath
+                || spec.needsRunner
         else {
             completion(Self.launchSpec(name, epoch, spec, number, host, policy))
             return
@@ -79,7 +82,7 @@ package final class LaunchSpecBuilder {
         do throws(LaunchError) {
             let account = try UserAccount.resolve(user: spec.user, group: spec.group)
             try policy.check(account)
-            let environment = Self.environment(name, spec, number, account, host)
+            let (environment, defaultCount) = Self.environment(name, spec, number, account, host)
             let executable = try Self.executable(spec)
             var order = LaunchSpec(
                 name: name, epoch: epoch, executable: executable, arguments: spec.command,
@@ -93,6 +96,16 @@ package final class LaunchSpecBuilder {
                 order.attributes[attribute.number] = value
             }
             order.programRules = policy.programRules
+            order.mustStayInForeground =
+                spec.schedule == nil && spec.task == nil && spec.plan.pidFile == nil
+                && !order.waitsForOrphans
+            if spec.needsRunner {
+                order.allowsRoot = policy.allowsRoot
+                if !order.allowsRoot { try Self.checkNeedsNoRoot(spec.plan) }
+                var plan = try RunnerPlan(spec, account)
+                plan.defaultVariableCount = UInt8(defaultCount)
+                order.plan = plan.bytes
+            }
             order.stdinEntryIndex = environment.firstIndex { $0.name == AlertJob.textVariable }
                 .flatMap { UInt16(exactly: $0) }
             guard order.environment.allSatisfy(order.programRules.permits) else {
@@ -124,6 +137,18 @@ package final class LaunchSpecBuilder {
         }
     }
 
+    /// Explains why the runner would refuse a plan on a host that does not allow root.
+    private static func checkNeedsNoRoot(_ plan: RunPlan) throws(LaunchError) {
+        let feature =
+            plan.preStart.contains(where: \.runsAsRoot)
+            ? "a 'pre_start' hook with 'user: root'"
+            : plan.capabilities?.isEmpty == false ? "'capabilities'" : nil
+        guard let feature else { return }
+        throw LaunchError(
+            reason: "\(feature) is allowed only where jobs may run as root; see 'users' and "
+                + "'allow.root' in the host configuration")
+    }
+
     private static func action(_ action: QuorumLossAction) -> LeaseDeadlinePolicy {
         switch action {
         case .freeze: .freeze
@@ -135,11 +160,12 @@ package final class LaunchSpecBuilder {
     /// Returns a job's environment: the standard variables, then the job's own, then those that
     /// Holdfast sets.
     ///
-    /// No variable is inherited from the agent.
+    /// No variable is inherited from the agent. `defaultCount` is the number of standard variables
+    /// that remain, which an `env_file` may replace.
     private static func environment(
         _ name: RunID, _ spec: JobSpec, _ number: UInt64?, _ account: UserAccount,
         _ host: HostName
-    ) -> [EnvironmentVariable] {
+    ) -> (variables: [EnvironmentVariable], defaultCount: Int) {
         var variables = [
             EnvironmentVariable(name: "PATH", value: CommandLookup.defaultPath),
             EnvironmentVariable(name: "HOME", value: account.home),
@@ -156,14 +182,21 @@ package final class LaunchSpecBuilder {
             holdfastVariables.append(
                 EnvironmentVariable(name: "HOLDFAST_NUMBER", value: "\(number)"))
         }
+        let defaultCount = variables.count { standard in
+            !spec.environment.contains { $0.name == standard.name }
+        }
         for variable in spec.environment + holdfastVariables {
             variables.removeAll { ByteEqualString($0.name) == ByteEqualString(variable.name) }
             variables.append(variable)
         }
-        return variables
+        return (variables, defaultCount)
     }
 
     private static func executable(_ spec: JobSpec) throws(LaunchError) -> String {
+        // The runner looks the program up later, because a hook may provide it or a file set PATH.
+        if !spec.plan.preStart.isEmpty || !spec.plan.environmentFiles.isEmpty {
+            return spec.command[0]
+        }
         let lookup = CommandLookup(spec)
         guard let executable = lookup.find(spec.command[0]) else {
             throw LaunchError(reason: "its program \(lookup.notFoundReason)")

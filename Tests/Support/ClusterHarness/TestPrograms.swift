@@ -46,7 +46,9 @@ enum TestPrograms {
     /// Unoptimized programs find the copies of the Swift runtime through `$ORIGIN`.
     private static let script = """
         build=$(dirname "$(readlink "/proc/$1/exe")")
-        for name in holdfast holdfastd holdfast-guard; do install "${shipped:-$build}/$name" "$3"; done
+        for name in holdfast holdfastd holdfast-guard holdfast-run; do
+            install "${shipped:-$build}/$name" "$3"
+        done
         for name in holdfast-witness holdfast-locker example-migration; do
             [ ! -e "$build/$name" ] || install "$build/$name" "$3"
         done

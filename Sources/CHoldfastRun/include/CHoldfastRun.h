@@ -1,0 +1,99 @@
+#ifndef C_HOLDFAST_RUN_H
+#define C_HOLDFAST_RUN_H
+
+/*
+ * The Linux calls of holdfast-run that Swift cannot make directly. The conventions are those of
+ * CHoldfastLinux.h: a failure is returned as -errno, and every descriptor is close-on-exec.
+ */
+
+#include <stdbool.h>
+#include <stdint.h>
+#include <sys/types.h>
+
+/* ---- this process: self.c ---------------------------------------------------------------- */
+
+/* Calls fork(2). The caller must have only one thread. */
+pid_t holdfast_run_fork(void);
+/* Creates a pipe whose read end does not block. */
+int holdfast_run_pipe(int ends[2]);
+
+/* Blocks all signals, or none. */
+void holdfast_run_block_signals(bool blocked);
+/* Makes SIGALRM kill this process after `seconds`. 0 cancels that and blocks the signal again. */
+void holdfast_run_set_alarm(unsigned seconds);
+/* Returns a signalfd for SIGCHLD that does not block. */
+int holdfast_run_child_signalfd(void);
+
+/* Sets the real, effective and saved IDs. The permitted capabilities are kept. */
+int holdfast_run_set_user(uid_t user, gid_t group);
+/* Forbids tracing, core dumps and access to /proc/PID/fd until the next exec. */
+int holdfast_run_forbid_tracing(void);
+/* Sets PR_SET_NO_NEW_PRIVS. */
+int holdfast_run_forbid_new_privileges(void);
+
+/* Opens a file with O_PATH, without following a symbolic link in the last component. */
+int holdfast_run_open_path(int at, const char *name);
+/* Renames an entry of a directory. Fails with -EEXIST instead of replacing another. */
+int holdfast_run_rename_new(int at, const char *name, const char *new_name);
+
+/* Enters a new mount namespace, which receives the host's later mounts but passes none back. */
+int holdfast_run_unshare_mounts(void);
+/* Makes a directory and all mounts below it read-only. See mount_setattr(2). */
+int holdfast_run_mount_read_only(const char *path);
+/* Mounts an empty tmpfs, which is either like /tmp or inaccessible. */
+int holdfast_run_mount_tmpfs(const char *path, bool is_writable);
+
+/* ---- sockets: sockets.c ------------------------------------------------------------------ */
+
+/*
+ * Starts a connection to a port of 127.0.0.1, or to a Unix socket. The socket does not block.
+ *
+ * A later failure to connect is the socket's pending error.
+ */
+int holdfast_run_connect_port(uint16_t port);
+int holdfast_run_connect_path(const char *path);
+/* Returns 1 if the socket is connected, 0 if it is still connecting, or its pending error. */
+int holdfast_run_connection_state(int fd);
+
+/*
+ * Creates a datagram socket for sd_notify(3) that does not block. With an empty `path`, the kernel
+ * chooses an abstract name, which is stored in `abstract_name` as "@" and five digits.
+ */
+int holdfast_run_notify_socket(const char *path, char abstract_name[8]);
+
+struct holdfast_run_sender {
+    pid_t process;
+    uid_t user;
+    /* The ID of the sender's cgroup, even after it has exited. 0 before Linux 6.16. */
+    uint64_t cgroup;
+};
+
+/*
+ * Receives one datagram, and closes any descriptors that came with it.
+ *
+ * Returns its size. Fails with -EAGAIN, or with -EMSGSIZE if it is larger than `capacity`.
+ */
+ssize_t holdfast_run_receive(
+    int fd, void *buffer, size_t capacity, struct holdfast_run_sender *sender);
+
+struct holdfast_run_listener {
+    uint64_t inode;
+    uint64_t cgroup;    /* the ID of the cgroup that created the socket, or 0 if unknown */
+    uid_t user;
+    /* 0 if connections to 127.0.0.1 cannot reach it. Otherwise the highest value gets them. */
+    int precedence;
+};
+
+/*
+ * Lists up to `capacity` TCP sockets that listen on a port, and returns their number.
+ *
+ * It uses sock_diag(7), or /proc/net if the kernel lacks that.
+ */
+int holdfast_run_tcp_listeners(
+    uint16_t port, struct holdfast_run_listener *listeners, int capacity);
+/* Returns the inode of the listening Unix socket that is bound to a file, or 0 if none is found. */
+uint64_t holdfast_run_unix_listener(dev_t device, ino_t inode);
+/* Returns whether a file has an access control list. */
+bool holdfast_run_has_acl(const char *path);
+
+#endif

@@ -1,0 +1,91 @@
+#define _GNU_SOURCE
+#include "CHoldfastRun.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <sched.h>
+#include <signal.h>
+#include <stdio.h>
+#include <sys/mount.h>
+#include <sys/prctl.h>
+#include <sys/signalfd.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+#ifndef SYS_mount_setattr
+#define SYS_mount_setattr 442
+#endif
+
+static int result_of(long result) { return result < 0 ? -errno : (int)result; }
+
+pid_t holdfast_run_fork(void) { return result_of(fork()); }
+
+int holdfast_run_pipe(int ends[2]) {
+    if (pipe2(ends, O_CLOEXEC) < 0) return -errno;
+    fcntl(ends[0], F_SETFL, O_NONBLOCK);
+    return 0;
+}
+
+void holdfast_run_block_signals(bool blocked) {
+    /* The C library's wrapper would leave its own two signals unblocked. */
+    uint64_t mask = blocked ? ~0ULL : 0;
+    syscall(SYS_rt_sigprocmask, SIG_SETMASK, &mask, NULL, sizeof mask);
+}
+
+void holdfast_run_set_alarm(unsigned seconds) {
+    sigset_t set;
+    sigemptyset(&set);
+    sigaddset(&set, SIGALRM);
+    alarm(seconds);
+    sigprocmask(seconds == 0 ? SIG_BLOCK : SIG_UNBLOCK, &set, NULL);
+}
+
+int holdfast_run_child_signalfd(void) {
+    sigset_t set;
+    sigemptyset(&set);
+    sigaddset(&set, SIGCHLD);
+    return result_of(signalfd(-1, &set, SFD_CLOEXEC | SFD_NONBLOCK));
+}
+
+int holdfast_run_set_user(uid_t user, gid_t group) {
+    if (prctl(PR_SET_KEEPCAPS, 1L, 0L, 0L, 0L) < 0 || setresgid(group, group, group) < 0) {
+        return -errno;
+    }
+    return result_of(setresuid(user, user, user));
+}
+
+int holdfast_run_forbid_tracing(void) { return result_of(prctl(PR_SET_DUMPABLE, 0L, 0L, 0L, 0L)); }
+
+int holdfast_run_forbid_new_privileges(void) {
+    return result_of(prctl(PR_SET_NO_NEW_PRIVS, 1L, 0L, 0L, 0L));
+}
+
+int holdfast_run_open_path(int at, const char *name) {
+    return result_of(openat(at, name, O_PATH | O_NOFOLLOW | O_CLOEXEC));
+}
+
+int holdfast_run_rename_new(int at, const char *name, const char *new_name) {
+    if (renameat2(at, name, at, new_name, RENAME_NOREPLACE) == 0) return 0;
+    /* NFS does not support the flag. */
+    return errno == EINVAL ? result_of(renameat(at, name, at, new_name)) : -errno;
+}
+
+int holdfast_run_unshare_mounts(void) {
+    if (unshare(CLONE_NEWNS) < 0) return -errno;
+    return result_of(mount(NULL, "/", NULL, MS_SLAVE | MS_REC, NULL));
+}
+
+int holdfast_run_mount_read_only(const char *path) {
+    enum { read_only = 1, recursive = 0x8000 };
+    struct {
+        uint64_t set, clear, propagation, user_namespace;
+    } attributes = {.set = read_only};
+    if (mount(path, path, NULL, MS_BIND | MS_REC, NULL) < 0) return -errno;
+    return result_of(
+        syscall(SYS_mount_setattr, AT_FDCWD, path, recursive, &attributes, sizeof attributes));
+}
+
+int holdfast_run_mount_tmpfs(const char *path, bool is_writable) {
+    unsigned long flags = MS_NOSUID | MS_NODEV | (is_writable ? 0 : MS_RDONLY | MS_NOEXEC);
+    return result_of(mount("tmpfs", path, "tmpfs", flags, is_writable ? "mode=1777" : "mode=0"));
+}

@@ -1,0 +1,53 @@
+import Glibc
+import HoldfastCore
+import HoldfastRecords
+import HoldfastRunCore
+
+extension RunnerPlan {
+    /// Creates the plan for one run of a job on this host.
+    ///
+    /// - Parameters:
+    ///   - spec: The job, whose last `PORT` variable is the port that was assigned to the run.
+    ///   - account: The job's user.
+    /// - Throws: `LaunchError` if the job has a `port` but none was assigned.
+    init(_ spec: JobSpec, _ account: UserAccount) throws(LaunchError) {
+        let portTimeout = spec.port.map(\.connectTimeout).flatMap { $0 > .zero ? $0 : nil }
+        self.init(spec.plan, defaultTimeout: portTimeout ?? ReadinessCheck.defaultTimeout)
+        switch spec.port?.endpoint {
+        case .port(_, let target):
+            let assigned = spec.environment.last { $0.name == "PORT" }.flatMap { UInt16($0.value) }
+            guard let port = target ?? assigned else {
+                throw LaunchError(reason: "no port was assigned to the run")
+            }
+            self.listener = .port(port)
+        case .socket(let path):
+            let start = path.text.hasPrefix("/") ? "" : (spec.directory ?? "") + "/"
+            self.listener = .socket(start + path.text)
+            self.proxyUserID = geteuid()
+            self.proxyGroupIDs = Self.agentGroups
+        case nil: break
+        }
+        self.hasProxyHeader = spec.port?.hasProxyHeader == true
+        self.isService = spec.schedule == nil && spec.task == nil
+        self.isDaemon = spec.isDaemon
+        if case .command = spec.reload { self.hasReloadCommand = true }
+        self.successCodes = spec.successCodes
+        self.startsInStateDirectory = spec.directory == nil
+        self.userName = account.name
+        self.userRuntimeDirectory = Self.path(in: "XDG_RUNTIME_DIR") ?? ""
+        self.userStateDirectory =
+            Self.path(in: "XDG_STATE_HOME") ?? Self.path(in: "HOME").map { $0 + "/.local/state" }
+            ?? ""
+    }
+
+    private static var agentGroups: [UInt32] {
+        var groups = [gid_t](repeating: 0, count: Int(max(0, getgroups(0, nil))))
+        let count = getgroups(Int32(groups.count), &groups)
+        return [getegid()] + groups.prefix(Int(max(0, count)))
+    }
+
+    /// Returns the value of one of the agent's variables if it is an absolute path.
+    private static func path(in variable: String) -> String? {
+        getenv(variable).map { String(cString: $0) }.flatMap { $0.hasPrefix("/") ? $0 : nil }
+    }
+}

@@ -1,0 +1,145 @@
+import CHoldfastRun
+import Glibc
+import HoldfastCore
+import HoldfastGuardCore
+import HoldfastRunCore
+
+/// Reads one `env_file`.
+///
+/// It is read as root only if no other user can change what its path leads to, and the host would
+/// let the job run as root. Otherwise it is read as the job's user. Messages quote no content.
+struct EnvironmentFileReader {
+    /// An open file, or the `errno` value of the attempt to open it.
+    private enum Opening {
+        case file(Int32, isTrusted: Bool)
+        case failed(Int32)
+    }
+
+    private static let linkLimit = 40
+    /// Without `O_NONBLOCK`, opening a FIFO would wait for a writer.
+    private static let flags = O_RDONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC
+
+    private let file: RunPlan.EnvironmentFile
+    private let identity: JobIdentity
+    private let rules: ExecRestrictions
+
+    init(_ file: RunPlan.EnvironmentFile, _ identity: JobIdentity, _ rules: ExecRestrictions) {
+        self.file = file
+        self.identity = identity
+        self.rules = rules
+    }
+
+    /// Reads the file, which has no variables if it is optional and missing.
+    func read() throws(RunFailure) -> RunEnvironment.File {
+        let path = self.file.path
+        switch try self.open() {
+        case .file(let fd, let isTrusted):
+            let contents = try self.parse(fd)
+            if let line = contents.ignoredLines.first {
+                let others = contents.ignoredLines.count - 1
+                JobLog.write(
+                    "ignoring line \(line)\(others > 0 ? " and \(others) more" : "") of env_file "
+                        + "\(path): expected NAME=value, without 'export' and without the prefix "
+                        + "HOLDFAST_")
+            }
+            return .init(contents, isTrusted: isTrusted)
+        case .failed(ENOENT), .failed(ENOTDIR):
+            guard !self.file.isOptional else {
+                return .init(EnvironmentFileContents(), isTrusted: true)
+            }
+            throw RunFailure(
+                "env_file \(path) does not exist; create it, or write '-\(path)' to make it optional"
+            )
+        case .failed(let number):
+            let rule =
+                self.identity.isRunnerRoot && self.identity.allowsRoot
+                ? ", or make it and its directories writable only by root" : ""
+            throw RunFailure(
+                "cannot read env_file \(path) as user \(self.identity.userName): "
+                    + System.text(number)
+                    + (number == EACCES ? "; let that user read it\(rule)" : ""))
+        }
+    }
+
+    /// Reads the file again, or returns `nil` if it cannot be opened.
+    func reread() throws(RunFailure) -> RunEnvironment.File? {
+        guard case .file(let fd, let isTrusted) = try self.open() else { return nil }
+        return .init(try self.parse(fd), isTrusted: isTrusted)
+    }
+
+    private func open() throws(RunFailure) -> Opening {
+        if self.identity.isRunnerRoot, self.identity.allowsRoot, let opening = self.openAsRoot() {
+            return opening
+        }
+        var opening = Opening.failed(EACCES)
+        try self.identity.withFileAccess {
+            let fd = Glibc.open(self.file.path, Self.flags)
+            opening = fd < 0 ? .failed(errno) : .file(fd, isTrusted: false)
+        }
+        return opening
+    }
+
+    /// Follows the path one name at a time, or returns `nil` if another user controls any part.
+    private func openAsRoot() -> Opening? {
+        var names = Array(self.file.path.fields(separatedBy: "/").reversed())
+        var directory = holdfast_run_open_path(AT_FDCWD, "/")
+        defer { close(directory) }
+        var linkCount = 0
+        while let name = names.popLast() {
+            guard let parent = System.status(of: directory), parent.st_uid == 0 else { return nil }
+            // In a directory like /tmp, only root can replace root's files, but anyone can add names.
+            let isShared = parent.st_mode & 0o022 != 0
+            guard !isShared || parent.st_mode & S_ISVTX != 0 else { return nil }
+            let entry = holdfast_run_open_path(directory, name)
+            guard entry >= 0 else { return entry == -ENOENT ? .failed(ENOENT) : nil }
+            defer { close(entry) }
+            guard let status = System.status(of: entry), status.st_uid == 0,
+                !isShared || status.type == S_IFDIR || status.st_nlink == 1
+            else { return nil }
+            if status.type == S_IFLNK {
+                linkCount += 1
+                guard linkCount <= Self.linkLimit, let target = System.link("", in: entry) else {
+                    return nil
+                }
+                names += target.fields(separatedBy: "/").reversed()
+                guard target.utf8.first == UInt8(ascii: "/") else { continue }
+                close(directory)
+                directory = holdfast_run_open_path(AT_FDCWD, "/")
+            } else if names.isEmpty {
+                guard status.type == S_IFREG, status.st_mode & 0o022 == 0 else { return nil }
+                let fd = openat(directory, name, Self.flags | O_NOFOLLOW)
+                return fd < 0 ? nil : .file(fd, isTrusted: true)
+            } else {
+                close(directory)
+                directory = fcntl(entry, F_DUPFD_CLOEXEC, 0)
+            }
+        }
+        return nil
+    }
+
+    /// Parses an open file, and closes it.
+    private func parse(_ fd: Int32) throws(RunFailure) -> EnvironmentFileContents {
+        defer { close(fd) }
+        let name = "env_file \(self.file.path) "
+        let limit = EnvironmentFileContents.byteLimit
+        let nullDevice: dev_t = 0x103
+        guard let status = System.status(of: fd),
+            status.type == S_IFREG || status.type == S_IFCHR && status.st_rdev == nullDevice
+        else { throw RunFailure(name + "is not a regular file") }
+        guard let bytes = System.readAll(fd, limit: limit) else {
+            let number = errno
+            throw RunFailure(name + "cannot be read: " + System.text(number))
+        }
+        guard bytes.count <= limit else {
+            throw RunFailure(name + "is larger than \(limit / 1024) KiB")
+        }
+        let contents: EnvironmentFileContents
+        do { contents = try EnvironmentFileContents(bytes) } catch { throw error.prefixed(name) }
+        if let refused = contents.variables.first(where: { !self.rules.permits(entry: $0.entry) }) {
+            throw RunFailure(
+                name + "sets a variable on line \(refused.line) that 'allow' in the host "
+                    + "configuration forbids, because it loads other code; see holdfast.yaml(5)")
+        }
+        return contents
+    }
+}

@@ -1,0 +1,183 @@
+import CHoldfastRun
+import Glibc
+import HoldfastRunCore
+
+/// The `runtime_directory` or `state_directory` of a job.
+///
+/// Root never changes the owner of an existing file, and follows no link that another user made.
+struct ManagedDirectory {
+    enum Kind {
+        case runtime, state
+    }
+
+    /// The directory below /run and /var/lib in which any name is harmless.
+    ///
+    /// Many names directly below them are not: whoever owns /run/tmpfiles.d can become root.
+    static let confinedName = "holdfast-run"
+    /// The entry of that directory that holds the notification sockets.
+    static let socketsName = ".notify"
+
+    private static let depthLimit = 128
+    private static let flags = O_RDONLY | O_DIRECTORY | O_CLOEXEC
+
+    private let kind: Kind
+    private let base: String
+    private let components: [String]
+    private let identity: JobIdentity
+
+    private var field: String { self.kind == .runtime ? "runtime_directory" : "state_directory" }
+
+    init(
+        _ kind: Kind, _ name: String, _ plan: RunnerPlan, _ identity: JobIdentity
+    ) throws(RunFailure) {
+        self.kind = kind
+        self.components = name.fields(separatedBy: "/")
+        self.identity = identity
+        if identity.isRunnerRoot {
+            self.base = kind == .runtime ? "/run" : "/var/lib"
+        } else {
+            self.base = kind == .runtime ? plan.userRuntimeDirectory : plan.userStateDirectory
+        }
+        guard !self.base.isEmpty else {
+            let variable = kind == .runtime ? "XDG_RUNTIME_DIR" : "XDG_STATE_HOME"
+            throw RunFailure(
+                "'\(self.field)' needs \(variable), because this host's guard is not root; set "
+                    + "that variable for holdfastd")
+        }
+        let first = self.components[0]
+        let isHoldfasts = ["holdfast", "holdfast-guard", Self.confinedName, Self.socketsName]
+            .contains(first)
+        // A job that runs as root would empty these.
+        let isSystems = ["dbus", "lock", "log", "systemd", "udev", "user"].contains(name)
+        guard !isHoldfasts, !isSystems || kind == .state else {
+            throw RunFailure("'\(self.field)' cannot be \(self.base)/\(name); choose another name")
+        }
+    }
+
+    /// Creates the directory if it is missing, empties a runtime directory, and returns the path.
+    func prepare() throws(RunFailure) -> String {
+        var components = self.components
+        let usualPath = ([self.base] + components).joined(separator: "/")
+        if !self.identity.isRunnerRoot {
+            components = self.base.fields(separatedBy: "/") + components
+        } else if !self.identity.allowsRoot, !self.isProvided {
+            components.insert(Self.confinedName, at: 0)
+        }
+        var path = self.identity.isRunnerRoot ? self.base : ""
+        var directory = try System.checkErrno(Glibc.open(path + "/", Self.flags), "open \(path)/")
+        defer { close(directory) }
+        for (index, name) in components.enumerated() {
+            path += "/" + name
+            let next = try self.open(
+                name, in: directory, path, isLast: index == components.count - 1)
+            close(directory)
+            directory = next
+        }
+        if components.count > self.components.count, self.identity.isRunnerRoot {
+            JobLog.write(
+                "'\(self.field)' is \(path), because jobs may not run as root on this host; to use "
+                    + "\(usualPath), create it for user \(self.identity.userName)")
+        }
+        guard let status = System.status(of: directory), status.st_uid == self.identity.userID
+        else {
+            throw RunFailure(
+                "the \(self.field) \(path) exists and does not belong to user "
+                    + "\(self.identity.userName); change its owner, or choose another name")
+        }
+        guard self.kind == .runtime else { return path }
+        let empty = { () throws(RunFailure) in
+            let result = Self.empty(directory, device: status.st_dev, depth: 0)
+            try System.check(result, "empty the \(self.field) \(path)")
+        }
+        // A hook that runs as root may have left files that the job's user cannot remove.
+        if self.identity.allowsRoot { try empty() } else { try self.identity.withFileAccess(empty) }
+        return path
+    }
+
+    /// Whether the administrator has made the directory, or a parent of it, for the job's user.
+    private var isProvided: Bool {
+        var path = self.base
+        for name in self.components {
+            path += "/" + name
+            var status = stat()
+            guard stat(path, &status) == 0 else { return false }
+            if status.st_uid == self.identity.userID { return true }
+            guard Self.isRootOnly(status) else { return false }
+        }
+        return false
+    }
+
+    private static func isRootOnly(_ status: stat) -> Bool {
+        status.st_uid == 0 && status.st_mode & 0o022 == 0
+    }
+
+    private func open(
+        _ name: String, in parent: Int32, _ path: String, isLast: Bool
+    ) throws(RunFailure) -> Int32 {
+        let isProtected = System.status(of: parent).map(Self.isRootOnly) == true
+        let followsLinks = isProtected || !self.identity.isRunnerRoot
+        // A link could lead to a directory that must not be emptied.
+        let flags = Self.flags | (followsLinks && (self.kind == .state || !isLast) ? 0 : O_NOFOLLOW)
+        var fd = openat(parent, name, flags)
+        if fd < 0, errno == ENOENT {
+            let mask = umask(0o022)
+            defer { umask(mask) }
+            if isProtected, self.identity.isRunnerRoot {
+                try self.makeAsRoot(name, in: parent, path, isLast: isLast)
+            } else {
+                try self.identity.withFileAccess { () throws(RunFailure) in
+                    guard mkdirat(parent, name, 0o755) < 0, errno != EEXIST else { return }
+                    try System.checkErrno(-1, "create \(path) as user \(self.identity.userName)")
+                }
+            }
+            fd = openat(parent, name, flags)
+        }
+        guard fd >= 0 || errno != ENOTDIR && errno != ELOOP else {
+            throw RunFailure(
+                "cannot use \(path) for '\(self.field)': it is a file or a symbolic link; remove "
+                    + "it, or choose another name")
+        }
+        return try System.checkErrno(fd, "open \(path) for '\(self.field)'")
+    }
+
+    /// Creates a directory that gets its name last, so that a crash leaves none with a wrong owner.
+    private func makeAsRoot(
+        _ name: String, in parent: Int32, _ path: String, isLast: Bool
+    ) throws(RunFailure) {
+        let draft = ".holdfast-run.\(getpid())"
+        unlinkat(parent, draft, AT_REMOVEDIR)
+        try System.checkErrno(mkdirat(parent, draft, 0o755), "create \(path)")
+        defer { unlinkat(parent, draft, AT_REMOVEDIR) }
+        if isLast {
+            let (user, group) = (self.identity.userID, self.identity.groupID)
+            try System.checkErrno(
+                fchownat(parent, draft, user, group, AT_SYMLINK_NOFOLLOW),
+                "set the owner of \(path)")
+        }
+        let result = holdfast_run_rename_new(parent, draft, name)
+        if result != -EEXIST { try System.check(result, "create \(path)") }
+    }
+
+    /// Removes the contents of a directory, except mount points, and returns 0 or -errno.
+    private static func empty(_ directory: Int32, device: dev_t, depth: Int) -> Int32 {
+        guard depth < Self.depthLimit else { return -ENAMETOOLONG }
+        var result: Int32 = 0
+        System.forEachEntry(in: directory) { name, _ in
+            guard result == 0, unlinkat(directory, name, 0) < 0 else { return }
+            guard errno == EISDIR else {
+                if errno != ENOENT, errno != EBUSY { result = -errno }
+                return
+            }
+            // This also detects a bind mount, whose device can be that of its parent.
+            guard unlinkat(directory, name, AT_REMOVEDIR) < 0, errno != EBUSY else { return }
+            let child = openat(directory, name, Self.flags | O_NOFOLLOW)
+            guard child >= 0 else { return result = -errno }
+            defer { close(child) }
+            guard let status = System.status(of: child), status.st_dev == device else { return }
+            if geteuid() != 0 { fchmod(child, status.st_mode | 0o700) }
+            result = Self.empty(child, device: device, depth: depth + 1)
+            unlinkat(directory, name, AT_REMOVEDIR)
+        }
+        return result
+    }
+}

@@ -1,0 +1,86 @@
+import CHoldfastLinux
+import CHoldfastRun
+import Glibc
+import HoldfastCore
+import HoldfastGuardCore
+import HoldfastRunCore
+
+/// A run whose limits, directories, environment and mounts are in place.
+///
+/// The runner still has the guard's rights, and the plan is hostile input (G16). Every step that
+/// would give the job more than its user has therefore requires `LaunchSpec.allowsRoot`.
+struct PreparedRun {
+    let spec: LaunchSpec
+    let plan: RunnerPlan
+    /// The directory of the run's cgroup, or `nil` if it has none.
+    let cgroup: Int32?
+    /// Whether the guard tracks only the runner's process group, which no child may then leave.
+    let sharesProcessGroup: Bool
+    let ulimits: ProcessLimits
+    var identity: JobIdentity
+    private(set) var directory: String
+    private(set) var environment: RunEnvironment
+    private(set) var notifySocket: NotifySocket?
+
+    init(
+        _ spec: LaunchSpec, _ plan: RunnerPlan, cgroup: Int32?, sharesProcessGroup: Bool
+    ) throws(RunFailure) {
+        self.spec = spec
+        self.plan = plan
+        self.cgroup = cgroup
+        self.sharesProcessGroup = sharesProcessGroup
+        self.directory = spec.directory
+        self.identity = try JobIdentity(spec, plan)
+        self.ulimits = try ProcessLimits(plan.job.ulimits, mayRaise: spec.allowsRoot)
+        self.environment = RunEnvironment(
+            spec.environment, defaultCount: Int(plan.defaultVariableCount))
+        // The guard finds the run's processes by the tag, which is the runner's whole environment.
+        if let tag = getenv("HOLDFAST_GUARD_RUN") {
+            self.environment.runnerEntries.append("HOLDFAST_GUARD_RUN=" + String(cString: tag))
+        }
+        self.startAlarm()
+        defer { holdfast_run_set_alarm(0) }
+        if plan.job.preStart.contains(where: { $0.runsAsRoot }) {
+            try self.identity.requireRoot(for: "a 'pre_start' hook with 'user: root'")
+        }
+        try CgroupLimits.apply(plan.job.limits, to: cgroup)
+        try self.makeDirectories()
+        for file in plan.job.environmentFiles {
+            let reader = EnvironmentFileReader(file, self.identity, spec.programRules)
+            self.environment.files.append(try reader.read())
+        }
+        if plan.usesNotifications { self.notifySocket = try NotifySocket(spec, plan) }
+        try Sandbox.enter(plan, self.identity)
+    }
+
+    /// Makes the kernel kill the runner if a file system blocks it for the ready timeout.
+    ///
+    /// The guard reports a death by SIGALRM as a failed setup.
+    func startAlarm() {
+        holdfast_run_set_alarm(UInt32(clamping: max(5, self.plan.readyTimeout.components.seconds)))
+    }
+
+    private mutating func makeDirectories() throws(RunFailure) {
+        if let name = self.plan.job.runtimeDirectory {
+            let path = try ManagedDirectory(.runtime, name, self.plan, self.identity).prepare()
+            self.environment.runnerEntries.append("RUNTIME_DIRECTORY=" + path)
+        }
+        if let name = self.plan.job.stateDirectory {
+            let path = try ManagedDirectory(.state, name, self.plan, self.identity).prepare()
+            self.environment.runnerEntries.append("STATE_DIRECTORY=" + path)
+            if self.plan.startsInStateDirectory { self.directory = path }
+        }
+    }
+
+    /// Reads the environment files again, because a hook may have written them.
+    ///
+    /// A file that is gone, or that `protect` now hides, keeps its earlier variables.
+    mutating func rereadEnvironmentFiles() throws(RunFailure) {
+        self.startAlarm()
+        defer { holdfast_run_set_alarm(0) }
+        for (index, file) in self.plan.job.environmentFiles.enumerated() {
+            let reader = EnvironmentFileReader(file, self.identity, self.spec.programRules)
+            if let contents = try reader.reread() { self.environment.files[index] = contents }
+        }
+    }
+}

@@ -1,0 +1,42 @@
+import CHoldfastRun
+import Glibc
+import HoldfastCore
+import HoldfastRunCore
+
+/// The mounts of `protect`, which the job shares with its hooks and probes.
+enum Sandbox {
+    /// Moves the runner into a mount namespace with the plan's protections, if it has any.
+    static func enter(_ plan: RunnerPlan, _ identity: JobIdentity) throws(RunFailure) {
+        let protections = plan.job.protections.filter { $0 != .privileges }
+        guard let first = protections.first else { return }
+        try identity.requireRootGuard(for: "'protect: \(Self.describe(first).name)'")
+        try System.check(holdfast_run_unshare_mounts(), "create a mount namespace for 'protect'")
+        for protection in protections {
+            let (name, paths) = Self.describe(protection)
+            for path in paths where access(path, F_OK) == 0 {
+                if case .socket(let socket) = plan.listener, socket.suffix(after: path + "/") != nil
+                {
+                    throw RunFailure(
+                        "the job's socket cannot be in \(path) with 'protect: \(name)'; put it "
+                            + "into a 'runtime_directory'")
+                }
+                let result =
+                    protection == .system
+                    ? holdfast_run_mount_read_only(path)
+                    : holdfast_run_mount_tmpfs(path, protection == .tmp)
+                try System.check(result, "apply 'protect: \(name)' to \(path)")
+            }
+        }
+    }
+
+    private static func describe(_ protection: RunPlan.Protection) -> (
+        name: String, paths: [String]
+    ) {
+        switch protection {
+        case .tmp: ("tmp", ["/tmp", "/var/tmp"])
+        case .system: ("system", ["/usr", "/boot", "/efi", "/etc"])
+        case .home: ("home", ["/home", "/root", "/run/user"])
+        case .privileges: ("privileges", [])
+        }
+    }
+}

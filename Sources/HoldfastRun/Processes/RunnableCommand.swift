@@ -1,0 +1,120 @@
+import CHoldfastLinux
+import CHoldfastRun
+import Glibc
+import HoldfastCore
+import HoldfastGuardCore
+import HoldfastRunCore
+
+/// The job's command, or that of a hook or probe, ready to be executed under the host's rules.
+struct RunnableCommand {
+    /// A path, or a name to look up in the command's PATH.
+    private let program: String
+    private let arguments: [String]
+    private let environment: [String]
+    private let runsAsRoot: Bool
+
+    /// Creates the command of a hook or probe.
+    init(_ arguments: [String], _ run: PreparedRun, adding extra: [String], asRoot: Bool = false) {
+        self.program = arguments[0]
+        self.arguments = arguments
+        self.runsAsRoot = asRoot
+        self.environment = run.environment.entries(
+            adding: extra, isRootHook: asRoot && run.spec.userID != 0)
+    }
+
+    /// Creates the job's own command.
+    init(mainOf run: PreparedRun) {
+        var extra: [String] = []
+        if let socket = run.notifySocket { extra.append("NOTIFY_SOCKET=" + socket.address) }
+        if let period = run.plan.job.health?.watchdog {
+            extra.append("WATCHDOG_USEC=\(period.wholeNanoseconds / 1000)")
+        }
+        self.program = run.spec.executable
+        self.arguments = run.spec.arguments
+        self.runsAsRoot = false
+        self.environment = run.environment.entries(adding: extra)
+    }
+
+    /// Replaces this process with the command.
+    ///
+    /// - Parameters:
+    ///   - run: The run, which gives the user, directory, limits and rules.
+    ///   - parent: The process whose death must kill this one.
+    ///   - willExecute: Called when only the check of the program and the exec remain.
+    /// - Returns: The failure, because a successful exec does not return.
+    func execute(in run: PreparedRun, parent: Int32, willExecute: () -> Void = {}) -> RunFailure {
+        var launch = holdfast_launch()
+        launch.report = -1
+        launch.allowed_directories = Self.vector(run.spec.programRules.directories)
+        launch.forbidden_programs = Self.vector(run.spec.programRules.shells)
+        launch.arguments = Self.vector(self.arguments)
+        launch.environment = Self.vector(self.environment)
+        launch.directory = UnsafePointer(strdup(run.directory))
+        let path: String
+        do throws(RunFailure) {
+            var identity = run.identity
+            if self.runsAsRoot {
+                try System.checkErrno(setgroups(0, nil), "set its groups")
+                try System.check(holdfast_run_set_user(0, 0), "switch to user root")
+            } else {
+                try identity.assume(parent: parent)
+            }
+            JobIdentity.tie(to: parent)
+            if holdfast_launch_enter_directory(&launch) < 0 {
+                let user = self.runsAsRoot ? "root" : identity.userName
+                let isRule = launch.failed_step == HOLDFAST_STEP_DIRECTORY_RULE.rawValue
+                throw Self.failure(of: launch, isRule ? "" : " \(run.directory) as user \(user)")
+            }
+            path = try self.findProgram()
+            try run.ulimits.apply()
+        } catch {
+            return error
+        }
+        launch.executable = UnsafePointer(strdup(path))
+        willExecute()
+        holdfast_run_block_signals(false)
+        holdfast_launch_execute(&launch)
+        var failure = Self.failure(of: launch, "")
+        if launch.error == ENOENT, access(path, F_OK) == 0 {
+            failure.message += "; the program exists, but its interpreter does not"
+        }
+        failure.lastLine = self.displayName
+        return failure
+    }
+
+    /// The name of the program, which omits any directory that came from PATH.
+    private var displayName: String { RunDetails.truncated(self.arguments[0]) }
+
+    private static func failure(of launch: holdfast_launch, _ detail: String) -> RunFailure {
+        let step = LaunchStep(rawValue: UInt8(truncatingIfNeeded: launch.failed_step)) ?? .execute
+        let reason = step == .execute || step == .directory ? ": " + System.text(launch.error) : ""
+        return RunFailure("cannot " + step.description + detail + reason)
+    }
+
+    private func findProgram() throws(RunFailure) -> String {
+        guard !self.program.utf8.contains(UInt8(ascii: "/")) else { return self.program }
+        for entry in self.environment {
+            for directory in entry.suffix(after: "PATH=")?.fields(separatedBy: ":") ?? [] {
+                let path = directory + "/" + self.program
+                var status = stat()
+                if stat(path, &status) == 0, status.type == S_IFREG, status.st_mode & 0o111 != 0 {
+                    return path
+                }
+            }
+        }
+        throw RunFailure("its program was not found in PATH", lastLine: self.displayName)
+    }
+
+    /// Returns a null-terminated array of C strings, which lives until the exec or the exit.
+    private static func vector(_ strings: [String]) -> UnsafePointer<UnsafeMutablePointer<CChar>?> {
+        let vector = UnsafeMutablePointer<UnsafeMutablePointer<CChar>?>.allocate(
+            capacity: strings.count + 1)
+        for (index, text) in strings.enumerated() {
+            // A null pointer would end a list of rules early.
+            guard let copy = strdup(text) else { _exit(127) }
+            vector[index] = copy
+        }
+        vector[strings.count] = nil
+        return UnsafePointer(vector)
+    }
+}

@@ -1,0 +1,293 @@
+import CHoldfastLinux
+import CHoldfastRun
+import Glibc
+import HoldfastCore
+import HoldfastGuardCore
+import HoldfastRunCore
+
+/// The event loop of `holdfast-run`, which executes the effects of `RunStateMachine`.
+///
+/// It has one thread, and sleeps until a descriptor or the machine's next deadline wakes it.
+final class Runner {
+    var run: PreparedRun
+    var machine: RunStateMachine
+    var log = JobLog()
+    let membership: RunMembership
+    let epoll: Int32
+    private let guardID = getppid()
+    private let childSignals: Int32
+    /// The answers to effects, which the machine gets after the effects of the current event.
+    var answers: [RunEvent] = []
+    private var isLogWatched = false
+
+    /// The process that executes the job's command.
+    ///
+    /// It is kept after its exit for its kill switch.
+    private var command: RunnerChild?
+    /// The main process, and its pidfd if that could be opened.
+    private var main: (processID: Int32, pidfd: Int32)?
+    /// The running hooks and command probes.
+    var helpers: [RunnerChild] = []
+    /// The reload commands that have exited, but whose output pipe another process still holds.
+    var exitedHelpers: [RunnerChild] = []
+    var probe: SocketProbe?
+    /// The process groups of killed helpers that may still have members.
+    var dyingGroups: [Int32] = []
+    /// The children that `pre_start` hooks left behind, which never stand for the job.
+    private var bystanders: [Int32] = []
+
+    init(_ run: PreparedRun) throws(RunFailure) {
+        self.run = run
+        self.machine = RunStateMachine(
+            run.plan, stopSignal: run.spec.stopSignal, processID: getpid())
+        self.membership = RunMembership(cgroup: run.cgroup)
+        self.epoll = try System.check(holdfast_epoll_create(), "wait for events")
+        self.childSignals = try System.check(holdfast_run_child_signalfd(), "wait for processes")
+        // An exec would pass this setting on to the job.
+        if run.plan.needsKeeper { try System.check(holdfast_become_subreaper(), "adopt orphans") }
+        for fd in [self.childSignals, RunnerRequest.channelDescriptor] {
+            try System.check(self.watch(fd), "wait for events")
+        }
+    }
+
+    private static var now: Duration {
+        var time = timespec()
+        clock_gettime(CLOCK_MONOTONIC, &time)
+        return .nanoseconds(time.tv_sec * 1_000_000_000 + time.tv_nsec)
+    }
+
+    @discardableResult
+    func watch(_ fd: Int32) -> Int32 { holdfast_epoll_add(self.epoll, fd, UInt64(fd), false) }
+
+    /// Stops watching a descriptor.
+    ///
+    /// Closing it is not enough while a forked child has a copy.
+    func unwatch(_ fd: Int32) { holdfast_epoll_remove(self.epoll, fd) }
+
+    func supervise() -> Never {
+        self.handle(.start)
+        var event = holdfast_event()
+        while true {
+            self.watchLog()
+            let remaining = self.machine.nextWakeUp.map { ($0 - Self.now).wholeNanoseconds }
+            let timeout = remaining.map { Int32(clamping: (max(0, $0) + 999_999) / 1_000_000) }
+            // One event at a time, because handling it may close the descriptor of the next.
+            let count = holdfast_epoll_wait(self.epoll, &event, 1, timeout ?? -1)
+            if count == -EINTR {
+                // All signals are blocked, so only a freeze or a stop interrupts the wait.
+                self.handle(.thawed)
+            } else if count > 0 {
+                self.handleReady(Int32(truncatingIfNeeded: event.data))
+            }
+            if let due = self.machine.nextWakeUp, Self.now >= due {
+                // Results that have already arrived must not count as timeouts.
+                for _ in 0..<(count == 0 ? 0 : 8)
+                where holdfast_epoll_wait(self.epoll, &event, 1, 0) > 0 {
+                    self.handleReady(Int32(truncatingIfNeeded: event.data))
+                }
+                self.handle(.timer)
+            }
+        }
+    }
+
+    private func handleReady(_ fd: Int32) {
+        if fd == self.childSignals {
+            _ = holdfast_signalfd_read(fd)
+            self.reapChildren()
+        } else if fd == RunnerRequest.channelDescriptor {
+            self.receiveRequest()
+        } else if fd == self.run.notifySocket?.descriptor {
+            self.receiveNotifications()
+        } else if fd == self.command?.startPipe {
+            self.confirmExec()
+        } else if let main = self.main, fd == main.pidfd {
+            self.reapChildren()
+            if self.main?.processID == main.processID { self.handleExit(of: main.processID, nil) }
+        } else if fd == self.probe?.descriptor {
+            self.unwatch(fd)
+            self.advanceProbe()
+        } else if fd == self.log.descriptor {
+            self.log.flush()
+        } else if let helper = (self.helpers + self.exitedHelpers).first(where: { $0.output == fd })
+        {
+            self.readOutput(of: helper)
+        }
+        self.deliverAnswers()
+    }
+
+    /// Waits for room in the log pipe while it is full, and reads the helpers' output otherwise.
+    private func watchLog() {
+        if self.isLogWatched != self.log.isBlocked {
+            self.isLogWatched.toggle()
+            let fd = self.log.descriptor
+            holdfast_epoll_set_writing(self.epoll, fd, UInt64(fd), self.isLogWatched)
+        }
+        for helper in self.helpers + self.exitedHelpers where helper.isOutputPaused {
+            guard !self.log.isBlocked else { return }
+            helper.isOutputPaused = false
+            if let fd = helper.output { self.watch(fd) }
+        }
+    }
+
+    // MARK: - Events and effects
+
+    func handle(_ event: RunEvent) {
+        self.answers.append(event)
+        self.deliverAnswers()
+    }
+
+    private func deliverAnswers() {
+        while !self.answers.isEmpty {
+            for effect in self.machine.receive(self.answers.removeFirst(), at: Self.now) {
+                self.perform(effect)
+            }
+        }
+    }
+
+    private func perform(_ effect: RunEffect) {
+        switch effect {
+        case .report(let report): RunnerProgram.send(report)
+        case .start(let task): self.start(task)
+        case .cancel(let task): self.cancel(task)
+        case .terminate(let task):
+            for helper in self.helpers where helper.task == task {
+                helper.signal(SIGTERM)
+                helper.signal(SIGCONT)
+            }
+        case .startMain: self.startMain()
+        case .execute: self.execute()
+        case .follow(let processID): self.follow(processID)
+        case .signalMain(let number):
+            if let main = self.main { holdfast_pidfd_send_signal(main.pidfd, number) }
+        case .readPIDFile:
+            let path = self.run.plan.job.pidFile ?? ""
+            self.answers.append(.pidFileRead(PIDFile.read(path, self.membership)))
+        case .log(let message): self.log.append(message: message)
+        case .exit:
+            self.command?.release(sparingGroup: true)
+            self.awaitDyingGroups()
+            self.log.finish()
+            _exit(0)
+        }
+    }
+
+    private func receiveRequest() {
+        let fd = RunnerRequest.channelDescriptor
+        let size = holdfast_seqpacket_next_size(fd)
+        guard size != -Int(EAGAIN) else { return }
+        // The guard is gone, so nothing would enforce the lease. The kill switches end the job.
+        guard size > 0, let bytes = System.read(fd, upTo: size) else { _exit(127) }
+        if let request = try? RunnerRequest(bytes: bytes) { self.handle(.request(request)) }
+    }
+
+    private func receiveNotifications() {
+        guard self.command != nil, let socket = self.run.notifySocket else { return }
+        self.confirmExec()
+        for notification in socket.receive(self.run, self.membership) {
+            self.handle(.notified(notification))
+        }
+    }
+
+    // MARK: - The job's processes
+
+    private func execute() {
+        self.awaitDyingGroups()
+        self.log.finish()
+        self.run.startAlarm()
+        let failure = RunnableCommand(mainOf: self.run).execute(in: self.run, parent: self.guardID)
+        {
+            holdfast_run_set_alarm(0)
+            RunnerProgram.send(.executing)
+        }
+        self.answers.append(.setupFailed(failure))
+    }
+
+    private func startMain() {
+        do throws(RunFailure) {
+            if !self.run.plan.job.preStart.isEmpty {
+                self.bystanders = RunMembership.children(of: getpid())
+            }
+            try self.run.identity.assume(parent: self.guardID)
+            let child = try RunnerChild(RunnableCommand(mainOf: self.run), for: nil, in: self.run)
+            self.command = child
+            if let fd = child.startPipe { self.watch(fd) }
+        } catch {
+            self.answers.append(.setupFailed(error))
+        }
+    }
+
+    /// Tells the machine whether the job's command was executed, once that is decided.
+    private func confirmExec() {
+        guard let command = self.command, let fd = command.startPipe,
+            holdfast_poll_one(fd, 0) > 0
+        else { return }
+        self.unwatch(fd)
+        if let failure = command.takeStartFailure() {
+            waitpid(command.processID, nil, 0)
+            return self.handle(.setupFailed(failure))
+        }
+        if let socket = self.run.notifySocket { self.watch(socket.descriptor) }
+        self.handle(.executed(processID: command.processID))
+    }
+
+    private func follow(_ processID: Int32) {
+        self.forgetMain()
+        let pidfd = holdfast_pidfd_open(processID)
+        self.main = (processID, pidfd)
+        // The PID may have been reused since it was checked, unless it is that of a child.
+        var information = siginfo_t()
+        let isChild = waitid(P_PID, id_t(processID), &information, WEXITED | WNOHANG | WNOWAIT) == 0
+        guard pidfd >= 0, isChild || self.membership.contains(processID) == true else {
+            self.forgetMain()
+            return self.answers.append(.processExited(processID, nil, survivor: self.survivor))
+        }
+        self.watch(pidfd)
+    }
+
+    private func forgetMain() {
+        if let fd = self.main?.pidfd, fd >= 0 {
+            self.unwatch(fd)
+            close(fd)
+        }
+        self.main = nil
+    }
+
+    private func reapChildren() {
+        for _ in 0..<256 {
+            let processID = holdfast_peek_exited_child()
+            guard processID > 0 else { return }
+            // The machine must know what the process did and said before it learns of the exit.
+            self.confirmExec()
+            if self.machine.observes(processID) { self.receiveNotifications() }
+            var raw: Int32 = 0
+            guard waitpid(processID, &raw, WNOHANG) == processID else { continue }
+            let status: RunExit.Status =
+                raw & 0x7F == 0
+                ? .exited(code: UInt8(raw >> 8 & 0xFF))
+                : .signaled(UInt8(raw & 0x7F), dumpedCore: raw & 0x80 != 0)
+            if let helper = self.helpers.first(where: { $0.processID == processID }) {
+                self.finish(helper, status)
+            } else if self.machine.observes(processID) {
+                self.handleExit(of: processID, status)
+            }
+            self.bystanders.removeAll { $0 == processID }
+        }
+        // Continue after the other events.
+        raise(SIGCHLD)
+    }
+
+    private func handleExit(of processID: Int32, _ status: RunExit.Status?) {
+        if processID == self.main?.processID { self.forgetMain() }
+        self.handle(.processExited(processID, status, survivor: self.survivor))
+    }
+
+    /// The oldest child that is neither a helper nor was left behind by one.
+    private var survivor: Int32? {
+        RunMembership.children(of: getpid()).first { child in
+            let group = getpgid(child)
+            return !self.bystanders.contains(child)
+                && !self.dyingGroups.contains { $0 == child || $0 == group }
+                && !self.helpers.contains { $0.processID == child }
+        }
+    }
+}

@@ -1,0 +1,80 @@
+import CHoldfastRun
+import Glibc
+import HoldfastCore
+import HoldfastGuardCore
+import HoldfastRunCore
+
+/// The socket on which the runner receives the job's sd_notify(3) messages.
+struct NotifySocket {
+    let descriptor: Int32
+    /// The value of `NOTIFY_SOCKET`.
+    let address: String
+
+    /// Creates a socket that only the job's user can reach, or an abstract one if /run is unusable.
+    ///
+    /// Other users could otherwise fill its queue, or send descriptors whose close blocks.
+    init(_ spec: LaunchSpec, _ plan: RunnerPlan) throws(RunFailure) {
+        var name = [CChar](repeating: 0, count: 8)
+        if let path = Self.makePath(spec, plan) {
+            unlink(path)
+            // A job that starts as root may send its messages as another user.
+            let mask = umask(spec.userID == 0 ? 0o111 : 0o177)
+            let fd = holdfast_run_notify_socket(path, &name)
+            umask(mask)
+            if fd >= 0, lchown(path, spec.userID, spec.groupID) == 0 {
+                (self.descriptor, self.address) = (fd, path)
+                return
+            }
+            if fd >= 0 { close(fd) }
+        }
+        self.descriptor = try System.check(
+            holdfast_run_notify_socket("", &name), "create its notification socket")
+        self.address = String(decoding: name.prefix(6).map { UInt8(bitPattern: $0) }, as: UTF8.self)
+    }
+
+    /// Returns a path that all runs of the key on this guard share, because none can remove it.
+    private static func makePath(_ spec: LaunchSpec, _ plan: RunnerPlan) -> String? {
+        let base = geteuid() == 0 ? "/run" : plan.userRuntimeDirectory
+        guard !base.isEmpty else { return nil }
+        let directory = base + "/" + ManagedDirectory.confinedName
+        let mask = umask(0o022)
+        defer { umask(mask) }
+        mkdir(directory, 0o755)
+        mkdir(directory + "/" + ManagedDirectory.socketsName, 0o755)
+        let tag = getenv("HOLDFAST_GUARD_RUN").map { String(cString: $0) } ?? ""
+        let hash = StableHash.of(tag.fields(separatedBy: "/").first ?? "", spec.name.key)
+        return "\(directory)/\(ManagedDirectory.socketsName)/\(String(hash, radix: 16))"
+    }
+
+    /// Returns the waiting messages that processes of the run have sent, up to a bound.
+    func receive(_ run: PreparedRun, _ membership: RunMembership) -> [RunNotification] {
+        var notifications: [RunNotification] = []
+        for _ in 0..<64 {
+            var sender = holdfast_run_sender()
+            var size = 0
+            let limit = RunNotification.byteLimit
+            let bytes = [UInt8](unsafeUninitializedCapacity: limit) { buffer, count in
+                size = holdfast_run_receive(self.descriptor, buffer.baseAddress, limit, &sender)
+                count = max(0, size)
+            }
+            guard size >= 0 || size == -Int(EMSGSIZE) else { break }
+            // Before Linux 6.16, only the user is known of a sender that has already exited.
+            let isMember =
+                membership.contains(cgroupID: sender.cgroup) == true
+                || membership.contains(sender.process)
+                    ?? membership.contains(cgroupID: sender.cgroup)
+                    ?? (sender.user == run.spec.userID)
+            // As root, systemd-notify sends in the name of its parent, which can be the runner.
+            guard size > 0, isMember || sender.process == getpid() else { continue }
+            var notification = RunNotification(bytes)
+            if let named = notification.mainProcessID, membership.contains(named) != true {
+                notification.mainProcessID = nil
+            }
+            notification.status = notification.status.map {
+                run.environment.masked(Array($0.utf8)) ?? ""
+            }
+            notifications.append(notification)
+        }
+        return notifications
+    }
+}

@@ -1,0 +1,87 @@
+import CHoldfastRun
+import Glibc
+import HoldfastRunCore
+
+/// A `tcp` or `http` probe in progress, which never blocks.
+final class SocketProbe {
+    enum Progress {
+        case awaitingWritable
+        case awaitingReadable
+        /// The probe has ended, with `nil` if it has passed.
+        case finished(RunFailure?)
+    }
+
+    let task: RunTask
+    /// The socket, or -errno if the connection failed at once.
+    let descriptor: Int32
+    private let target: RunnerPlan.Listener
+    private var http: HTTPProbe?
+    private var unsent: [UInt8] = []
+    private var isConnected = false
+
+    /// Starts to connect.
+    ///
+    /// - Parameters:
+    ///   - task: The task that the probe performs.
+    ///   - target: The address to connect to.
+    ///   - path: The path of the HTTP request, or `nil` if the connection is enough.
+    ///   - hasProxyHeader: Whether the listener expects the PROXY protocol.
+    init(_ task: RunTask, to target: RunnerPlan.Listener, path: String?, hasProxyHeader: Bool) {
+        self.task = task
+        self.target = target
+        var port: UInt16?
+        switch target {
+        case .port(let number):
+            port = number
+            self.descriptor = holdfast_run_connect_port(number)
+        case .socket(let path): self.descriptor = holdfast_run_connect_path(path)
+        }
+        if hasProxyHeader { self.unsent = HTTPProbe.proxyHeader }
+        guard let path else { return }
+        let http = HTTPProbe(path: path)
+        self.unsent += http.request(port: port)
+        self.http = http
+    }
+
+    deinit {
+        if self.descriptor >= 0 { close(self.descriptor) }
+    }
+
+    /// Does everything that is possible without waiting.
+    func advance() -> Progress {
+        if !self.isConnected {
+            let state =
+                self.descriptor < 0
+                ? self.descriptor : holdfast_run_connection_state(self.descriptor)
+            guard state >= 0 else { return .finished(self.connectionFailure(-state)) }
+            guard state > 0 else { return .awaitingWritable }
+            self.isConnected = true
+        }
+        while !self.unsent.isEmpty {
+            let count = send(self.descriptor, self.unsent, self.unsent.count, Int32(MSG_NOSIGNAL))
+            if count < 0, errno == EAGAIN { return .awaitingWritable }
+            // After an error, a response may still be waiting.
+            self.unsent.removeFirst(count < 0 ? self.unsent.count : count)
+        }
+        guard self.http != nil else { return .finished(nil) }
+        // Read a short body too, because closing a socket with unread data resets the connection.
+        for _ in 0..<64 {
+            guard let chunk = System.read(self.descriptor) else {
+                if errno == EAGAIN, self.http?.isDecided == false { return .awaitingReadable }
+                break
+            }
+            guard !chunk.isEmpty else { break }
+            self.http?.receive(chunk)
+        }
+        return .finished(self.http?.failure)
+    }
+
+    private func connectionFailure(_ errorNumber: Int32) -> RunFailure {
+        let address =
+            switch self.target {
+            case .port(let port): "127.0.0.1:\(port)"
+            case .socket(let path): path
+            }
+        return RunFailure("cannot connect to \(address): \(System.text(errorNumber))")
+    }
+}

@@ -1,0 +1,112 @@
+import HoldfastCore
+
+/// The sources of the environment of a job and of its hooks and probes.
+///
+/// From weakest to strongest, they are the defaults, the environment files in order, the job's
+/// `env` with Holdfast's variables, and the runner's variables.
+package struct RunEnvironment: Sendable {
+    package struct File: Sendable {
+        package var contents: EnvironmentFileContents
+        /// Whether only root can change the file, so that hooks that run as root may use it.
+        package var isTrusted: Bool
+
+        package init(_ contents: EnvironmentFileContents, isTrusted: Bool) {
+            self.contents = contents
+            self.isTrusted = isTrusted
+        }
+    }
+
+    /// The length below which a value is not masked, because it would match ordinary text.
+    private static let shortestSecretBytes = 4
+
+    private let launchEntries: [String]
+    private let defaultCount: Int
+    package var files: [File] = []
+    /// The runner's entries for all processes, such as `RUNTIME_DIRECTORY`.
+    package var runnerEntries: [String] = []
+
+    /// Creates an environment from `NAME=value` entries, which start with `defaultCount` defaults.
+    package init(_ launchEntries: [String], defaultCount: Int) {
+        self.launchEntries = launchEntries
+        self.defaultCount = min(defaultCount, launchEntries.count)
+    }
+
+    /// Returns the environment of one process.
+    ///
+    /// - Parameters:
+    ///   - extra: Entries that replace all others of the same name.
+    ///   - isRootHook: Whether the process runs as root for a job that does not. The job's user
+    ///     must not control it through a file or through `HOME`.
+    /// - Returns: The `NAME=value` entries, with each name once.
+    package func entries(adding extra: [String] = [], isRootHook: Bool = false) -> [String] {
+        var all: [String] = []
+        for index in 0..<self.defaultCount { all.append(self.launchEntries[index]) }
+        if isRootHook { all += ["HOME=/root", "USER=root", "LOGNAME=root"] }
+        for file in self.files where file.isTrusted || !isRootHook {
+            for variable in file.contents.variables { all.append(variable.entry) }
+        }
+        for index in self.defaultCount..<self.launchEntries.count {
+            all.append(self.launchEntries[index])
+        }
+        all += self.runnerEntries + extra
+        var names: Set<String> = []
+        var entries: [String] = []
+        while let entry = all.popLast() {
+            let name = Array(entry.utf8.prefix { $0 != UInt8(ascii: "=") })
+            if names.insert(String(decoding: name, as: UTF8.self)).inserted {
+                entries.append(entry)
+            }
+        }
+        entries.reverse()
+        return entries
+    }
+
+    /// Converts a line of the job's output to a text that may leave the host.
+    ///
+    /// The values of environment files become `***`, and control characters become spaces.
+    ///
+    /// - Parameters:
+    ///   - line: The line, of a few kilobytes at most.
+    ///   - isCut: Whether the end of the line is missing, so that it may end inside a value.
+    /// - Returns: A text of at most `Limits.runMessageBytes`, or `nil` if it would be empty.
+    package func masked(_ line: [UInt8], isCut: Bool = false) -> String? {
+        var isSecret = [Bool](repeating: false, count: line.count)
+        for file in self.files {
+            for variable in file.contents.variables {
+                for part in variable.value.fields(separatedBy: "\n") {
+                    Self.mark(Self.trimmed(Array(part.utf8)), in: line, isCut: isCut, &isSecret)
+                }
+            }
+        }
+        var bytes: [UInt8] = []
+        for (index, byte) in line.enumerated() {
+            if !isSecret[index] {
+                bytes.append(byte < 0x20 || byte == 0x7F ? 0x20 : byte)
+            } else if index == 0 || !isSecret[index - 1] {
+                bytes += "***".utf8
+            }
+        }
+        bytes = Self.trimmed(bytes)
+        return bytes.isEmpty ? nil : RunDetails.truncated(String(decoding: bytes, as: UTF8.self))
+    }
+
+    private static func mark(
+        _ secret: [UInt8], in line: [UInt8], isCut: Bool, _ isSecret: inout [Bool]
+    ) {
+        guard secret.count >= Self.shortestSecretBytes else { return }
+        for start in line.indices where line[start] == secret[0] {
+            let count = min(secret.count, line.count - start)
+            guard count == secret.count || isCut,
+                (0..<count).allSatisfy({ line[start + $0] == secret[$0] })
+            else { continue }
+            for index in start..<start + count { isSecret[index] = true }
+        }
+    }
+
+    private static func trimmed(_ bytes: [UInt8]) -> [UInt8] {
+        guard let first = bytes.firstIndex(where: { $0 > 0x20 }),
+            let last = bytes.lastIndex(where: { $0 > 0x20 })
+        else { return [] }
+        return Array(bytes[first...last])
+    }
+}

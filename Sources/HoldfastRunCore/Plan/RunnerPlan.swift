@@ -1,0 +1,145 @@
+package import HoldfastCore
+
+/// The runner's instructions: the job's `RunPlan`, and the facts that the agent resolves for it.
+///
+/// The encoded value is `LaunchSpec.plan`. The agent is not trusted (G16), so no field grants a
+/// right. The user, the program rules and `allowsRoot` come from the launch, which the guard checks.
+package struct RunnerPlan: Hashable, Sendable {
+    /// An address to which the agent's proxy, or a probe, connects.
+    package enum Listener: Hashable, Sendable {
+        /// A TCP port of 127.0.0.1.
+        case port(UInt16)
+        /// The absolute path of a Unix socket.
+        case socket(String)
+    }
+
+    package var job: RunPlan
+    /// The address at which the run must listen before it is ready.
+    package var listener: Listener?
+    /// Whether connections to `listener` start with a PROXY protocol header.
+    package var hasProxyHeader = false
+    /// The user ID with which the proxy connects to `listener`.
+    package var proxyUserID: UInt32 = 0
+    package var proxyGroupIDs: [UInt32] = []
+    /// Whether the job is neither scheduled nor a task, so that it must not exit before it is ready.
+    package var isService = true
+    /// Whether the processes that the command leaves behind are the job.
+    package var isDaemon = false
+    package var hasReloadCommand = false
+    /// The time allowed for the `pre_start` hooks and for becoming ready.
+    package var readyTimeout: Duration
+    package var successCodes: [UInt8] = [0]
+    /// The number of leading entries of the launch's environment that an `env_file` may replace.
+    package var defaultVariableCount: UInt8 = 0
+    /// Whether the state directory replaces the launch's working directory.
+    package var startsInStateDirectory = false
+    /// The name of the job's user, for messages.
+    package var userName = ""
+    /// The directory that replaces /run if the runner is not root, or "" if there is none.
+    package var userRuntimeDirectory = ""
+    /// The directory that replaces /var/lib if the runner is not root, or "" if there is none.
+    package var userStateDirectory = ""
+
+    /// Creates the plan of a service without a listener.
+    ///
+    /// - Parameters:
+    ///   - job: The fields of the job.
+    ///   - defaultTimeout: The ready timeout if the job sets none. `ready.after` is added to it.
+    package init(_ job: RunPlan, defaultTimeout: Duration = ReadinessCheck.defaultTimeout) {
+        self.job = job
+        self.readyTimeout =
+            job.ready?.timeout
+            ?? min(defaultTimeout + (job.ready?.after ?? .zero), DurationFormat.maximum)
+    }
+
+    /// Whether the runner stays as the job's parent, instead of executing the command itself.
+    package var needsKeeper: Bool {
+        self.usesNotifications || self.job.ready?.probe != nil || self.job.ready?.after != nil
+            || self.job.health != nil || self.job.pidFile != nil || !self.job.stopCommand.isEmpty
+            || self.listener != nil || self.isDaemon || self.hasReloadCommand
+    }
+
+    /// Whether the job gets a `NOTIFY_SOCKET`.
+    package var usesNotifications: Bool {
+        self.job.ready?.waitsForNotification == true || self.job.health?.watchdog != nil
+    }
+}
+
+extension RunnerPlan {
+    package var bytes: [UInt8] {
+        var writer = ByteWriter()
+        ByteCodec.plan.write(&writer, self.job)
+        switch self.listener {
+        case nil: writer.write(UInt8(0))
+        case .port(let port):
+            writer.write(UInt8(1))
+            writer.write(port)
+        case .socket(let path):
+            writer.write(UInt8(2))
+            writer.write(path)
+        }
+        writer.write(self.hasProxyHeader)
+        writer.write(self.proxyUserID)
+        writer.write(list: self.proxyGroupIDs) { $0.write($1) }
+        writer.write(self.isService)
+        writer.write(self.isDaemon)
+        writer.write(self.hasReloadCommand)
+        writer.write(self.readyTimeout)
+        writer.write(self.successCodes)
+        writer.write(self.defaultVariableCount)
+        writer.write(self.startsInStateDirectory)
+        writer.write(self.userName)
+        writer.write(self.userRuntimeDirectory)
+        writer.write(self.userStateDirectory)
+        return writer.bytes
+    }
+
+    /// Decodes a plan.
+    ///
+    /// - Throws: `WireFormatError` unless `bytes` is exactly one plan, and its paths are safe.
+    package init(bytes: [UInt8]) throws(WireFormatError) {
+        var reader = ByteReader(bytes)
+        self.init(try ByteCodec.plan.read(&reader))
+        switch try reader.byte() {
+        case 0: break
+        case 1: self.listener = .port(try reader.integer(in: 1...UInt16.max))
+        case 2: self.listener = .socket(try reader.text(limit: Limits.textBytes))
+        default: throw .unknown
+        }
+        self.hasProxyHeader = try reader.bool()
+        self.proxyUserID = try reader.integer()
+        for _ in 0..<(try reader.count(limit: Limits.guardFrameBytes)) {
+            self.proxyGroupIDs.append(try reader.integer())
+        }
+        self.isService = try reader.bool()
+        self.isDaemon = try reader.bool()
+        self.hasReloadCommand = try reader.bool()
+        self.readyTimeout = try reader.configuredDuration()
+        self.successCodes = try reader.blob(limit: 256)
+        self.defaultVariableCount = try reader.byte()
+        self.startsInStateDirectory = try reader.bool()
+        self.userName = try reader.text(limit: Limits.textBytes)
+        self.userRuntimeDirectory = try reader.text(limit: Limits.textBytes)
+        self.userStateDirectory = try reader.text(limit: Limits.textBytes)
+        try reader.finish()
+        guard self.hasSafePaths else { throw .badText }
+    }
+
+    private var hasSafePaths: Bool {
+        Self.isDirectoryName(self.job.runtimeDirectory)
+            && Self.isDirectoryName(self.job.stateDirectory) && Self.isAbsolute(self.job.pidFile)
+            && self.job.environmentFiles.allSatisfy { Self.isAbsolute($0.path) }
+    }
+
+    private static func isAbsolute(_ path: String?) -> Bool {
+        guard let path else { return true }
+        return path.utf8.first == UInt8(ascii: "/") && !path.utf8.contains(0)
+    }
+
+    /// Returns whether a relative path stays below the directory that it starts from.
+    private static func isDirectoryName(_ name: String?) -> Bool {
+        guard let name else { return true }
+        let parts = name.fields(separatedBy: "/", keepingEmpty: true)
+        return !name.utf8.contains(0) && parts.allSatisfy { !$0.isEmpty && $0 != "." && $0 != ".." }
+    }
+}

@@ -1,0 +1,63 @@
+package import HoldfastCore
+package import HoldfastGuardCore
+
+/// An input of `RunStateMachine`.
+package enum RunEvent: Sendable {
+    /// The run is prepared, so its first hook or its command can start.
+    case start
+    /// `RunStateMachine.nextWakeUp` has been reached.
+    case timer
+    /// The runner was frozen or stopped for an unknown time since the last event.
+    case thawed
+    case request(RunnerRequest)
+    /// The answer to `RunEffect.startMain` if the command was executed.
+    case executed(processID: Int32)
+    /// The job's command cannot be executed.
+    case setupFailed(RunFailure)
+    /// The answer to `RunEffect.start`, with `nil` if the task succeeded.
+    case taskFinished(RunTask, RunFailure?)
+    /// A process of the job has exited.
+    ///
+    /// The status is `nil` if another process has reaped it. `survivor` is the oldest remaining
+    /// child of the runner that belongs to the job.
+    case processExited(Int32, RunExit.Status?, survivor: Int32?)
+    /// The answer to `RunEffect.readPIDFile`: a live process of the run, or why there is none.
+    case pidFileRead(Result<Int32, RunFailure>)
+    /// A process of the run has sent a message, in which any `MAINPID` is also in the run.
+    case notified(RunNotification)
+}
+
+/// An output of `RunStateMachine`.
+package enum RunEffect: Hashable, Sendable {
+    case report(RunnerReport)
+    case start(RunTask)
+    /// Kills a task, for which no `taskFinished` follows.
+    case cancel(RunTask)
+    /// Sends SIGTERM to a task, for which `taskFinished` follows.
+    case terminate(RunTask)
+    /// Drops the runner's privileges, and starts the job's command as its child.
+    case startMain
+    /// Replaces the runner with the job's command.
+    case execute
+    /// Makes this process the target of `signalMain`, and reports its exit.
+    case follow(Int32)
+    case signalMain(Int32)
+    case readPIDFile
+    /// Writes a line to the job's log.
+    case log(String)
+    /// Ends the runner, and leaves any remaining processes to the guard.
+    case exit
+}
+
+/// A hook, probe or command that the runner performs for the job.
+package enum RunTask: Hashable, Sendable {
+    /// The `pre_start` hook with this index.
+    case preStart(Int)
+    /// Checks that the run listens at `RunnerPlan.listener`.
+    case listenerCheck
+    /// A probe that also fails if the listener that it would reach is not the run's.
+    case readinessProbe(Probe)
+    case healthProbe(Probe)
+    case reload([String])
+    case stop([String])
+}

@@ -1,0 +1,337 @@
+import HoldfastCore
+import HoldfastGuardCore
+
+/// Supervises one run from inside: its hooks, readiness, health, main process and stop command.
+///
+/// The machine never ends a run by itself. It reports a failure, and the guard starts the stop
+/// sequence. All deadlines are on `clock`, which does not advance while the run is frozen.
+package struct RunStateMachine: Sendable {
+    enum Phase: Equatable {
+        /// The `pre_start` hooks are running.
+        case preparing
+        /// The job's command is about to be executed.
+        case launching
+        /// The command has been executed, and the run is not ready yet.
+        case starting
+        case ready
+        /// The job's exit has been reported.
+        case finished
+    }
+
+    /// A running task with a time limit.
+    struct TimedTask {
+        var task: RunTask
+        var deadline: Duration
+    }
+
+    /// The longest sleep while the ready timeout runs, which bounds what a freeze adds to it.
+    private static let tick = Duration.seconds(1)
+    /// The delay of a wake-up above which the runner assumes that it was frozen.
+    private static let gapThreshold = Duration.seconds(1)
+    private static let shortestReloadTimeout = Duration.seconds(90)
+    private static let sigcont: Int32 = 18
+
+    let plan: RunnerPlan
+    private let stopSignal: Int32
+    private let processID: Int32
+
+    var phase = Phase.preparing
+    var hasFailed = false
+    var isStopping = false
+    /// The time for which the runner has been awake.
+    var clock = Duration.zero
+    private var lastEventAt: Duration?
+    var effects: [RunEffect] = []
+
+    var hook: RunTask?
+    /// The one probe or listener check that may run at a time.
+    var check: TimedTask?
+    private var reload: (request: UInt64, running: TimedTask)?
+    private var stopCommand: RunTask?
+    private var isFenced = false
+
+    var processes = JobProcesses()
+    var readiness: ReadinessState
+    var health: HealthState
+    var statusText: String?
+    private var statusLimiter = StatusRateLimiter()
+
+    /// Creates the machine of one run.
+    ///
+    /// - Parameters:
+    ///   - plan: The runner's instructions.
+    ///   - stopSignal: The job's stop signal.
+    ///   - processID: The runner's PID, which becomes the job's if the plan needs no keeper.
+    package init(_ plan: RunnerPlan, stopSignal: Int32, processID: Int32) {
+        self.plan = plan
+        self.stopSignal = stopSignal
+        self.processID = processID
+        self.readiness = ReadinessState(deadline: plan.readyTimeout)
+        self.health = HealthState(watchdog: plan.job.health?.watchdog)
+    }
+
+    /// The PID of the job's main process, or `nil` while there is none.
+    package var mainProcessID: Int32? { self.processes.main }
+
+    /// Whether the run is still judged, because it has not failed, been stopped or exited.
+    var isSupervised: Bool { !self.hasFailed && !self.isStopping && self.phase != .finished }
+
+    /// The time at which to send `RunEvent.timer`, or `nil` if nothing is due.
+    package var nextWakeUp: Duration? {
+        guard let lastEventAt = self.lastEventAt else { return nil }
+        var earliest: Duration?
+        func consider(_ deadline: Duration?) {
+            if let deadline { earliest = min(earliest ?? deadline, deadline) }
+        }
+        consider(self.reload?.running.deadline)
+        consider(self.processes.handover?.nextRead)
+        consider(self.status.flatMap(self.statusLimiter.dueTime))
+        if self.isSupervised {
+            consider(self.check?.deadline)
+            if self.phase == .ready {
+                consider(self.health.nextProbe)
+                consider(self.health.watchdogDeadline)
+            } else {
+                consider(self.readiness.nextCheck)
+                consider(min(self.readiness.deadline, self.clock + Self.tick))
+            }
+        }
+        return earliest.map { lastEventAt + max(.zero, $0 - self.clock) }
+    }
+
+    /// Handles an event at a time on a monotonic clock, and returns the effects in order.
+    package mutating func receive(_ event: RunEvent, at now: Duration) -> [RunEffect] {
+        self.advanceClock(to: now, for: event)
+        switch event {
+        case .start: self.startHook(0)
+        case .timer: self.handleTimer()
+        case .thawed: break
+        case .request(.stop(let isFenced)): self.handleStop(isFenced: isFenced)
+        case .request(.control(let request, let control)): self.handleControl(request, control)
+        case .executed(let processID): self.handleExecuted(processID)
+        case .setupFailed(let failure):
+            self.fail(.setupFailed, failure)
+            self.finish(.exited(code: 127))
+        case .taskFinished(let task, let failure): self.handleFinished(task, failure)
+        case .processExited(let processID, let status, let survivor):
+            self.handleExit(of: processID, status, survivor: survivor)
+        case .pidFileRead(let result): self.handlePIDFile(result)
+        case .notified(let notification): self.handleNotification(notification)
+        }
+        self.publishStatus()
+        defer { self.effects = [] }
+        return self.effects
+    }
+
+    // MARK: - Time
+
+    private mutating func advanceClock(to now: Duration, for event: RunEvent) {
+        let last = self.lastEventAt ?? now
+        let expected = self.nextWakeUp ?? now
+        self.lastEventAt = now
+        if case .thawed = event {
+            self.forgetGap()
+        } else if now > expected + Self.gapThreshold {
+            self.clock += min(expected - last, Self.tick)
+            self.forgetGap()
+        } else {
+            self.clock += max(.zero, now - last)
+        }
+    }
+
+    /// Discards everything that a freeze may have held against the job.
+    private mutating func forgetGap() {
+        guard self.isSupervised else { return }
+        if self.check != nil {
+            self.cancelCheck()
+            self.readiness.nextCheck = self.clock
+            if self.phase == .ready { self.scheduleHealthProbe() }
+        }
+        self.health.misses = 0
+        self.resetWatchdog()
+    }
+
+    private mutating func handleTimer() {
+        if let running = self.reload?.running, self.clock >= running.deadline {
+            self.abandonReload("the command timed out after \(self.reloadTimeout.text)")
+        }
+        self.pollHandover()
+        guard self.isSupervised else { return }
+        if self.phase == .ready { self.superviseHealth() } else { self.superviseStart() }
+    }
+
+    // MARK: - Hooks and tasks
+
+    private mutating func startHook(_ index: Int) {
+        guard self.phase == .preparing else { return }
+        if index < self.plan.job.preStart.count {
+            self.hook = .preStart(index)
+            return self.effects.append(.start(.preStart(index)))
+        }
+        self.phase = .launching
+        guard !self.plan.needsKeeper else { return self.effects.append(.startMain) }
+        self.effects += [
+            .report(.status(RunStatus(processID: self.processID, isReady: false))), .execute,
+        ]
+    }
+
+    /// Returns the text that tells the hooks of a job apart in a message.
+    func hookPrefix(_ index: Int) -> String {
+        self.plan.job.preStart.count > 1
+            ? "hook \(index + 1) of \(self.plan.job.preStart.count): " : ""
+    }
+
+    private mutating func handleFinished(_ task: RunTask, _ failure: RunFailure?) {
+        if task == self.check?.task {
+            self.check = nil
+            if self.phase == .ready { return self.recordHealthProbe(failure) }
+            self.recordReadinessCheck(task, failure)
+        } else if task == self.hook, case .preStart(let index) = task {
+            self.hook = nil
+            if failure == nil, self.isSupervised { return self.startHook(index + 1) }
+            if let failure { self.fail(.preStartFailed, failure.prefixed(self.hookPrefix(index))) }
+            self.finish(failure?.status ?? .exited(code: failure == nil ? 0 : 127))
+        } else if task == self.reload?.running.task {
+            self.finishReload(failure)
+        } else if task == self.stopCommand {
+            self.stopCommand = nil
+            if self.phase == .finished { return self.effects.append(.exit) }
+            guard let failure else { return }
+            self.effects.append(
+                .log("stop.command failed, so the stop signal is sent: \(failure.fullText)"))
+            self.sendStopSignal()
+        }
+    }
+
+    mutating func cancelCheck() {
+        if let check = self.check { self.effects.append(.cancel(check.task)) }
+        self.check = nil
+    }
+
+    // MARK: - Signals and reloads
+
+    private var reloadTimeout: Duration { max(Self.shortestReloadTimeout, self.plan.readyTimeout) }
+
+    private mutating func handleControl(_ request: UInt64, _ control: RunControl) {
+        var result = RunControl.Result.refused(.unsupervised)
+        if !self.isSupervised {
+            result = .refused(.stopping)
+        } else if self.processes.main == nil {
+            result = .refused(.starting)
+        } else if case .signal(let number) = control {
+            self.effects.append(.signalMain(number))
+            result = .done
+        } else if self.phase != .ready {
+            result = .refused(.starting)
+        } else if self.reload != nil {
+            result = .refused(.busy)
+        } else if case .command(let command) = control {
+            let task = RunTask.reload(command)
+            self.reload = (
+                request, TimedTask(task: task, deadline: self.clock + self.reloadTimeout)
+            )
+            return self.effects.append(.start(task))
+        }
+        self.effects.append(.report(.controlled(request: request, result)))
+    }
+
+    private mutating func abandonReload(_ reason: String) {
+        guard let reload = self.reload else { return }
+        self.effects.append(.cancel(reload.running.task))
+        self.finishReload(RunFailure(reason))
+    }
+
+    private mutating func finishReload(_ failure: RunFailure?) {
+        guard let request = self.reload?.request else { return }
+        self.reload = nil
+        if let failure { self.effects.append(.log("reload failed: \(failure.message)")) }
+        let result: RunControl.Result =
+            failure.map { .failed(RunDetails.truncated($0.fullText)) } ?? .done
+        self.effects.append(.report(.controlled(request: request, result)))
+    }
+
+    // MARK: - Ending
+
+    private mutating func handleStop(isFenced: Bool) {
+        self.isFenced = self.isFenced || isFenced
+        if isFenced, let command = self.stopCommand {
+            self.stopCommand = nil
+            self.effects.append(.cancel(command))
+            if self.phase == .finished { return self.effects.append(.exit) }
+            self.sendStopSignal()
+        }
+        guard !self.isStopping, self.phase != .finished else { return }
+        self.isStopping = true
+        self.cancelCheck()
+        self.abandonReload("the job was stopped before the command finished")
+        if let hook = self.hook {
+            self.effects.append(.terminate(hook))
+        } else if self.phase != .launching {
+            self.stopMain()
+        }
+    }
+
+    mutating func stopMain() {
+        guard self.processes.main != nil else {
+            return self.finish(self.processes.handover?.status ?? .exited(code: 0))
+        }
+        guard !self.plan.job.stopCommand.isEmpty, !self.isFenced else {
+            return self.sendStopSignal()
+        }
+        let task = RunTask.stop(self.plan.job.stopCommand)
+        self.stopCommand = task
+        // A stopped process could not answer the command.
+        self.effects += [.signalMain(Self.sigcont), .start(task)]
+    }
+
+    private mutating func sendStopSignal() {
+        self.effects += [.signalMain(self.stopSignal), .signalMain(Self.sigcont)]
+    }
+
+    /// Reports the run's first failure, unless the run is already being stopped.
+    mutating func fail(_ cause: RunExit.Cause, _ failure: RunFailure) {
+        guard self.isSupervised else { return }
+        self.hasFailed = true
+        self.cancelCheck()
+        let title =
+            switch cause {
+            case .preStartFailed: "pre_start failed"
+            case .notReady: "not ready"
+            case .unhealthy: "unhealthy"
+            case .daemonExited: "daemon died"
+            default: "cannot start the job"
+            }
+        let details = RunDetails(message: failure.message, lastLine: failure.lastLine)
+        self.effects += [.log("\(title): \(failure.fullText)"), .report(.failed(cause, details))]
+    }
+
+    /// Reports the job's exit status, and exits as soon as no stop command is running.
+    mutating func finish(_ status: RunExit.Status) {
+        guard self.phase != .finished else { return }
+        self.phase = .finished
+        self.processes = JobProcesses()
+        self.cancelCheck()
+        self.abandonReload("the job exited before the command finished")
+        self.effects.append(.report(.exited(status)))
+        if self.stopCommand == nil { self.effects.append(.exit) }
+    }
+
+    // MARK: - Status
+
+    private var status: RunStatus? {
+        self.processes.main.map {
+            RunStatus(processID: $0, isReady: self.phase == .ready, text: self.statusText)
+        }
+    }
+
+    private mutating func publishStatus() {
+        guard let status = self.status, self.statusLimiter.admit(status, at: self.clock) else {
+            return
+        }
+        self.effects.append(.report(.status(status)))
+    }
+}
+
+extension Duration {
+    var text: String { DurationFormat.format(self) }
+}

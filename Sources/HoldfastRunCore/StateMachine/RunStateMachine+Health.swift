@@ -1,0 +1,55 @@
+import HoldfastCore
+import HoldfastGuardCore
+
+/// The state of a ready run's health check.
+struct HealthState {
+    /// The period of the watchdog, which the job can change.
+    var watchdog: Duration?
+    var watchdogDeadline: Duration?
+    var nextProbe: Duration?
+    /// The number of consecutive probes that have failed.
+    var misses: UInt32 = 0
+}
+
+extension RunStateMachine {
+    mutating func superviseHealth() {
+        if let deadline = self.health.watchdogDeadline, let period = self.health.watchdog,
+            self.clock >= deadline
+        {
+            return self.fail(
+                .unhealthy, RunFailure("the job sent no WATCHDOG=1 for \(period.text)"))
+        }
+        guard let settings = self.plan.job.health, let probe = settings.probe else { return }
+        if let check = self.check, self.clock >= check.deadline {
+            self.cancelCheck()
+            self.recordHealthProbe(RunFailure("the probe timed out after \(settings.timeout.text)"))
+        } else if let next = self.health.nextProbe, self.clock >= next {
+            self.health.nextProbe = nil
+            self.check = TimedTask(
+                task: .healthProbe(probe), deadline: self.clock + settings.timeout)
+            self.effects.append(.start(.healthProbe(probe)))
+        }
+    }
+
+    mutating func recordHealthProbe(_ failure: RunFailure?) {
+        self.scheduleHealthProbe()
+        guard let failure, let retries = self.plan.job.health?.retries else {
+            self.health.misses = 0
+            return
+        }
+        self.health.misses += 1
+        guard self.health.misses < retries else { return self.fail(.unhealthy, failure) }
+        self.effects.append(
+            .log("health check failed (\(self.health.misses) of \(retries)): \(failure.fullText)"))
+    }
+
+    mutating func scheduleHealthProbe() {
+        guard let settings = self.plan.job.health, settings.probe != nil else { return }
+        self.health.nextProbe = self.clock + max(settings.interval, .milliseconds(10))
+    }
+
+    mutating func resetWatchdog() {
+        guard self.phase == .ready else { return }
+        self.health.watchdogDeadline = self.health.watchdog.map { self.clock + $0 }
+    }
+}

@@ -1,0 +1,137 @@
+import HoldfastCore
+import HoldfastGuardCore
+
+/// The progress of a run toward readiness.
+///
+/// The conditions are checked in a fixed order, and each must be met only once.
+struct ReadinessState {
+    var deadline: Duration
+    var executedAt = Duration.zero
+    var isNotified = false
+    var hasPIDFile = false
+    var isListening = false
+    var hasPassedProbe = false
+    var nextCheck: Duration?
+    /// When a check first failed, from which the polling interval grows.
+    var waitingSince: Duration?
+    /// The time limit of the next probe, which doubles whenever a probe reaches it.
+    var probeTimeout = Duration.seconds(5)
+    /// The reason that the run is not ready yet.
+    var obstacle: RunFailure?
+}
+
+extension RunStateMachine {
+    mutating func superviseStart() {
+        if self.clock >= self.readiness.deadline { return self.failToStart() }
+        if let check = self.check, self.clock >= check.deadline {
+            self.cancelCheck()
+            let limit = self.readiness.probeTimeout
+            self.readiness.probeTimeout = min(limit * 2, .seconds(3600))
+            self.retryReadiness(RunFailure("the probe timed out after \(limit.text)"))
+        } else if let next = self.readiness.nextCheck, self.clock >= next {
+            self.checkReadiness()
+        }
+    }
+
+    private mutating func failToStart() {
+        let timeout = "timed out after \(self.readiness.deadline.text)"
+        if case .preStart(let index) = self.hook {
+            let advice = "raise 'ready.timeout' if it needs longer"
+            return self.fail(
+                .preStartFailed,
+                RunFailure("\(self.hookPrefix(index))the command \(timeout); \(advice)"))
+        }
+        guard self.phase == .starting else {
+            return self.fail(.setupFailed, RunFailure("\(timeout); a file system may be hanging"))
+        }
+        let obstacle = self.readiness.obstacle ?? RunFailure("the probe has not finished")
+        self.fail(.notReady, obstacle.prefixed("\(timeout): "))
+    }
+
+    /// Examines the first condition that has not been met, or makes the run ready.
+    mutating func checkReadiness() {
+        self.readiness.nextCheck = nil
+        guard self.phase == .starting, self.isSupervised, self.check == nil,
+            self.processes.main != nil
+        else { return }
+        let ready = self.plan.job.ready
+        if ready?.waitsForNotification == true, !self.readiness.isNotified {
+            self.readiness.obstacle = RunFailure("the job has not sent READY=1")
+        } else if let after = ready?.after, self.clock < self.readiness.executedAt + after {
+            self.readiness.obstacle = RunFailure("the job has not run for \(after.text) yet")
+            self.readiness.nextCheck = self.readiness.executedAt + after
+        } else if self.plan.job.pidFile != nil, !self.readiness.hasPIDFile {
+            self.effects.append(.readPIDFile)
+        } else if self.plan.listener != nil, !self.readiness.isListening {
+            self.startReadinessCheck(.listenerCheck)
+        } else if let probe = ready?.probe, !self.readiness.hasPassedProbe {
+            self.startReadinessCheck(.readinessProbe(probe))
+        } else {
+            self.phase = .ready
+            self.scheduleHealthProbe()
+            self.resetWatchdog()
+        }
+    }
+
+    private mutating func startReadinessCheck(_ task: RunTask) {
+        self.check = TimedTask(task: task, deadline: self.clock + self.readiness.probeTimeout)
+        self.effects.append(.start(task))
+    }
+
+    mutating func recordReadinessCheck(_ task: RunTask, _ failure: RunFailure?) {
+        if let failure { return self.retryReadiness(failure) }
+        if task == .listenerCheck {
+            self.readiness.isListening = true
+        } else {
+            self.readiness.hasPassedProbe = true
+        }
+        self.passCondition()
+    }
+
+    mutating func passCondition() {
+        self.readiness.obstacle = nil
+        self.readiness.waitingSince = nil
+        self.checkReadiness()
+    }
+
+    mutating func retryReadiness(_ obstacle: RunFailure) {
+        self.readiness.obstacle = obstacle
+        self.readiness.nextCheck = self.nextPoll()
+    }
+
+    /// Returns the time of the next poll, which adds at most an eighth to the time already waited.
+    mutating func nextPoll() -> Duration {
+        let since = self.readiness.waitingSince ?? self.clock
+        self.readiness.waitingSince = since
+        let delay = (self.clock - since).wholeNanoseconds / 8
+        return self.clock + min(max(.nanoseconds(delay), .milliseconds(10)), .milliseconds(500))
+    }
+
+    mutating func handleNotification(_ notification: RunNotification) {
+        guard self.phase == .starting || self.phase == .ready else { return }
+        if let text = notification.status {
+            self.statusText = text.isEmpty ? nil : RunDetails.truncated(text)
+        }
+        if let processID = notification.mainProcessID, processID != self.processes.main {
+            self.follow(processID)
+            self.checkReadiness()
+        }
+        if let period = notification.watchdog {
+            self.health.watchdog = period > .zero ? period : nil
+        }
+        if notification.resetsWatchdog || notification.watchdog != nil { self.resetWatchdog() }
+        if let extra = notification.timeoutExtension {
+            let deadline = self.clock + extra
+            self.readiness.deadline = max(self.readiness.deadline, deadline)
+            self.health.watchdogDeadline = self.health.watchdogDeadline.map { max($0, deadline) }
+        }
+        if notification.triggersWatchdog {
+            self.fail(
+                .unhealthy, RunFailure("the job sent WATCHDOG=trigger", lastLine: self.statusText))
+        }
+        if notification.isReady, !self.readiness.isNotified {
+            self.readiness.isNotified = true
+            self.passCondition()
+        }
+    }
+}

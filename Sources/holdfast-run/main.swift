@@ -1,0 +1,3 @@
+import HoldfastRun
+
+RunnerProgram.run()
