@@ -1,4 +1,5 @@
 internal import ArgumentParser
+internal import Holdfast
 internal import HoldfastAPI
 internal import HoldfastCore
 
@@ -10,7 +11,8 @@ struct ReloadCommand: ParsableCommand {
         discussion: """
             The job's 'reload' field names a signal or a command. A signal goes to the job's main \
             process. A command runs as the job's user on the job's host, with MAINPID set, and \
-            its output goes to the job's log.
+            its output goes to the job's log. It is killed after 90s, or after the job's \
+            'ready.timeout' if that is longer.
 
             The job can run on any host. The request is never delivered twice, and never to a \
             later run. The output has the form 'HOST PID'.
@@ -35,7 +37,7 @@ struct ReloadCommand: ParsableCommand {
     @Option(
         help: .init(
             "Maximum time to wait for the result. A timeout does not cancel the reload. "
-                + "(default: 2m)", valueName: "duration"),
+                + "(default: until the command times out)", valueName: "duration"),
         transform: Duration.waitArgument)
     var wait: Duration?
 
@@ -46,10 +48,18 @@ struct ReloadCommand: ParsableCommand {
 
     func run() throws {
         let client = try self.connection.client()
+        let timeout = self.wait ?? self.defaultTimeout(client)
         let document = try TerminalWaitNotice.during("\(self.key) to reload") {
             try client.send(
-                EndpointRequest(.reloadJob, self.key.text).with(.wait, self.wait ?? .seconds(120)))
+                EndpointRequest(.reloadJob, self.key.text).with(.wait, timeout))
         }
         if self.json { try Output.json(document) } else { RunLocationPrinter.print(document) }
+    }
+
+    /// Returns a timeout that outlasts that of the job's reload command.
+    private func defaultTimeout(_ client: HoldfastClient) -> Duration {
+        let document = try? client.wait { try await $0.describe(self.key.text, stale: true) }
+        let limit = max(ReadinessCheck.defaultTimeout, .seconds(document?.readyTimeoutSeconds ?? 0))
+        return min(limit + .seconds(10), APILimits().maxWait)
     }
 }

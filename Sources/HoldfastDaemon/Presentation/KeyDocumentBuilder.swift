@@ -104,7 +104,7 @@ struct KeyDocumentBuilder {
     /// Adds the fields that tell a waiting client whether the job is still expected to start.
     private func describeProgress(_ record: KeyRecord, in document: inout KeyDocument) {
         if document.state == .stopping
-            || document.state == .starting && record.holder?.status != nil
+            || document.state == .starting && record.job?.spec.needsRunner == true
             || document.waitingFor != nil && self.isDependencyInProgress(of: record)
         {
             document.inProgress = true
@@ -261,7 +261,7 @@ struct KeyDocumentBuilder {
         let isOutdated = holder.generation != record.job?.generation
         if !record.shouldRun || isOutdated { return (.stopping, nil) }
         guard !holder.isReady else { return (.running, nil) }
-        return (.starting, holder.phase == .starting ? nil : record.job?.spec.readinessText)
+        return (.starting, record.job?.spec.readinessText)
     }
 
     /// Returns `text` prefixed with the failure of the last run, if that run failed.

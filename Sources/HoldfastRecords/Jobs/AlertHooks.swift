@@ -104,8 +104,9 @@ extension KeyRecord {
 
     private func waitingAlert(at now: WallTime) -> KeyAlert? {
         let idleMilliseconds = now.milliseconds - (self.lastOutcome?.endedAt.milliseconds ?? 0)
-        // A launched run that does not become ready fails at its own timeout.
-        guard self.shouldRun, self.holder?.phase ?? .starting == .starting, self.canStart(at: now),
+        // A run with a readiness timeout fails by itself if it does not become ready.
+        let hasTimeout = self.holder != nil && self.job?.spec.needsRunner == true
+        guard self.shouldRun, !self.isRunning, !hasTimeout, self.canStart(at: now),
             .milliseconds(idleMilliseconds) >= self.delay
         else { return nil }
         return KeyAlert(
