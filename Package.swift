@@ -366,7 +366,7 @@ let package = Package(
             [
                 "HoldfastCore", "HoldfastJSON", "HoldfastRecords", "HoldfastSpec", "HoldfastAPI",
                 "HoldfastAddresses", "HoldfastServer", "HoldfastCommand", "HoldfastAPISupport",
-                nioPosix,
+                "HoldfastGuardCore", nioPosix,
             ]),
         tool("holdfast-witness", path: "Tests/Support/holdfast-witness"),
         module("TestSupport", path: "Tests/Support/Common"),

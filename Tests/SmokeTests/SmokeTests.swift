@@ -130,6 +130,29 @@ struct SmokeTests {
         }
     }
 
+    @Test("A job becomes ready, is reloaded from another host, and is replaced when it hangs")
+    func supervision() throws {
+        try Cluster.runFormed(Self.options) { cluster in
+            try cluster.apply(
+                """
+                  web:
+                    shell: 'rm -f hung; trap "echo reloaded > heard" HUP; while [ ! -e hung ]; do touch up; sleep 0.05; done; sleep 1000'
+                    directory: \(cluster.scratch.path)
+                    ready: {command: [test, -e, up]}
+                    health: {command: [test, '!', -e, hung], interval: 100ms, timeout: 1m, retries: 2}
+                    restart: {delay: 10ms}
+                    reload: HUP
+                """)
+            let first = try cluster.waitUntilRunning("web", within: Self.timeout)
+            let other = try #require(cluster.hosts.first { $0.name != first.host })
+            try cluster.expectCommand("test -e up && holdfast reload web", at: other)
+            try cluster.retryUntilSuccess("test -s heard && touch hung", within: Self.timeout)
+            let second = try cluster.waitUntilRunning(
+                "web", above: try #require(first.token), within: Self.timeout)
+            #expect(second.last?.cause == .unhealthy)
+        }
+    }
+
     @Test("A contended lock is held by one command at a time, with increasing tokens")
     func contendedLock() throws {
         try Cluster.runFormed(Self.options) { cluster in

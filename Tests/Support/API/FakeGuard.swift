@@ -1,5 +1,5 @@
 internal import Glibc
-internal import HoldfastCore
+package import HoldfastCore
 internal import HoldfastDaemon
 package import HoldfastGuardCore
 internal import HoldfastLinux
@@ -23,6 +23,8 @@ package final class FakeGuard: NodeGuardInterface {
             .init(incarnation: 1, containment: .cgroup, allowedUsers: .any))
         var processes: [Int: Process] = [:]
         var ignoresStops = false
+        var controls: [RunControl] = []
+        var controlResult: RunControl.Result? = .done
         var nextProcessID = FakeGuard.firstProcessID
         var deliver: (@Sendable (GuardReport, OwnedDescriptor?) -> Void)?
     }
@@ -58,6 +60,21 @@ package final class FakeGuard: NodeGuardInterface {
 
     /// Makes all jobs ignore their stop signal, so that they keep stopping until `exit` is called.
     package func ignoreStops() { self.state.withLock { $0.ignoresStops = true } }
+
+    /// Sends a report as the runner of a job would.
+    package func report(_ key: String, _ report: RunnerReport) {
+        self.step {
+            $0.processes.filter { $0.value.key == key }.keys.map { .runner(slot: $0, report) }
+        }
+    }
+
+    /// The signals and commands that have reached jobs on request, oldest first.
+    package var controls: [RunControl] { self.state.withLock { $0.controls } }
+
+    /// Sets the result with which runners respond to later requests, or `nil` for no response.
+    package func answerControls(with result: RunControl.Result?) {
+        self.state.withLock { $0.controlResult = result }
+    }
 
     /// Ends the run of a job, or every process that holds or waits for a lock.
     package func exit(_ key: String, code: UInt8 = 0) {
@@ -100,6 +117,14 @@ package final class FakeGuard: NodeGuardInterface {
         case .signal(let slot) where !state.ignoresStops,
             .runner(let slot, .stop) where !state.ignoresStops:
             return Self.end(slot, .signaled(15, dumpedCore: false), &state)
+        case .sendSignal(_, let signal):
+            state.controls.append(.signal(signal))
+            return []
+        case .runner(let slot, .control(let request, let control)):
+            state.controls.append(control)
+            return state.controlResult.map {
+                [.runner(slot: slot, .controlled(request: request, $0))]
+            } ?? []
         case .kill(let slot): return Self.end(slot, .signaled(9, dumpedCore: false), &state)
         case .attachment(.attach(let spec, let slot)):
             state.processes[slot] = Process(key: spec.key)

@@ -67,8 +67,8 @@ extension EndToEndTests {
                 try cluster.expectCommand(
                     Self.applyCommand(
                         "deaf: {shell: 'sleep 1000 # \\$PORT', port: {listen: \(port), timeout: 2s}, \(alertHook)}"
-                    ),
-                    status: 1, prints: "not listening after 2s")
+                    ) + " --timeout 4s",
+                    status: 1, prints: "failed to start on h", "not ready")
                 try cluster.expectCommand(
                     Self.applyCommand(
                         "nowhere: {shell: id, schedule: {every: 1s}, hosts: {require: {host: h9}}}")
@@ -85,7 +85,7 @@ extension EndToEndTests {
                 try cluster.expectCommand(
                     "holdfast why nowhere; :", prints: "a scheduled run is due")
                 try cluster.retryUntilSuccess(
-                    "grep '^deaf: running, but' mail && grep '^idle: not started for' mail && grep 'unknown user' other",
+                    "grep '^deaf: not ready' mail && grep '^idle: not started for' mail && grep 'unknown user' other",
                     within: 120)
             }
         }

@@ -61,11 +61,12 @@ extension EndToEndTests {
                       deaf: {command: [sleep, '1000'], port: {listen: \(port + 1), timeout: 1s}}
                       plain: {command: [sleep, '1000']}
                     """)
-                _ = try cluster.waitUntilRunning("deaf")
+                _ = try cluster.waitUntilRunning("plain")
                 try cluster.expectCommand(
                     "holdfast connect plain", status: 65, prints: "the job has no 'port'")
                 try cluster.expectCommand(
-                    "holdfast connect deaf", status: 3, prints: "does not accept connections")
+                    "holdfast connect deaf", status: 3, prints: "last run: failed on h", "not ready"
+                )
                 try cluster.expectCommand(
                     "echo '{version: 1, jobs: {new: {shell: id}, b: {shell: id, port: \(port)}}}' | holdfast apply -",
                     status: 65, prints: "'echo' already uses \(port)")

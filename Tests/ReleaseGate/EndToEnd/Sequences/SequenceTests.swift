@@ -293,14 +293,8 @@ extension EndToEndTests {
                 try cluster.waitUntilServing()
                 let new = "\(try host.api.send(EndpointRequest(.hostNumber, workers.text)).number)"
                 #expect(new != old)
-                try withKnownIssue(
-                    "the agent may neither read the environment of another user's job nor signal it"
-                ) {
-                    try MonotonicClock.wait(20, until: "all jobs to know the new number") {
-                        texts() == [[old, new], [old, "signal"], [old, "\(old) \(old) \(new)"]]
-                    }
-                } when: {
-                    users == .packaged
+                try MonotonicClock.wait(20, until: "all jobs to know the new number") {
+                    texts() == [[old, new], [old, "signal"], [old, "\(old) \(old) \(new)"]]
                 }
             }
         }
