@@ -12,7 +12,7 @@ struct QuotationTests {
             SourceFile.all(in: "Sources/HoldfastAPI").map(\.path)
                 .first { $0.hasSuffix("/ClusterProblemDocument.swift") })
         let codes = try String(contentsOfFile: path, encoding: .utf8)
-            .matches(of: /case (\w+)(?: = "(.+)")?/).map { $0.2 ?? $0.1 }
+            .matches(of: /case (\w+)(?: = "(.+)")?/).map { $0.2 ?? $0.1 }.filter { $0 != "unknown" }
         let headings = try SourceFile.text(of: Self.troubleshooting)
             .matches(of: /\n### `(.+)`/).map(\.1)
         try #require(!codes.isEmpty)

@@ -15,10 +15,13 @@ struct ReferenceTests {
             _ type: Value.Type, _ title: String, in page: String = "states-and-events"
         ) throws {
             let rows = captures(of: #"(?m)^\| `(.+?)`"#, in: try Self.page(page).section(title))
-            Self.compare(rows, Value.allCases.map { "\($0.rawValue)" }, title)
+            // Clients use `unknown` for the values of later versions, which the page says once.
+            let values = Value.allCases.map { "\($0.rawValue)" }
+            Self.compare(rows, values.filter { $0 != "unknown" || rows.contains($0) }, title)
         }
         try check(KeyDocument.State.self, "Job states")
         try check(RunDocument.Reason.self, "Run results")
+        try check(RunDocument.Cause.self, "Causes")
         try check(ScheduledJobDocument.State.self, "Schedule states")
         try check(ScheduleTickDocument.Outcome.self, "Tick outcomes")
         try check(TaskDocument.State.self, "Task states")
