@@ -489,6 +489,8 @@ package final class APILoopState {
             APIServiceContext(node: node, hostInfo: hostInfo), configuration, portListeners)
         self.ports = ports
         let audit = AuditTrail(node: node)
+        let policy = HostJobLaunchPolicy(configuration, agentUserID: getuid())
+        let prerequisites = PrerequisiteService(service.cluster.context, policy: policy)
         node.onRelay = { message, host in
             switch message {
             case .log(let message): relay.receive(message, from: host)
@@ -497,6 +499,7 @@ package final class APILoopState {
             case .control(let message): service.control.relay.receive(message, from: host)
             case .deadlockProbe(let probe): service.locks.handle(probe)
             case .clearLockQueue(let key): service.locks.rejectWaiters(for: key)
+            case .prerequisites(let message): prerequisites.receive(message, from: host)
             // The lease loop passes these directly to the sequence loop.
             case .sequence: break
             }
@@ -515,8 +518,7 @@ package final class APILoopState {
             path: configuration.socket,
             access: access ?? APIAuthorizationPolicy(configuration.access),
             limits: limits,
-            router: service.makeRouter(
-                policy: HostJobLaunchPolicy(configuration, agentUserID: getuid())),
+            router: service.makeRouter(policy: policy, prerequisites: prerequisites),
             on: node.loop
         ) { report in
             logger.warning(

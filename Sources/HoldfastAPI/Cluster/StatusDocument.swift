@@ -201,6 +201,10 @@ public struct StatusDocument: Codable, Hashable, Sendable {
     public var problems: [ClusterProblemDocument] = []
     /// Human-readable descriptions of conditions that deserve attention.
     public var warnings: [String]
+    /// The prerequisites of jobs that are missing on their eligible hosts.
+    ///
+    /// It is present only if the request has `check_jobs` and there is a quorum.
+    public var prerequisites: PrerequisiteReport?
     /// The number of jobs in each state.
     public var jobs: JobCounts
     /// The latency of the event loop that renews the lease.
@@ -238,6 +242,7 @@ public struct StatusDocument: Codable, Hashable, Sendable {
         case voterState = "voter_state"
         case session
         case containment, users, warnings, jobs, loop, summary, problems, address, replica
+        case prerequisites
         case guardPrivileges = "guard"
     }
 }

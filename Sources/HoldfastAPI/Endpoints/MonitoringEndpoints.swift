@@ -3,7 +3,7 @@ package import HoldfastCore
 /// The endpoints for health checks, status and events.
 extension AnyEndpoint {
     static let monitoring: [AnyEndpoint] = [
-        health, readiness, openAPI, status, followEvents, recentEvents, listEvents,
+        health, readiness, openAPI, status, checkPrerequisites, followEvents, recentEvents, listEvents,
     ]
 
     package static let health = Endpoint(
@@ -21,8 +21,16 @@ extension AnyEndpoint {
 
     package static let status = Endpoint(
         .get, "/v1/status", permission: .read,
-        summary: "Get the cluster status as seen from this host.",
+        summary: "Get the cluster status as seen from this host.", parameters: [.checkJobs],
         response: .json(StatusDocument.self))
+
+    // The client chooses the paths, so it needs the same rights as for running the jobs.
+    package static let checkPrerequisites = Endpoint(
+        .post, "/v1/prerequisites", permission: .write,
+        summary: "Check that the eligible hosts have what these jobs need. Nothing is changed.",
+        parameters: [.wait], body: .json(ApplyRequest.self, maxBytes: ApplyRequest.byteLimit),
+        response: .json(PrerequisiteReport.self), extraTime: .seconds(60),
+        clientTimeout: .seconds(90))
 
     package static let followEvents = Endpoint(
         .get, "/v1/events", selectedBy: .followEvents, permission: .read,
@@ -41,6 +49,8 @@ extension AnyEndpoint {
 }
 
 extension AnyParameter {
+    package static let checkJobs = flag(
+        "check_jobs", "Also ask the hosts for missing programs, users and directories of jobs.")
     package static let followEvents = flag("follow", "Stream new events.")
     package static let sinceIndex = unsigned("since", "Only recent events after this index.")
     package static let eventKey: Parameter<Key?> = identifier(

@@ -76,6 +76,7 @@ struct ApplyOptions: ParsableArguments {
         }
         if self.json { try Output.json(result) }
         try Self.checkResult(result, hints)
+        if !self.noWait { client.warnOfMissingPrerequisites(of: jobs) }
     }
 
     private static func waitText(_ minHealthyTime: Duration) -> String {
@@ -84,7 +85,7 @@ struct ApplyOptions: ParsableArguments {
                 ? " and stay ready for \(DurationFormat.format(minHealthyTime))" : "")
     }
 
-    private static func defaultMinHealthyTime() throws(CommandFailure) -> Duration {
+    static func defaultMinHealthyTime() throws(CommandFailure) -> Duration {
         let name = "HOLDFAST_MIN_HEALTHY_TIME"
         guard let text = try UTF8Input.environmentVariable(name), !text.isEmpty else {
             return .seconds(5)
@@ -138,7 +139,6 @@ struct ApplyOptions: ParsableArguments {
                 let job = jobs.dropFirst(index).first?.job
                 result.results[index].note =
                     Formatting.explainExecFailure(outcome.text, job)
-                    + (outcome.isSuccess ? Self.programWarning(job) : "")
                 table.add(Self.cells(result.results[index]))
             }
             if !self.json { Output.lines(of: &table) }
@@ -154,17 +154,6 @@ struct ApplyOptions: ParsableArguments {
             if !rollout.pendingKeys.isEmpty { usleep(Self.pollIntervalMicroseconds) }
         }
         return hints
-    }
-
-    /// Returns a warning if a scheduled job's program cannot be executed on this machine, or else
-    /// an empty string.
-    ///
-    /// On a similar host, the job would fail to start at its next tick.
-    private static func programWarning(_ job: JobDocument?) -> String {
-        guard let spec = try? job?.spec(), spec.schedule != nil, let program = spec.command.first,
-            let problem = CommandLookup(spec).problem(with: program)
-        else { return "" }
-        return "; warning: \(TerminalSanitizer.shellQuote(program)) \(problem)"
     }
 
     /// Returns the status of each key from the host's cache.

@@ -11,7 +11,8 @@ struct CheckCommand: ParsableCommand {
         discussion: """
             All errors are reported at once. Users, directories and programs that are missing on \
             this machine are only notes, because the jobs may run on other hosts. Use --host to \
-            treat them as errors.
+            treat them as errors. With --cluster, every host that may run a job is checked \
+            instead, and anything that is missing there is an error.
 
             A warning is printed for a command that visibly hands work to a daemon or another \
             machine, such as 'docker run', 'systemd-run' or 'ssh'. Holdfast cannot stop that \
@@ -19,7 +20,7 @@ struct CheckCommand: ParsableCommand {
 
             EXIT STATUS:
               0   The file is valid.
-              1   The file has errors.
+              1   The file has errors, or a host lacks something that a job needs.
               65  The file cannot be read.
 
             EXAMPLES:
@@ -28,6 +29,9 @@ struct CheckCommand: ParsableCommand {
 
               # Also require its users, directories and programs on this machine.
               holdfast check jobs.yaml --host
+
+              # Check every host that may run its jobs.
+              holdfast check jobs.yaml --cluster
             """)
 
     @Argument(
@@ -37,7 +41,7 @@ struct CheckCommand: ParsableCommand {
     @Flag(help: "Treat users, directories and programs missing here as errors.")
     var host = false
 
-    @Flag(help: "Ask the cluster which scheduled jobs usually run past their next tick.")
+    @Flag(help: "Check the hosts of the cluster, and find jobs that run past their next tick.")
     var cluster = false
 
     @Flag(help: "Print every note and warning, even if many are similar.")
@@ -55,18 +59,24 @@ struct CheckCommand: ParsableCommand {
             for problem in error.errors { Output.error(problem.description) }
             throw ExitCode(ExitStatusCode.negative.rawValue)
         }
-        let hostProblems = HostPrerequisiteCheck.checkOnThisHost(jobs)
         Output.notes(
             jobs.warnings + jobs.advice + (self.cluster ? [] : jobs.externalDependencyNotes),
             all: self.allNotes)
         Output.warnOfDaemons(in: jobs, all: self.allNotes)
+        var report: PrerequisiteReport?
         if self.cluster {
-            Output.notes(try jobs.overlapNotes(self.connection.client()), all: self.allNotes)
+            let client = try self.connection.client()
+            Output.notes(try jobs.overlapNotes(client), all: self.allNotes)
+            report = try jobs.printMissingPrerequisites(client, all: self.allNotes)
         }
+        let hostProblems =
+            self.host || report == nil ? HostPrerequisiteCheck.checkOnThisHost(jobs) : []
         for problem in hostProblems {
             Output.error(self.host ? "\(problem)" : "\(problem) (note; an error with --host)")
         }
-        if self.host, !hostProblems.isEmpty { throw ExitCode(ExitStatusCode.negative.rawValue) }
+        if self.host && !hostProblems.isEmpty || report?.missing.isEmpty == false {
+            throw ExitCode(ExitStatusCode.negative.rawValue)
+        }
         let count = jobs.jobs.count
         Output.line(
             "\(TerminalSanitizer.sanitize(jobs.file)): \(count) \(count == 1 ? "job" : "jobs"), no errors"

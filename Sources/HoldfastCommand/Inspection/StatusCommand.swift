@@ -12,6 +12,9 @@ struct StatusCommand: ParsableCommand {
             A problem needs an operator, and is followed by a hint. A warning is a risk or a \
             recent event, and does not change the exit status.
 
+            There is a warning for each program, user or directory of a job that is missing on \
+            a host that may run the job. See also 'holdfast check --cluster' and 'holdfast drill'.
+
             EXIT STATUS:
               0   There are no problems.
               1   There is a quorum, but also a problem.
@@ -32,7 +35,7 @@ struct StatusCommand: ParsableCommand {
 
     func run() throws {
         let client = try self.connection.client()
-        let status = try client.wait { try await $0.detailedStatus() }
+        let status = try client.send(EndpointRequest(.status).with(.checkJobs, true))
         if self.json {
             try Output.json(status)
         } else {
@@ -67,6 +70,7 @@ struct StatusCommand: ParsableCommand {
         rows += [("users", status.users), ("jobs", Self.describeJobs(status.jobs))]
         rows += status.missing.map { ("missing", $0.text) }
         rows += status.warnings.map { ("warning", $0) }
+        rows += status.prerequisites?.rows(seeAll: "holdfast status --json") ?? []
         rows += status.problems.flatMap { [("problem", $0.text), ("hint", $0.hint)] }
         let isHealthy = quorum.ok && status.problems.isEmpty
         let summary = style.colorize(

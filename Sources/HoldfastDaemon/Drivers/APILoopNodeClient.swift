@@ -25,6 +25,8 @@ package final class APILoopNodeClient {
     private(set) var cache: ClusterCache
     private(set) var loopLag = LeaseLoopStallMonitor.Statistics()
     private(set) var guardPrivileges: String?
+    /// The PID of the guard that connected last, whose mounts and cgroup the jobs inherit.
+    private(set) var guardProcessID: Int32?
     /// The warnings that components other than the node add to `holdfast status`, by subject.
     private(set) var warnings: [String: [String]] = [:]
     /// The most recent slow commit, as of the last refresh that requested warnings.
@@ -298,6 +300,7 @@ package final class APILoopNodeClient {
             self.slowCommit = slowCommit
             (self.counters.commits, self.counters.queueLengths["disk"]) = (commits, waiting)
         case .guardPrivileges(let privileges): self.guardPrivileges = privileges
+        case .guardProcess(let id): self.guardProcessID = id
         case .refreshed(let id): self.refreshHandlers.removeValue(forKey: id)?()
         case .event(let event, let time): self.recordEvent(event, at: time)
         case .lock(let id, let notification): self.onLock?(id, notification)

@@ -124,6 +124,9 @@ package final class GuardChannel: NodeGuardInterface {
         self.state.withLock { $0.connection }?.privilegeDescription
     }
 
+    /// The PID of the guard, or `nil` while disconnected.
+    package var processID: Int32? { self.state.withLock { $0.connection }?.processID }
+
     private var isStopped: Bool { self.state.withLock { $0.isStopped } }
 
     private func run() {

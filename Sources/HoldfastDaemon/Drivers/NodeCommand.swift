@@ -68,6 +68,8 @@ package enum NodeNotification: Sendable {
     case disk(commits: UInt64, waiting: Int, slowCommit: HostDiagnosis.SlowCommit?)
     /// A description of the user that the guard runs as.
     case guardPrivileges(String?)
+    /// The PID of the guard that has just connected.
+    case guardProcess(Int32?)
     case refreshed(UInt64)
     case event(ClusterEventLogEntry, at: WallTime)
     case lock(LockID, LockUpdate)

@@ -462,7 +462,10 @@ package final class NodeDriver {
     /// Must be called on the lease loop, in the order of the reports.
     package func guardReported(_ report: GuardReport, logPipe: OwnedDescriptor?) {
         self.collectLog(of: report, logPipe)
-        if case .hello = report { self.stuckKeys = [] }
+        if case .hello = report {
+            self.stuckKeys = []
+            self.notifications.post(.guardProcess(self.guardChannel?.processID))
+        }
         if case .controlled(_, let request, let result) = report {
             self.notifications.post(.controlled(request: request, result))
         }

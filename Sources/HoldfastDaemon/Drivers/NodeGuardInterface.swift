@@ -5,6 +5,7 @@ package import HoldfastGuardCore
 /// ``GuardChannel`` implements it and documents the methods. Tests use a guard in their own process.
 package protocol NodeGuardInterface: Sendable {
     var privilegeDescription: String? { get }
+    var processID: Int32? { get }
     func send(_ request: GuardRequest)
     func supports(_ spec: LaunchSpec) -> Bool
     func reconnect()

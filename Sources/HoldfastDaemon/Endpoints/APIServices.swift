@@ -49,14 +49,14 @@ package final class APIServices {
     /// Returns a router that has a handler for every endpoint of the API.
     ///
     /// `policy` decides which users and groups an operator may choose for a job.
-    func makeRouter(policy: HostJobLaunchPolicy) -> Router {
+    func makeRouter(policy: HostJobLaunchPolicy, prerequisites: PrerequisiteService) -> Router {
         let router = Router(AnyEndpoint.all)
         self.jobs.register(with: router, policy: policy)
         self.control.register(with: router)
         self.locks.register(with: router)
         self.schedules.register(with: router)
         self.entries.register(with: router)
-        self.cluster.register(with: router)
+        self.cluster.register(with: router, prerequisites: prerequisites)
         self.sequences.register(with: router)
         self.membership.register(with: router)
         self.recovery.register(with: router)

@@ -4,7 +4,7 @@ import HoldfastServer
 
 extension ClusterService {
     /// Registers the handlers for health checks, status, hosts and events.
-    func register(with router: Router) {
+    func register(with router: Router, prerequisites: PrerequisiteService) {
         router.handle(.health) { $0.reply(text: "ok\n") }
         router.handle(.readiness) { request in
             self.status { result in
@@ -15,7 +15,27 @@ extension ClusterService {
             }
         }
         router.handle(.openAPI) { $0.respond(OpenAPI.document, type: MediaType.json) }
-        router.handle(.status) { self.status($0.reply) }
+        router.handle(.status) { request in
+            self.status { result in
+                guard request[.checkJobs], case .success(var status) = result, status.quorum.ok
+                else { return request.reply(result) }
+                request.withRedactionPolicy { redaction in
+                    prerequisites.checkDefinedJobs { survey in
+                        request.charged { status.prerequisites = survey.report(for: redaction) }
+                        request.reply(.success(status))
+                    }
+                }
+            }
+        }
+        router.handle(.checkPrerequisites) { request in
+            request.decode(inBackground: true) {
+                try JobService.jobs(in: $0)
+            } then: { jobs in
+                prerequisites.check(jobs, within: request[.wait] ?? .seconds(30)) { survey in
+                    request.reply(.success(survey.report(for: nil)))
+                }
+            }
+        }
         router.handle(.listHosts) { self.hosts($0.reply) }
         router.handle(.listEvents) { request in
             var query = EventQuery(key: request[.eventKey], from: request[.eventsFrom])

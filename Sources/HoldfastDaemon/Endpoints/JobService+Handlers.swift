@@ -168,7 +168,7 @@ extension JobService {
         }
     }
 
-    private static func jobs(in body: ApplyRequest) throws(APIFailure) -> [(Key, JobSpec)] {
+    static func jobs(in body: ApplyRequest) throws(APIFailure) -> [(Key, JobSpec)] {
         let keys = try Self.keys(body.jobs.map(\.key), in: "jobs", field: ".key")
         return try keys.indices.map { index throws(APIFailure) in
             let key = keys[index]

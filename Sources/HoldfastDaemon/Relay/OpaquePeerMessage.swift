@@ -13,10 +13,11 @@ enum OpaquePeerMessage: Equatable {
     /// Asks the host to reject all of its requests that are waiting for this lock.
     case clearLockQueue(Key)
     case control(RunControlMessage)
+    case prerequisites(PrerequisiteMessage)
 
     private enum Kind: UInt8 {
         case log = 1
-        case sequence, audit, port, deadlockProbe, clearLockQueue, control
+        case sequence, audit, port, deadlockProbe, clearLockQueue, control, prerequisites
     }
 
     /// The maximum size of a sequence message that is sent ahead of bulk data.
@@ -44,6 +45,9 @@ enum OpaquePeerMessage: Equatable {
         case .control(let message):
             out.write(Kind.control.rawValue)
             message.write(to: &out)
+        case .prerequisites(let message):
+            out.write(Kind.prerequisites.rawValue)
+            message.write(to: &out)
         }
         return out.bytes
     }
@@ -64,6 +68,7 @@ enum OpaquePeerMessage: Equatable {
         case .deadlockProbe: self = .deadlockProbe(try DeadlockProbe(reading: &input))
         case .clearLockQueue: self = .clearLockQueue(try input.key())
         case .control: self = .control(try RunControlMessage(reading: &input))
+        case .prerequisites: self = .prerequisites(try PrerequisiteMessage(reading: &input))
         }
         try input.finish()
     }

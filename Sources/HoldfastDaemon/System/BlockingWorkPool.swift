@@ -20,6 +20,10 @@ final class BlockingWorkPool {
         case commands(user: UInt32)
         case boundProcesses
         case timeZones
+        /// The lane for checking the users and paths that jobs need on this host.
+        case prerequisites
+        /// The lane for collecting the prerequisites of many jobs, which never blocks.
+        case prerequisiteSurveys
 
         /// Whether an unprivileged user can create this lane.
         ///
@@ -27,7 +31,7 @@ final class BlockingWorkPool {
         fileprivate var isUnprivileged: Bool {
             switch self {
             case .requests(let user), .commands(let user): user != 0 && user != getuid()
-            case .boundProcesses, .timeZones: false
+            case .boundProcesses, .timeZones, .prerequisites, .prerequisiteSurveys: false
             }
         }
 

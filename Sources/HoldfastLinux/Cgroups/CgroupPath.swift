@@ -37,7 +37,8 @@ package enum CgroupPath {
                 if members?.contains(getpid()) == true { return [("/", point)] }
             }
         }
-        return Self.mounts(ProcFile.text(of: "/proc/self/mountinfo", limit: 1 << 20) ?? "")
+        let text = ProcFile.text(of: "/proc/self/mountinfo", limit: MountTable.byteLimit)
+        return Self.mounts(text ?? "")
     }()
 
     /// Returns a cgroup's directory, given the contents of /proc/self/mountinfo and
@@ -49,7 +50,7 @@ package enum CgroupPath {
     private static func directory(in mounts: [Mount], groups: String) -> String? {
         guard let path = Self.path(in: groups) else { return nil }
         for (root, point) in mounts {
-            if let below = Self.relative(path, to: root) { return point + below }
+            if let below = MountTable.relative(path, to: root) { return point + below }
         }
         return nil
     }
@@ -90,7 +91,7 @@ package enum CgroupPath {
 
     private static func path(of directory: String, in mounts: [Mount]) -> String? {
         for (root, point) in mounts {
-            guard let below = Self.relative(directory, to: point) else { continue }
+            guard let below = MountTable.relative(directory, to: point) else { continue }
             return (root == "/" ? "" : root) + below
         }
         return nil
@@ -99,13 +100,7 @@ package enum CgroupPath {
     /// Parses the contents of mountinfo, and returns the root and mount point of each cgroup v2
     /// mount.
     private static func mounts(_ text: String) -> [Mount] {
-        text.utf8.split(separator: UInt8(ascii: "\n")).compactMap { line in
-            let fields = line.split(separator: UInt8(ascii: " ")).map(Substring.init)
-            guard let dash = fields.firstIndex(of: "-"), dash >= 6, fields.count > dash + 1,
-                fields[dash + 1] == "cgroup2"
-            else { return nil }
-            return (Self.unescape(fields[3]), Self.unescape(fields[4]))
-        }
+        MountTable(text).mounts.filter { $0.type == "cgroup2" }.map { ($0.root, $0.point) }
     }
 
     /// Returns the cgroup v2 path from the contents of /proc/PID/cgroup.
@@ -118,31 +113,5 @@ package enum CgroupPath {
             return path.hasSuffix(" (deleted)") ? nil : String(path)
         }
         return nil
-    }
-
-    /// Returns the part of `path` after `root`, which is empty or starts with a slash.
-    ///
-    /// It returns `nil` if `path` is outside `root`.
-    private static func relative(_ path: String, to root: String) -> String? {
-        if root == "/" { return path == "/" ? "" : path }
-        if path == root { return "" }
-        return path.hasPrefix(root + "/") ? String(path.dropFirst(root.count)) : nil
-    }
-
-    /// Decodes the octal escapes that mountinfo uses for space, tab, newline and backslash.
-    private static func unescape(_ field: Substring) -> String {
-        var bytes: [UInt8] = []
-        var rest = Array(field.utf8)[...]
-        while let byte = rest.popFirst() {
-            if byte == UInt8(ascii: "\\"), rest.count >= 3,
-                let code = UInt8(String(decoding: rest.prefix(3), as: UTF8.self), radix: 8)
-            {
-                bytes.append(code)
-                rest = rest.dropFirst(3)
-            } else {
-                bytes.append(byte)
-            }
-        }
-        return String(decoding: bytes, as: UTF8.self)
     }
 }

@@ -61,6 +61,13 @@ package final class GuardConnection: Sendable {
         self.wakeEvent = OwnedDescriptor(self.wakeDescriptor)
     }
 
+    /// The PID of the guard, or `nil` if it is outside this process's PID namespace.
+    package var processID: Int32? {
+        var peer = holdfast_peer()
+        return holdfast_peer(self.socket.fileDescriptor, &peer) == 0 && peer.process > 0
+            ? peer.process : nil
+    }
+
     /// A human-readable description of the guard's user and effective capabilities.
     package var privilegeDescription: String? {
         var peer = holdfast_peer()

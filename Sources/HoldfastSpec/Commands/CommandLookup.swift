@@ -22,10 +22,13 @@ package struct CommandLookup {
     private let directory: String
 
     package init(_ spec: JobSpec) {
-        let customPath = spec.environment.last { $0.name == "PATH" }?.value
-        self.path = customPath ?? Self.defaultPath
-        self.hasCustomPath = customPath != nil
-        self.directory = spec.directory ?? "/"
+        self.init(searchPath: spec.searchPath, directory: spec.directory)
+    }
+
+    package init(searchPath: String?, directory: String?) {
+        self.path = searchPath ?? Self.defaultPath
+        self.hasCustomPath = searchPath != nil
+        self.directory = directory ?? "/"
     }
 
     /// Returns the path of the program to execute.
@@ -50,11 +53,19 @@ package struct CommandLookup {
 
     /// Returns why `program` cannot run on this host, or `nil` if it can.
     ///
-    /// The text is to be appended to the program's name.
-    package func problem(with program: String) -> String? {
-        guard let found = self.find(program) else { return "was not found in \(self.path)" }
-        switch self.state(of: found) {
-        case .executable: return self.interpreterProblem(inScript: found)
+    /// The text is to be appended to the program's name. There is no problem if it depends on an
+    /// absolute path for which `isVisible` returns `false`.
+    package func problem(
+        with program: String, isVisible: (String) -> Bool = { _ in true }
+    ) -> String? {
+        guard let found = self.find(program) else {
+            let paths = self.path.split(separator: ":").map { self.absolute("\($0)/\(program)") }
+            return paths.allSatisfy(isVisible) ? "was not found in \(self.path)" : nil
+        }
+        let state = self.state(of: found)
+        guard state == .executable || isVisible(self.absolute(found)) else { return nil }
+        switch state {
+        case .executable: return self.interpreterProblem(inScript: found, isVisible: isVisible)
         case .missing: return "does not exist on this host"
         case .notExecutable: return "is not executable"
         case .notAFile: return "is not a file"
@@ -67,8 +78,10 @@ package struct CommandLookup {
     /// found.
     ///
     /// The kernel would report only that a file is missing.
-    package func interpreterProblem(inScript path: String) -> String? {
-        let path = path.hasPrefix("/") ? path : "\(self.directory)/\(path)"
+    package func interpreterProblem(
+        inScript path: String, isVisible: (String) -> Bool = { _ in true }
+    ) -> String? {
+        let path = self.absolute(path)
         let bytes = try? FileDescriptor.withFile(path, .readOnly, .nonBlocking) {
             try $0.read(upTo: 256)
         }
@@ -82,8 +95,13 @@ package struct CommandLookup {
         }
         let name = String(
             decoding: line.split { $0 == 0x20 || $0 == 0x09 }.first ?? [], as: UTF8.self)
-        return self.state(of: name) == .missing
+        return self.state(of: name) == .missing && isVisible(self.absolute(name))
             ? "needs the interpreter \(quoted(name)), which does not exist on this host" : nil
+    }
+
+    /// Resolves a relative path against the job's working directory.
+    package func absolute(_ path: String) -> String {
+        path.hasPrefix("/") ? path : "\(self.directory)/\(path)"
     }
 
     private enum FileState: Equatable {
@@ -93,11 +111,16 @@ package struct CommandLookup {
 
     private func state(of path: String) -> FileState {
         var status = stat()
-        guard stat(path.hasPrefix("/") ? path : "\(self.directory)/\(path)", &status) == 0 else {
+        guard stat(self.absolute(path), &status) == 0 else {
             return errno == ENOENT || errno == ENOTDIR ? .missing : .unreadable(errno)
         }
         guard status.st_mode & S_IFMT == S_IFREG else { return .notAFile }
         // The job may run as a different user, so accept any of the three execute bits.
         return status.st_mode & 0o111 == 0 ? .notExecutable : .executable
     }
+}
+
+extension JobSpec {
+    /// The PATH that the job sets in `env`, if any.
+    var searchPath: String? { self.environment.last { $0.name == "PATH" }?.value }
 }

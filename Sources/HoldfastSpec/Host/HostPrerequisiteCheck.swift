@@ -4,99 +4,101 @@ internal import HoldfastRecords
 internal import HoldfastSystem
 internal import SystemPackage
 
-/// Checks that the users, groups, programs and directories that a jobs file refers to exist on this
-/// host.
+/// Checks that the users, groups, programs and files that jobs refer to exist on this host.
+///
+/// The checks change nothing. They may block on the user database or on a file system.
 package enum HostPrerequisiteCheck {
-    /// Looks up every user, group, program and directory that the jobs refer to, without changing
-    /// anything.
+    /// Checks the prerequisites of every job in a file.
     ///
     /// A job may be meant for another host, so the caller decides whether the results are errors.
     ///
     /// - Returns: The problems in source order, without duplicates.
     package static func checkOnThisHost(_ file: JobsFile) -> [Diagnostic] {
         var diagnostics = DiagnosticCollector(file: file.file)
+        var problems: [Prerequisite: String?] = [:]
         for job in file.jobs {
-            Self.checkAccounts(job, &diagnostics)
-            if let directory = job.spec.directory,
-                let message = Self.problem(withDirectory: directory)
-            {
-                diagnostics.report(
-                    job.sourcePosition(of: .directory),
-                    "directory \(quoted(directory, atMost: 300)) \(message)")
-            }
-            for (field, command) in [
-                (JobField.onFailure, job.spec.alertHooks.onFailure),
-                (.onRecovery, job.spec.alertHooks.onRecovery),
-            ] {
-                guard let program = command.first,
-                    let message = CommandLookup(job.spec).problem(with: program)
-                else { continue }
-                diagnostics.report(
-                    job.sourcePosition(of: field),
-                    "command \(quoted(program, atMost: 300)) \(message)")
-            }
-            let program = job.spec.command[0]
-            if job.spec.queue == nil,
-                let message = CommandLookup(job.spec).problem(with: program)
-            {
-                diagnostics.report(
-                    job.sourcePosition(of: .command),
-                    "command \(quoted(program, atMost: 300)) \(message)")
+            for use in job.spec.prerequisites {
+                let problem = problems[use.prerequisite] ?? Self.problem(with: use.prerequisite)
+                problems[use.prerequisite] = .some(problem)
+                if let problem { diagnostics.report(job.sourcePosition(of: use.field), problem) }
             }
         }
         return diagnostics.sortedErrors()
     }
 
-    private static func checkAccounts(
-        _ job: JobsFile.Definition, _ diagnostics: inout DiagnosticCollector
-    ) {
-        if let user = job.spec.user, UInt32(digits: user) == nil, !Self.userExists(user) {
-            diagnostics.report(
-                job.sourcePosition(of: .user), "user \(quoted(user)) does not exist on this host")
-        }
-        if let group = job.spec.group, UInt32(digits: group) == nil, !Self.groupExists(group) {
-            diagnostics.report(
-                job.sourcePosition(of: .group), "group \(quoted(group)) does not exist on this host"
-            )
-        }
-    }
-
-    /// Returns whether the user exists.
+    /// Returns why this host lacks a prerequisite, or `nil` if it has it or that is unknown.
     ///
-    /// `ERANGE` means that the entry exists but does not fit the buffer.
-    private static func userExists(_ name: String) -> Bool {
-        withUnsafeTemporaryAllocation(of: CChar.self, capacity: 65_536) { buffer in
-            guard let start = buffer.baseAddress else { return false }
-            var record = passwd()
-            var found: UnsafeMutablePointer<passwd>?
-            let result = getpwnam_r(name, &record, start, buffer.count, &found)
-            return found != nil || result == ERANGE
+    /// Only the agent can check the host's policy and its cgroup controllers.
+    ///
+    /// - Parameters:
+    ///   - prerequisite: The prerequisite to look up.
+    ///   - isVisible: Returns whether this process sees an absolute path as a job would see it.
+    /// - Returns: A sentence that names the prerequisite.
+    package static func problem(
+        with prerequisite: Prerequisite, isVisible: (String) -> Bool = { _ in true }
+    ) -> String? {
+        func describe(_ noun: String, _ name: String, _ problem: String?) -> String? {
+            problem.map { "\(noun) \(quoted(name, atMost: 300)) \($0)" }
+        }
+        switch prerequisite {
+        case .user(let name):
+            let isUnknown = Self.isUnknown(name, passwd()) { getpwnam_r(name, $0, $1, $2, $3) }
+            return describe("user", name, isUnknown ? Self.absent : nil)
+        case .group(let name):
+            let isUnknown = Self.isUnknown(name, group()) { getgrnam_r(name, $0, $1, $2, $3) }
+            return describe("group", name, isUnknown ? Self.absent : nil)
+        case .directory(let path):
+            let problem = Self.problem(withPath: path, isDirectory: true)
+            return describe("directory", path, problem != nil && isVisible(path) ? problem : nil)
+        case .file(let path):
+            // The files of a job are often secret, so only their absence is a problem.
+            let isAbsent = Self.problem(withPath: path, isDirectory: false) == Self.absent
+            return describe("file", path, isAbsent && isVisible(path) ? Self.absent : nil)
+        case .program(let name, let searchPath, let directory):
+            let lookup = CommandLookup(searchPath: searchPath, directory: directory)
+            return describe("command", name, lookup.problem(with: name, isVisible: isVisible))
+        case .scriptProgram(let path):
+            return Self.problem(
+                with: .program(path, searchPath: nil, directory: nil), isVisible: isVisible)
+        case .account, .variable, .controller: return nil
         }
     }
 
-    private static func groupExists(_ name: String) -> Bool {
-        withUnsafeTemporaryAllocation(of: CChar.self, capacity: 65_536) { buffer in
+    private static let absent = "does not exist on this host"
+
+    /// Returns whether a lookup such as getpwnam_r(3) succeeds and finds no entry for a name.
+    ///
+    /// A numeric ID needs no entry.
+    private static func isUnknown<Entry>(
+        _ name: String, _ empty: Entry,
+        _ find: (
+            UnsafeMutablePointer<Entry>, UnsafeMutablePointer<CChar>, Int,
+            UnsafeMutablePointer<UnsafeMutablePointer<Entry>?>
+        ) -> Int32
+    ) -> Bool {
+        guard UInt32(digits: name) == nil else { return false }
+        return withUnsafeTemporaryAllocation(of: CChar.self, capacity: 65_536) { buffer in
             guard let start = buffer.baseAddress else { return false }
-            var record = group()
-            var found: UnsafeMutablePointer<group>?
-            let result = getgrnam_r(name, &record, start, buffer.count, &found)
-            return found != nil || result == ERANGE
+            var entry = empty
+            var found: UnsafeMutablePointer<Entry>?
+            let result = find(&entry, start, buffer.count, &found)
+            return found == nil && [0, ENOENT, ESRCH].contains(result)
         }
     }
 
-    private static func problem(withDirectory directory: String) -> String? {
+    private static func problem(withPath path: String, isDirectory: Bool) -> String? {
         var status = stat()
-        guard stat(directory, &status) == 0 else {
+        guard stat(path, &status) == 0 else {
             return errno == ENOENT || errno == ENOTDIR
-                ? "does not exist on this host"
-                : "is not accessible: \(Errno.last)"
+                ? Self.absent : "is not accessible: \(Errno.last)"
         }
-        return status.st_mode & S_IFMT == S_IFDIR ? nil : "is not a directory"
+        return !isDirectory || status.st_mode & S_IFMT == S_IFDIR ? nil : "is not a directory"
     }
 }
 
 extension JobsFile.Definition {
-    fileprivate func sourcePosition(of field: JobField) -> SourcePosition {
+    /// Returns the position of a field, or that of the job if the file does not set the field.
+    package func sourcePosition(of field: JobField) -> SourcePosition {
         self.fieldPositions[field] ?? (field == .command ? self.fieldPositions[.shell] : nil)
             ?? self.position
     }

@@ -28,7 +28,7 @@ struct OpaquePeerMessageTests {
 
     @Test("An empty message, an unknown kind and trailing bytes are rejected")
     func malformed() {
-        for bytes in [[], [0], [8], OpaquePeerMessage.log(.end(id: 2)).bytes + [0]] {
+        for bytes in [[], [0], [9], OpaquePeerMessage.log(.end(id: 2)).bytes + [0]] {
             #expect(throws: WireFormatError.self) { try OpaquePeerMessage(bytes: bytes) }
         }
     }

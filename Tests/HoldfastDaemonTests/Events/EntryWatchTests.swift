@@ -35,7 +35,10 @@ struct EntryWatchTests {
             let service = SingleHostCluster.services(of: client)
             let server = APIServer(
                 path: socket, access: APIAuthorizationPolicy(agentUserID: getuid()),
-                router: service.makeRouter(policy: SingleHostCluster.policy()),
+                router: service.makeRouter(
+                    policy: SingleHostCluster.policy(),
+                    prerequisites: PrerequisiteService(
+                        service.cluster.context, policy: SingleHostCluster.policy())),
                 on: host.loop)
             holder.value.server = server
             let index = "\(SingleHostCluster.host):\(service.entries.log.lastNumber)"

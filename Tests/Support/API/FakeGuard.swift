@@ -39,6 +39,7 @@ package final class FakeGuard: NodeGuardInterface {
     package init() {}
 
     package var privilegeDescription: String? { nil }
+    package var processID: Int32? { getpid() }
     package func supports(_ spec: LaunchSpec) -> Bool { true }
     package func send(_ request: GuardRequest) { self.step { _ in [.request(request)] } }
     package func reconnect() { self.step { _ in [.agentConnected] } }

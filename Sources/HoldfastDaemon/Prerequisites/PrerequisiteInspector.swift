@@ -1,0 +1,104 @@
+import Glibc
+import HoldfastGuardCore
+import HoldfastLinux
+import HoldfastSpec
+import HoldfastSystem
+import SystemPackage
+
+/// Checks prerequisites on this host, including its policy and its cgroup controllers.
+///
+/// It reports only what is certain to fail a launch. The checks may block.
+struct PrerequisiteInspector: Sendable {
+    typealias Problem = PrerequisiteMessage.Problem
+
+    let policy: HostJobLaunchPolicy
+    /// The guard's PID and containment, if they are known.
+    var guardProcessID: Int32?
+    var containment: Containment?
+
+    /// Returns the problem with each prerequisite, or `nil` for one that has none.
+    func problems(with prerequisites: [Prerequisite]) -> [Problem?] {
+        let view = JobFileSystemView(guardProcessID: self.guardProcessID)
+        let rules = self.policy.programRules
+        return prerequisites.map { prerequisite in
+            var problem =
+                HostPrerequisiteCheck.problem(with: prerequisite, isVisible: view.isVisible)
+                .map { Problem(text: $0) } ?? self.agentProblem(with: prerequisite, rules, view)
+            // The same problem on several hosts becomes one finding, which names the hosts.
+            let text = problem?.text.replacing(" on this host", with: "") ?? ""
+            problem?.text = String(
+                decoding: text.utf8.prefix(PrerequisiteMessage.problemBytes - 3), as: UTF8.self)
+            return problem
+        }
+    }
+
+    private func agentProblem(
+        with prerequisite: Prerequisite, _ rules: ExecRestrictions, _ view: JobFileSystemView
+    ) -> Problem? {
+        func forbidden(_ subject: String, by setting: String) -> Problem {
+            Problem(text: "\(subject) is not allowed by '\(setting)'", isForbidden: true)
+        }
+        func isOutside(_ path: String) -> Bool {
+            guard !rules.directories.isEmpty, view.isVisible(path),
+                let resolved = JobFileSystemView.resolve(path)
+            else { return false }
+            return !rules.directories.contains { directory in
+                let root = JobFileSystemView.resolve(directory) ?? directory
+                return root == "/" || "\(resolved)/".hasPrefix("\(root)/")
+            }
+        }
+        switch prerequisite {
+        case .account(let user, let group): return self.accountProblem(user, group)
+        case .variable(let entry):
+            let name = entry.prefix { $0 != "=" }
+            return rules.permits(entry: entry) ? nil : forbidden("variable \(name)", by: "allow")
+        case .directory(let path):
+            return path != "/" && isOutside(path)
+                ? forbidden("directory '\(path)'", by: "allow.directories") : nil
+        case .program(let name, let searchPath, let directory):
+            let lookup = CommandLookup(searchPath: searchPath, directory: directory)
+            guard !rules.isEmpty, let path = lookup.find(name).map(lookup.absolute),
+                let resolved = JobFileSystemView.resolve(path)
+            else { return nil }
+            if rules.shells.contains(where: { JobFileSystemView.resolve($0) == resolved }) {
+                return forbidden("the shell '\(name)'", by: "allow.shell")
+            }
+            return isOutside(path) ? forbidden("command '\(name)'", by: "allow.directories") : nil
+        case .controller(let name):
+            return self.controllers?.contains(name) == false
+                ? Problem(text: "the cgroup v2 controller '\(name)' is not available") : nil
+        case .user, .group, .scriptProgram, .file: return nil
+        }
+    }
+
+    private func accountProblem(_ user: String?, _ group: String?) -> Problem? {
+        do throws(LaunchError) {
+            try self.policy.check(
+                UserAccount.resolve(user: user ?? self.policy.defaultUser, group: group))
+            return nil
+        } catch {
+            let prefix = HostJobLaunchPolicy.accountRefusalPrefix + ": "
+            if error.reason.hasPrefix(prefix) {
+                return Problem(
+                    text: String(error.reason.dropFirst(prefix.count)), isForbidden: true)
+            }
+            // A user or group that the job names is a prerequisite of its own.
+            guard user == nil, let name = self.policy.defaultUser else { return nil }
+            return HostPrerequisiteCheck.problem(with: .user(name)).map {
+                Problem(text: "the default \($0)")
+            }
+        }
+    }
+
+    /// The controllers that the guard can give to its runs, or `nil` if they are unknown.
+    private var controllers: [String]? {
+        guard self.containment == .cgroup else { return self.containment == nil ? nil : [] }
+        guard let id = self.guardProcessID, let path = CgroupPath.directory(processID: id),
+            path.hasSuffix("/guard"),
+            let bytes = try? FileDescriptor.withFile(
+                path.dropLast("guard".count) + "cgroup.controllers", .readOnly, [],
+                { try $0.read(upTo: 4096) })
+        else { return nil }
+        return bytes.split { $0 <= 0x20 }.map { String(decoding: $0, as: UTF8.self) }
+    }
+}

@@ -1,0 +1,219 @@
+import HoldfastAPI
+import HoldfastControllers
+import HoldfastCore
+import HoldfastNode
+import HoldfastRecords
+import HoldfastSpec
+import NIOCore
+
+/// Asks the eligible hosts whether they have the programs, users and directories of jobs.
+///
+/// Hosts are asked only on behalf of a client, so an idle cluster does no work and sends nothing.
+/// Each host gets every distinct prerequisite once, one page at a time.
+///
+/// Confined to the API loop.
+final class PrerequisiteService {
+    /// One survey, from its planning until every host has answered or timed out.
+    private final class Round {
+        let start = NIODeadline.now()
+        /// When the last answer arrived.
+        var lastAnswer = NIODeadline.now()
+        var survey = PrerequisiteSurvey([], hosts: [])
+        var pendingHosts: Set<HostName> = []
+        var isFinished = false
+        var waiters: [() -> Void] = []
+    }
+
+    /// How long after the start of a round `holdfast status` stops waiting for it.
+    private static let statusTimeout = TimeAmount.milliseconds(500)
+    /// How long a host may take to answer one page.
+    private static let pageTimeout = TimeAmount.seconds(3)
+    /// How long the answers of a round stand in for those that the next round still awaits.
+    private static let answerLifetime = TimeAmount.seconds(60)
+    /// The maximum time for which a finished round answers further requests.
+    private static let maxReuse = TimeAmount.seconds(10)
+
+    private let context: APIServiceContext
+    private let policy: HostJobLaunchPolicy
+    private let responder: PrerequisiteResponder
+    /// The latest and the previous round over the cluster's own jobs.
+    private var rounds: (current: Round?, previous: Round?)
+    /// Starts at a random value, so that an answer to an earlier agent matches no query.
+    private var lastQueryID = UInt64.random(in: 0...Limits.counter)
+    private var queries: [UInt64: (host: HostName, finish: (PrerequisiteMessage.Answer?) -> Void)] =
+        [:]
+    private var node: APILoopNodeClient { self.context.node }
+
+    init(_ context: APIServiceContext, policy: HostJobLaunchPolicy) {
+        self.context = context
+        self.policy = policy
+        self.responder = PrerequisiteResponder(pool: context.node.blocking, loop: context.node.loop)
+    }
+
+    /// Checks jobs that need not be defined, and calls `completion` after at most `timeout`.
+    func check(
+        _ jobs: [(Key, JobSpec)], within timeout: Duration,
+        _ completion: @escaping (PrerequisiteSurvey) -> Void
+    ) {
+        let round = Round()
+        self.wait(for: round, until: round.start + .nanoseconds(timeout.wholeNanoseconds)) {
+            completion(round.survey)
+        }
+        self.context.refreshAll { _ in self.start(round) { jobs } }
+    }
+
+    /// Checks the cluster's jobs, and calls `completion` after at most `statusTimeout`.
+    ///
+    /// Every user can cause this work. Requests therefore share one round at a time, and a round is
+    /// reused for four times as long as it took.
+    func checkDefinedJobs(_ completion: @escaping (PrerequisiteSurvey) -> Void) {
+        let round = self.reusableRound ?? self.startRoundOverDefinedJobs()
+        self.wait(for: round, until: round.start + Self.statusTimeout) {
+            guard !round.isFinished, let previous = self.rounds.previous,
+                .now() < previous.lastAnswer + Self.answerLifetime
+            else { return completion(round.survey) }
+            guard !round.pendingHosts.isEmpty else { return completion(previous.survey) }
+            var survey = round.survey
+            for host in round.pendingHosts where previous.survey.questions[host] != nil {
+                survey.problems[host] = previous.survey.problems[host]
+                if !previous.survey.uncheckedHosts.contains(host) {
+                    survey.uncheckedHosts.remove(host)
+                }
+            }
+            completion(survey)
+        }
+    }
+
+    func receive(_ message: PrerequisiteMessage, from host: HostName) {
+        switch message {
+        case .query(let id, let prerequisites):
+            self.answer(prerequisites) {
+                self.node.send(.prerequisites(.answer(id: id, $0)), to: host)
+            }
+        case .answer(let id, let answer):
+            guard self.queries[id]?.host == host else { return }
+            self.queries.removeValue(forKey: id)?.finish(answer)
+        }
+    }
+
+    // MARK: Rounds
+
+    private var reusableRound: Round? {
+        guard let round = self.rounds.current else { return nil }
+        let reuse = min((round.lastAnswer - round.start) * 4, Self.maxReuse)
+        return !round.isFinished || .now() < round.lastAnswer + reuse ? round : nil
+    }
+
+    private func startRoundOverDefinedJobs() -> Round {
+        let round = Round()
+        self.rounds = (round, self.rounds.current)
+        self.context.refreshAll { _ in
+            self.start(round) { [keys = self.node.cache.keys] in
+                keys.compactMap { key, cached in
+                    guard let job = cached.record.job, job.isWanted || job.spec.start == .onDemand,
+                        cached.record.idleReason != .finished,
+                        !ReservedKeyPrefixes.isReserved(key.text)
+                    else { return nil }
+                    return (key, job.spec)
+                }
+                .sorted { $0.0 < $1.0 }
+            }
+        }
+        return round
+    }
+
+    /// Calls `body` once, when the round has finished or at the deadline.
+    private func wait(for round: Round, until deadline: NIODeadline, _ body: @escaping () -> Void) {
+        guard !round.isFinished, .now() < deadline else { return body() }
+        var pending: (() -> Void)? = body
+        let timer = self.node.loop.assumeIsolated().scheduleTask(deadline: deadline) {
+            pending.take()?()
+        }
+        round.waiters.append {
+            timer.cancel()
+            pending.take()?()
+        }
+    }
+
+    private func start(_ round: Round, jobs: @escaping @Sendable () -> [(Key, JobSpec)]) {
+        let (cache, now) = (self.node.cache, NodeDriver.now())
+        let hosts = cache.candidates(at: now).filter {
+            $0.host == cache.host || !cache.isUnreachable($0.host, at: now)
+        }
+        round.survey.uncheckedHosts = Set(hosts.map(\.host))
+        self.node.blocking.run(in: .prerequisiteSurveys, timeout: nil) {
+            PrerequisiteSurvey(jobs(), hosts: hosts)
+        } then: { survey in
+            round.survey = survey ?? round.survey
+            round.lastAnswer = .now()
+            round.pendingHosts = Set(round.survey.questions.keys)
+            for (host, questions) in round.survey.questions {
+                self.ask(host, questions[...], in: round)
+            }
+            self.finishIfDone(round)
+        }
+    }
+
+    private func ask(
+        _ host: HostName, _ remaining: ArraySlice<Prerequisite>, in round: Round,
+        isComplete: Bool = true
+    ) {
+        let page = PrerequisiteMessage.page(of: remaining)
+        self.query(host, page) { answer in
+            if let answer {
+                round.lastAnswer = .now()
+                for (index, problem) in answer.problems where page.indices.contains(index) {
+                    round.survey.problems[host, default: [:]][page[index]] = problem
+                }
+                let isComplete = isComplete && answer.isComplete
+                let count = round.survey.problems[host]?.count ?? 0
+                if page.count < remaining.count, count < PrerequisiteSurvey.maxProblemCount {
+                    return self.ask(
+                        host, remaining.dropFirst(page.count), in: round, isComplete: isComplete)
+                }
+                if isComplete { round.survey.uncheckedHosts.remove(host) }
+            }
+            round.pendingHosts.remove(host)
+            self.finishIfDone(round)
+        }
+    }
+
+    private func finishIfDone(_ round: Round) {
+        guard round.pendingHosts.isEmpty else { return }
+        round.isFinished = true
+        if round === self.rounds.current { self.rounds.previous = nil }
+        for waiter in exchange(&round.waiters, with: []) { waiter() }
+    }
+
+    // MARK: Queries
+
+    /// Sends one page to a host, and passes `nil` to `completion` if no answer arrives in time.
+    private func query(
+        _ host: HostName, _ page: [Prerequisite],
+        _ completion: @escaping (PrerequisiteMessage.Answer?) -> Void
+    ) {
+        guard host != self.node.host else { return self.answer(page, completion) }
+        self.lastQueryID += 1
+        let id = self.lastQueryID
+        let timer = self.node.loop.assumeIsolated().scheduleTask(in: Self.pageTimeout) {
+            self.queries.removeValue(forKey: id)?.finish(nil)
+        }
+        self.queries[id] = (
+            host,
+            { answer in
+                timer.cancel()
+                completion(answer)
+            }
+        )
+        self.node.send(.prerequisites(.query(id: id, page)), to: host)
+    }
+
+    private func answer(
+        _ page: [Prerequisite], _ completion: @escaping (PrerequisiteMessage.Answer) -> Void
+    ) {
+        let inspector = PrerequisiteInspector(
+            policy: self.policy, guardProcessID: self.node.guardProcessID,
+            containment: self.node.cache.health.status.containment)
+        self.responder.answer(page, using: { inspector.problems(with: $0) }, completion)
+    }
+}

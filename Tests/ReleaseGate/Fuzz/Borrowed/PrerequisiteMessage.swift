@@ -1,0 +1,1 @@
+../../../../Sources/HoldfastDaemon/Prerequisites/PrerequisiteMessage.swift
