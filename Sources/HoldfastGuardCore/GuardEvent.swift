@@ -92,6 +92,14 @@ package enum GuardEffect: Hashable, Sendable {
     /// Sends a signal to the run's main process.
     case sendSignal(slot: Int, Int32)
     case kill(slot: Int)
+    /// Starts a trial freeze (G23).
+    ///
+    /// The event loop responds with `frozen` once it has verified the freeze.
+    case freeze(slot: Int)
+    /// Answers a control request with `frozen` and the CPU time that the run has used.
+    ///
+    /// The event loop then looks for processes that the freeze missed.
+    case reportFrozen(slot: Int, request: UInt64)
     /// Thaws a run, but only before the time `before` (G3).
     ///
     /// The event loop reads the clock before and after the thaw. The next `enforce` freezes the run

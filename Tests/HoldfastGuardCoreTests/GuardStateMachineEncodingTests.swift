@@ -20,6 +20,10 @@ struct GuardStateMachineEncodingTests {
         simulated.receive(.agentConnected)
         simulated.request(.adopt(GuardSamples.session))
         add("not renewed yet", simulated)
+        simulated = .leased()
+        simulated.launch()
+        simulated.request(.control(GuardSamples.name, request: 5, .freeze(.seconds(3))))
+        add("in a trial freeze", simulated)
         simulated = Self.busyGuard()
         add("busy", simulated)
         simulated.advance(by: .milliseconds(3700))
@@ -92,7 +96,7 @@ struct GuardStateMachineEncodingTests {
         #expect(try GuardStateMachine(decoding: bytes).encoded() == bytes)
     }
 
-    @Test("A state of any other version is rejected", arguments: [UInt8(7), 9])
+    @Test("A state of any other version is rejected", arguments: [UInt8(8), 10])
     func otherVersionIsRejected(_ version: UInt8) throws {
         let bytes = try SimulatedGuard.leased().machine.encoded()
         #expect(throws: GuardFrameError.unknownVersion(version)) {

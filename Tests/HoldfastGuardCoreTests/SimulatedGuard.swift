@@ -145,6 +145,10 @@ struct SimulatedGuard {
         case .runner(let slot, let request): self.children[slot]?.requests.append(request)
         case .sendSignal(let slot, let number): self.children[slot]?.otherSignals.append(number)
         case .kill(let slot): self.children[slot]?.isKilled = true
+        case .freeze(let slot): self.children[slot]?.isFreezeRequested = true
+        case .reportFrozen(let slot, let request):
+            guard let name = self.children[slot]?.name else { return }
+            self.reports.append(.controlled(name, request: request, .frozen(cpuMicroseconds: nil)))
         case .thaw(let slot, let deadline):
             guard !self.now.hasReached(deadline) else { return }
             self.children[slot]?.isFreezeRequested = false

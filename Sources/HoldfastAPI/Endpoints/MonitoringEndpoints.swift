@@ -3,7 +3,8 @@ package import HoldfastCore
 /// The endpoints for health checks, status and events.
 extension AnyEndpoint {
     static let monitoring: [AnyEndpoint] = [
-        health, readiness, openAPI, status, checkPrerequisites, followEvents, recentEvents, listEvents,
+        health, readiness, openAPI, status, checkPrerequisites, followEvents, recentEvents,
+        listEvents,
     ]
 
     package static let health = Endpoint(

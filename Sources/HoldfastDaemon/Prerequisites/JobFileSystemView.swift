@@ -40,13 +40,15 @@ final class JobFileSystemView {
             }
             let existing = "/" + names.joined(separator: "/")
             if let resolved = Self.resolve(existing) {
-                return self.isShared(resolved == "/" && missing != "" ? missing : resolved + missing)
+                return self.isShared(
+                    resolved == "/" && missing != "" ? missing : resolved + missing)
             }
             // The last name is a symbolic link whose target is missing or inaccessible.
             var buffer = [CChar](repeating: 0, count: Int(PATH_MAX))
             let count = readlink(existing, &buffer, buffer.count)
             guard count > 0 else { return false }
-            let target = String(decoding: buffer[..<count].map(UInt8.init(bitPattern:)), as: UTF8.self)
+            let target = String(
+                decoding: buffer[..<count].map(UInt8.init(bitPattern:)), as: UTF8.self)
             let parent = target.hasPrefix("/") ? "" : "/\(names.dropLast().joined(separator: "/"))/"
             path = parent + target + missing
         }

@@ -82,7 +82,8 @@ struct PrerequisiteSurvey: Sendable {
             for (consumer, jobs) in self.consumers[prerequisite] ?? [:] {
                 let isRedacted = redaction.map { !$0.seesSecrets && !$0.owns(jobOf: consumer.user) }
                 for (problem, lacking) in problems {
-                    let hosts = lacking.filter(self.placements[consumer.placement].contains).sorted()
+                    let hosts = lacking.filter(self.placements[consumer.placement].contains)
+                        .sorted()
                     guard !hosts.isEmpty else { continue }
                     let finding = Finding(
                         prerequisite: prerequisite, problem: problem, field: consumer.field,

@@ -19,6 +19,8 @@ extension GuardLoop {
             case .sendSignal(let slot, let number):
                 if let child = self.child(slot) { ChildReaper.signal(child.pidfd, number) }
             case .kill(let slot): self.kill(slot)
+            case .freeze(let slot): self.startTrialFreeze(slot)
+            case .reportFrozen(let slot, let request): self.reportFrozen(slot, request)
             case .thaw(let slot, let deadline): self.thaw(slot, before: deadline)
             case .release(let slot): self.release(slot)
             case .closeLogPipe(let name): self.closePipe(of: name)

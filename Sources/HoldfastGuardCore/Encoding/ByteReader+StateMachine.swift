@@ -55,6 +55,12 @@ extension ByteReader {
         run.isStarting = try self.bool()
         run.stopState = try self.stopState()
         run.freezeState = try self.freezeState()
+        if try self.bool() {
+            run.trialFreeze = TrialFreeze(
+                until: try self.deadline(),
+                pendingRequest: try self.bool() ? try self.integer(UInt64.self) : nil,
+                hasEscaped: try self.bool())
+        }
         guard run.freezeState != .halted || run.stopState == .killed else {
             throw GuardFrameError.invalid(.action)
         }

@@ -62,6 +62,12 @@ extension ByteWriter {
         case .killed: self.write(UInt8(3))
         }
         try self.freezeState(run.freezeState)
+        self.write(run.trialFreeze != nil)
+        if let trial = run.trialFreeze {
+            try self.deadline(trial.until)
+            self.write(trial.pendingRequest) { $0.write($1) }
+            self.write(trial.hasEscaped)
+        }
         self.write(run.mainExit != nil)
         if let mainExit = run.mainExit {
             self.write(mainExit.status)

@@ -51,6 +51,7 @@ struct GuardRun: Hashable, Sendable {
     var launchedAt: ClockReading
     var stopState = StopState.notRequested
     var freezeState = FreezeState.running
+    var trialFreeze: TrialFreeze?
     /// The exit of the main process.
     ///
     /// It is `nil` while that process runs, and for an attachment.

@@ -27,6 +27,8 @@ extension GuardStateMachine {
                 perform(effect, slot)
                 acted = true
             }
+            // The `enforced` event ends the freeze.
+            if self.runs[slot]?.isTrialFreezeDue(at: now) == true { acted = true }
         }
         if case .awaitingAcknowledgment(let until) = self.shutdownState, now.hasReached(until) {
             acted = true
@@ -107,6 +109,7 @@ extension GuardStateMachine {
             guard let due = self.runs[slot]?.dueAt else { continue }
             consider(due.grace)
             consider(due.freezeLimit)
+            consider(self.runs[slot]?.trialFreeze?.until)
         }
         return shortestNanoseconds.map { wait in .nanoseconds(wait) }
     }

@@ -44,7 +44,7 @@ extension GuardStateMachine {
     ) -> [GuardEffect] {
         guard let run = self.run(in: slot), run.mainExit == nil else { return [] }
         self.runs[slot]?.recordMainExit(status, orphanCount: isEmpty ? 0 : orphanCount, at: now)
-        return self.closeRunner(slot, deliversSignals: false)
+        return self.closeRunner(slot, deliversSignals: false, at: now)
             + self.stopOrphans(slot, isEmpty: isEmpty, at: now)
     }
 
@@ -88,6 +88,9 @@ extension GuardStateMachine {
         // mutant g7ExitIsKept: ()
         self.exits.insert(run.name, runExit)
         var effects: [GuardEffect] = [.release(slot: slot), .report(.exited(run.name, runExit))]
+        if let request = run.trialFreeze?.pendingRequest {
+            effects.append(run.response(to: request, .refused(.notRunning)))
+        }
         for token in run.waitingRevocations {
             effects.append(.report(.revoked(RunID(key: run.name.key, token: token))))
         }
@@ -98,7 +101,10 @@ extension GuardStateMachine {
     ///
     /// The run counts as running until it is gone (G4).
     mutating func handleEscaped(_ slot: Int, at now: ClockReading) -> [GuardEffect] {
-        guard let run = self.run(in: slot), let since = run.freezeState.since else { return [] }
+        guard let run = self.run(in: slot) else { return [] }
+        guard let since = run.freezeState.since else {
+            return self.recordTrialEscape(slot, at: now)
+        }
         self.runs[slot]?.freezeState = .freezing(since: since)
         let wasTimerArmed = self.isKernelTimerArmed
         let kill = self.kill(slot, .fenced)

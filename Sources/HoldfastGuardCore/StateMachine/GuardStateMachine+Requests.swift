@@ -13,7 +13,8 @@ extension GuardStateMachine {
         case .acknowledge(let name): self.acknowledge(name, at: now)
         case .retire(let epoch): self.retire(through: epoch, at: now)
         case .attachment(let request): self.receive(request, at: now)
-        case .control(let name, let request, let control): self.control(name, request, control)
+        case .control(let name, let request, let control):
+            self.control(name, request, control, at: now)
         }
     }
 
@@ -84,6 +85,7 @@ extension GuardStateMachine {
                 continue
             }
             self.runs[slot]?.freezeState = .running
+            guard run.trialFreeze == nil else { continue }
             effects.append(.thaw(slot: slot, before: deadlines.hard))
         }
         return effects
@@ -185,6 +187,9 @@ extension GuardStateMachine {
         _ slot: Int, _ cause: RunExit.Cause, at now: ClockReading
     ) -> [GuardEffect] {
         guard let run = self.run(in: slot), run.stopState == .notRequested else { return [] }
+        guard run.trialFreeze == nil else {
+            return self.endTrialFreeze(slot, at: now) + self.startStopSequence(slot, cause, at: now)
+        }
         guard run.freezeState == .running else { return self.kill(slot, cause) }
         self.runs[slot]?.recordCause(cause)
         self.runs[slot]?.stopState = .grace(until: now.advanced(by: run.stopGrace))

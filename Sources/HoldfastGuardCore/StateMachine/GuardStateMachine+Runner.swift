@@ -58,20 +58,22 @@ extension GuardStateMachine {
             let status = RunStatus(processID: run.processID, isReady: true)
             effects += self.updateStatus(slot, status, at: now)
         }
-        effects += self.closeRunner(slot, deliversSignals: isExecuted)
+        effects += self.closeRunner(slot, deliversSignals: isExecuted, at: now)
         guard case .grace = run.stopState, run.freezeState == .running else { return effects }
         // mutant g19StopSurvivesExec: return effects
         return effects + [.signal(slot: slot)]
     }
 
     /// Stops using a runner, and responds to the requests that it has left unanswered.
-    mutating func closeRunner(_ slot: Int, deliversSignals: Bool) -> [GuardEffect] {
+    mutating func closeRunner(_ slot: Int, deliversSignals: Bool, at now: ClockReading)
+        -> [GuardEffect]
+    {
         guard let run = self.run(in: slot), let runner = run.runner else { return [] }
         self.runs[slot]?.runner?.stage = .closed
         self.runs[slot]?.runner?.pending = []
         return runner.pending.flatMap { pending -> [GuardEffect] in
             if let signal = pending.signal, deliversSignals {
-                return self.control(run.name, pending.request, .signal(signal))
+                return self.control(run.name, pending.request, .signal(signal), at: now)
             }
             let result: RunControl.Result =
                 pending.signal == nil
@@ -82,7 +84,7 @@ extension GuardStateMachine {
 
     /// Signals the main process of exactly this run, or runs a command inside the run.
     mutating func control(
-        _ name: RunID, _ request: UInt64, _ control: RunControl
+        _ name: RunID, _ request: UInt64, _ control: RunControl, at now: ClockReading
     ) -> [GuardEffect] {
         func respond(_ result: RunControl.Result) -> [GuardEffect] {
             [.report(.controlled(name, request: request, result))]
@@ -91,6 +93,8 @@ extension GuardStateMachine {
             // mutant g20ExactToken: true
             run.name == name
         else { return respond(.refused(.notRunning)) }
+        if control == .thaw { return self.thaw(slot, request, at: now) }
+        guard run.trialFreeze == nil else { return respond(.refused(.frozen)) }
         // mutant g20NotWhileFrozen: true
         guard run.freezeState.since == nil else { return respond(.refused(.frozen)) }
         guard run.stopState == .notRequested else { return respond(.refused(.stopping)) }
@@ -104,7 +108,9 @@ extension GuardStateMachine {
         case .command:
             guard run.hasRunner else { return respond(.refused(.unsupervised)) }
             guard run.isReady else { return respond(.refused(.starting)) }
-        case .freeze, .thaw: return respond(.refused(.unsupervised))
+        case .freeze(let duration):
+            return self.startTrialFreeze(slot, for: duration, request, at: now)
+        case .thaw: return []
         }
         let pending = run.runner?.pending ?? []
         guard pending.count < RunnerState.pendingLimit,

@@ -47,7 +47,9 @@ extension JobSpec {
             add(.account(user: "root", group: nil), .capabilities)
         }
         for variable in self.environment where self.container == nil {
-            add(.variable("\(variable.name)=\(variable.name == "PATH" ? variable.value : "")"), .env)
+            add(
+                .variable("\(variable.name)=\(variable.name == "PATH" ? variable.value : "")"), .env
+            )
         }
         if plan.limits.memoryBytes != nil { add(.controller("memory"), .limits) }
         if plan.limits.milliCPUs != nil { add(.controller("cpu"), .limits) }
@@ -73,7 +75,7 @@ extension JobSpec {
         }
         for volume in self.container?.volumes ?? [] where !self.isInManagedDirectory(volume.source)
         {
-            add(.file(volume.source), .command)
+            add(.file(volume.source), .container)
         }
         if case .command(let command)? = plan.ready?.probe { add(self.program(command), .ready) }
         if case .command(let command)? = plan.health?.probe { add(self.program(command), .health) }

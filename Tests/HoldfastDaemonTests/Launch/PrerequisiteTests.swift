@@ -72,7 +72,8 @@ struct PrerequisiteTests {
 
     @Test("The host's 'users' and 'allow' are checked")
     func policy() throws {
-        #expect(try Self.problems("shell: x, user: bin", users: .only(["daemon"])).contains("'users'"))
+        #expect(
+            try Self.problems("shell: x, user: bin", users: .only(["daemon"])).contains("'users'"))
         #expect(try Self.problems("shell: x", allow: .init(shell: false)).contains("allow.shell"))
         let allow = HostConfiguration.JobRestrictions(directories: ["/usr/bin", "/bin"])
         #expect(try Self.problems("command: [/bin/sleep]", allow: allow) == "")
@@ -94,7 +95,9 @@ struct PrerequisiteTests {
             """
         let view = JobFileSystemView { (MountTable(shared + sandbox), MountTable(shared)) }
         #expect(["/no/x", "/usr/no/x", root + "/x", "/"].allSatisfy(view.isVisible))
-        #expect(![root + "/private/x", root + "/link", root + "/link/y"].contains(where: view.isVisible))
+        #expect(
+            ![root + "/private/x", root + "/link", root + "/link/y"].contains(where: view.isVisible)
+        )
         let blind = JobFileSystemView { (MountTable(shared), nil) }
         #expect(blind.isVisible("/no/x") && !blind.isVisible("/tmp/no/x"))
     }
@@ -112,7 +115,8 @@ struct PrerequisiteTests {
         #expect(survey.questions[hosts[1]]?.count == 5)
         for path in ["/no/own", "/no/x"] {
             for host in hosts.dropFirst() {
-                survey.problems[host, default: [:]][.program(path, searchPath: nil, directory: nil)] =
+                survey.problems[host, default: [:]][
+                    .program(path, searchPath: nil, directory: nil)] =
                     .init(text: "no \(path)")
             }
         }

@@ -33,6 +33,8 @@ final class TestHost {
     var agentEnvironment: [String] = []
     /// A script that root runs in new mount and UTS namespaces, in which the agent then starts.
     var machineSetup: String?
+    /// The same as `machineSetup` for the guard, whose mounts the jobs inherit.
+    var guardSetup: String?
     var programs = (agent: TestPrograms.agent, guardProgram: TestPrograms.guardProgram)
 
     init(
@@ -88,11 +90,9 @@ final class TestHost {
     func startAgent() throws {
         guard self.agent?.isAlive != true else { return }
         let command = [self.programs.agent, "--config", self.configurationPath]
-        let machine = self.machineSetup.map {
-            ["/usr/bin/unshare", "--mount", "--uts", "sh", "-ec", $0 + "\nexec \"$@\"", "sh"]
-        }
         self.agent = try ChildProcess(
-            (machine ?? []) + self.commandPrefix(for: self.users.agentAccount) + command,
+            Self.commandPrefix(runningFirst: self.machineSetup)
+                + self.commandPrefix(for: self.users.agentAccount) + command,
             output: self.agentLog,
             environment: self.agentEnvironment)
     }
@@ -130,7 +130,8 @@ final class TestHost {
             command += ["--users", "any", "--agent", TestAccount.agent.name]
         }
         self.guardProcess = try ChildProcess(
-            self.commandPrefix(for: self.users.guardAccount) + command, output: self.guardLog)
+            Self.commandPrefix(runningFirst: self.guardSetup)
+                + self.commandPrefix(for: self.users.guardAccount) + command, output: self.guardLog)
     }
 
     func waitUntilResponding() throws {
@@ -143,6 +144,14 @@ final class TestHost {
     /// namespace.
     func commandPrefix(for account: TestAccount?) -> [String] {
         (self.namespace?.commandPrefix ?? []) + (account?.commandPrefix ?? [])
+    }
+
+    /// Returns the command prefix that runs a script in new mount and UTS namespaces.
+    private static func commandPrefix(runningFirst script: String?) -> [String] {
+        guard let script else { return [] }
+        return [
+            "/usr/bin/unshare", "--mount", "--uts", "sh", "-ec", script + "\nexec \"$@\"", "sh",
+        ]
     }
 
     /// Sets a top-level field of the host's configuration file, or removes the field if `value` is

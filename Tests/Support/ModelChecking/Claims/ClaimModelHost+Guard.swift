@@ -111,7 +111,8 @@ extension ClaimModelHost {
             case .armKernelTimer(let moment): self.kernelTimer = moment
             case .disarmKernelTimer: self.kernelTimer = nil
             case .invariantViolated(let violation): self.brokenRule = violation.rule
-            case .signal, .runner, .sendSignal, .release, .closeLogPipe, .disconnectAgent, .exit,
+            case .signal, .runner, .sendSignal, .freeze, .reportFrozen, .release, .closeLogPipe,
+                .disconnectAgent, .exit,
                 .attachment:
                 break
             }

@@ -369,7 +369,7 @@ extension Simulation {
             self.releaseAttachment(host, slot)
             self.hosts[host].slots[slot] = nil
         case .attachment(let effect): self.execute(effect, host)
-        case .closeLogPipe, .runner(_, .control), .sendSignal: break
+        case .closeLogPipe, .runner(_, .control), .sendSignal, .freeze, .reportFrozen: break
         case .invariantViolated(let violation):
             self.checker.fail(.defect, "the guard of \(self.names[host]): \(violation)")
         case .armKernelTimer(let moment): self.armKernelTimer(host, moment)
