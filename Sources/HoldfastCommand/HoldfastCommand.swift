@@ -56,6 +56,7 @@ struct HoldfastCommand: ParsableCommand {
                 subcommands: [
                     RunCommand.self, LockCommand.self, StartCommand.self, StopCommand.self,
                     RestartCommand.self, MoveCommand.self, ReloadCommand.self, SignalCommand.self,
+                    DrillCommand.self,
                     ConnectCommand.self, EachCommand.self, QueueCommand.self,
                 ]),
             CommandGroup(

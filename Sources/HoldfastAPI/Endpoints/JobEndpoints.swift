@@ -4,7 +4,8 @@ package import HoldfastCore
 extension AnyEndpoint {
     static let jobs: [AnyEndpoint] = [
         listKeys, getKey, deleteJob, listRuns, listRevisions, applyJobs, deleteJobs, startJob,
-        stopJob, restartJob, moveJob, reloadJob, signalJob, runJob, logParts, logText,
+        stopJob, restartJob, moveJob, reloadJob, signalJob, freezeJob, thawJob, runJob, logParts,
+        logText,
     ]
 
     /// The size limit of a body that contains a command.
@@ -81,6 +82,18 @@ extension AnyEndpoint {
         parameters: [.key, .signalName, .runToken, .wait], response: .json(KeyDocument.self),
         checkWith: "holdfast events")
 
+    package static let freezeJob = Endpoint(
+        .post, "/v1/keys/{key}/freeze", permission: .write,
+        summary: "Freeze a job's run as a loss of quorum would, for a limited time.",
+        parameters: [.key, .freezeDuration, .runToken], response: .json(FreezeDocument.self),
+        checkWith: "holdfast events")
+
+    package static let thawJob = Endpoint(
+        .post, "/v1/keys/{key}/thaw", permission: .write,
+        summary: "End a requested freeze early. Fails if the freeze has not held.",
+        parameters: [.key, .runToken], response: .json(FreezeDocument.self),
+        checkWith: "holdfast events")
+
     package static let runJob = Endpoint(
         .post, "/v1/keys/{key}/run", permission: .write,
         summary: "Run a command as a job on one host of the cluster.", parameters: [.key, .wait],
@@ -113,6 +126,9 @@ extension AnyParameter {
     package static let start = flag("start", "Start the job first if it is an on-demand job.")
     package static let signalName = text("signal", "The signal, such as `HUP`, `SIGHUP` or `1`.")
         .required(hint: "pass a signal, such as signal=HUP")
+    package static let freezeDuration = duration(
+        "duration", upTo: Limits.trialFreeze, "The time after which the guard thaws the run."
+    ).required(hint: "pass a number of seconds, such as duration=3")
     package static let runToken = unsigned(
         "token", "Fail unless the job's current run has this fencing token.")
     package static let lines = number(

@@ -43,6 +43,27 @@ final class RunControlService {
                 request, .control(.signal(signal)), "signal",
                 auditedAs: "signal \(SignalName.text(signal))")
         }
+        router.handle(.freezeJob) {
+            self.serve($0, .freeze(max($0[.freezeDuration], .milliseconds(1))), "freeze")
+        }
+        router.handle(.thawJob) { self.serve($0, .thaw, "thaw") }
+    }
+
+    /// Starts or ends a trial freeze (G23).
+    private func serve(
+        _ request: APIRequest<Void, FreezeDocument>, _ control: RunControl, _ verb: String
+    ) {
+        let (key, token) = (request[.key], request[.runToken])
+        let reply = request.audited(verb, key: key, isAtomic: false)
+        self.perform(.control(control), on: key, token: token, verb: verb, wait: nil) { result in
+            reply(
+                result.map { outcome in
+                    guard case .frozen(let time?) = outcome.result else {
+                        return FreezeDocument(cpuSeconds: nil)
+                    }
+                    return FreezeDocument(cpuSeconds: Double(time) / 1e6)
+                })
+        }
     }
 
     private func serve(

@@ -75,7 +75,7 @@ extension JobSpec {
         }
         for volume in self.container?.volumes ?? [] where !self.isInManagedDirectory(volume.source)
         {
-            add(.file(volume.source), .container)
+            add(.file(volume.source), .command)
         }
         if case .command(let command)? = plan.ready?.probe { add(self.program(command), .ready) }
         if case .command(let command)? = plan.health?.probe { add(self.program(command), .health) }

@@ -42,6 +42,8 @@ struct PermissionTests {
         "POST /v1/keys/k/start", "POST /v1/keys/k/restart", "POST /v1/keys/k/stop",
         "POST /v1/keys/k/move",
         "POST /v1/keys/k/reload", "POST /v1/keys/k/signal?signal=HUP",
+        "POST /v1/keys/k/freeze?duration=1", "POST /v1/keys/k/thaw",
+        #"POST /v1/prerequisites {"jobs":[]}"#,
         "POST /v1/keys/k/run-now", "POST /v1/keys/k/pause", "POST /v1/keys/k/resume",
         "POST /v1/keys/k/acknowledge", "DELETE /v1/keys/k", #"POST /v1/delete {"keys":["k"]}"#,
         "POST /v1/locks/l/clear", "POST /v1/locks/l/break?token=1",
