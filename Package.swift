@@ -289,6 +289,7 @@ let package = Package(
         tests(
             "HoldfastCalendarTests", ["HoldfastCalendar", "HoldfastCore"],
             exclude: ["Fixtures", "make-fixtures"]),
+        tests("HoldfastRunCoreTests", ["HoldfastCore", "HoldfastGuardCore", "HoldfastRunCore"]),
         tests("HoldfastGuardCoreTests", ["HoldfastGuardCore", "HoldfastCore"]),
         tests(
             "HoldfastGuardTests",
@@ -372,7 +373,10 @@ let package = Package(
         module("TestSupport", path: "Tests/Support/Common"),
         module(
             "GuardTestSupport",
-            ["TestSupport", "HoldfastCore", "HoldfastGuardCore", "HoldfastLinux"],
+            [
+                "TestSupport", "HoldfastCore", "HoldfastGuardCore", "HoldfastLinux",
+                "HoldfastRunCore",
+            ],
             path: "Tests/Support/Guard"),
         module(
             "ClusterHarness",
@@ -401,7 +405,7 @@ if Context.environment["HOLDFAST_GATE"] != nil {
             "GuardGateTests",
             [
                 "GuardTestSupport", "HoldfastCore", "HoldfastGuardCore", "HoldfastGuard",
-                "HoldfastLinux",
+                "HoldfastLinux", "HoldfastRunCore",
             ], path: "Tests/ReleaseGate/Guard"),
         // It shares the optimised modules of the package, but Swift Testing has no static library.
         .executableTarget(
@@ -428,7 +432,7 @@ if Context.environment["HOLDFAST_GATE"] != nil {
             dependencies: [
                 "HoldfastCore", "HoldfastControllers", "HoldfastAddresses", "HoldfastGuardCore",
                 "HoldfastJSON",
-                "HoldfastNode",
+                "HoldfastNode", "HoldfastRunCore",
                 "HoldfastPaxos", "HoldfastRecords", "HoldfastSequences", "HoldfastSessions",
                 "HoldfastSpec", "HoldfastCalendar", "HoldfastTrust", "HoldfastAPI",
                 "HoldfastServer", "HoldfastImport", nioCore, nioEmbedded,

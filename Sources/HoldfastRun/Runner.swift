@@ -92,7 +92,8 @@ final class Runner {
 
     private func handleReady(_ fd: Int32) {
         if fd == self.childSignals {
-            _ = holdfast_signalfd_read(fd)
+            // Without cgroups, a freeze stops the children too, whose SIGCHLD hides the interruption.
+            for _ in 0..<2 where holdfast_signalfd_read(fd) == SIGCONT { self.handle(.thawed) }
             self.reapChildren()
         } else if fd == RunnerRequest.channelDescriptor {
             self.receiveRequest()

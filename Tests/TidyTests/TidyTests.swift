@@ -189,10 +189,12 @@ struct TidyTests {
         }
     }
 
-    @Test("Only the guard's modules bypass swift-system and swift-subprocess")
+    @Test("Only the guard and the runner bypass swift-system and swift-subprocess")
     func systemLibraries() throws {
         for file in try SourceFile.all(in: "Sources")
-        where !file.path.contains("/HoldfastGuard/") && !file.path.contains("/HoldfastLinux/") {
+        where !["/HoldfastGuard/", "/HoldfastLinux/", "/HoldfastRun/"].contains(
+            where: file.path.contains)
+        {
             for (number, _) in ["posix_spawn", "strerror", "fopen(", "Glibc.open("].flatMap(
                 file.code)
             {
@@ -203,7 +205,7 @@ struct TidyTests {
 
     @Test("Each executable target has fewer than 50 lines")
     func thinExecutables() throws {
-        for program in ["HoldfastCLI", "holdfastd", "holdfast-guard"] {
+        for program in ["HoldfastCLI", "holdfastd", "holdfast-guard", "holdfast-run"] {
             let lines = try SourceFile.all(in: "Sources/\(program)").map(\.lineCount).reduce(0, +)
             #expect(lines < 50, "\(program) has \(lines) lines")
         }

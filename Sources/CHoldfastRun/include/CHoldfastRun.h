@@ -21,7 +21,7 @@ int holdfast_run_pipe(int ends[2]);
 void holdfast_run_block_signals(bool blocked);
 /* Makes SIGALRM kill this process after `seconds`. 0 cancels that and blocks the signal again. */
 void holdfast_run_set_alarm(unsigned seconds);
-/* Returns a signalfd for SIGCHLD that does not block. */
+/* Returns a signalfd for SIGCHLD and SIGCONT that does not block. */
 int holdfast_run_child_signalfd(void);
 
 /* Sets the real, effective and saved IDs. The permitted capabilities are kept. */

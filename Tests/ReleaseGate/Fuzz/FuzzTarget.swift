@@ -7,6 +7,7 @@ import HoldfastImport
 import HoldfastJSON
 import HoldfastPaxos
 import HoldfastRecords
+import HoldfastRunCore
 import HoldfastSessions
 import HoldfastSpec
 import HoldfastTrust
@@ -185,5 +186,17 @@ struct FuzzTarget: Sendable {
             for frame in bytes.split(separator: 0xFE) { _ = try decoder.receive(Array(frame)) }
         },
         .decodeOnly("state of the guard before") { try GuardStateMachine(decoding: $0) },
+        FuzzTarget(name: "plan of a runner") { try RunnerPlan(bytes: $0).bytes },
+        .decodeOnly("notification") { RunNotification($0) },
+        .decodeOnly("environment file") { bytes in
+            var environment = RunEnvironment([], defaultCount: 0)
+            environment.files = [.init(try EnvironmentFileContents(bytes), isTrusted: false)]
+            _ = environment.masked(Array(bytes.prefix(1024)), isCut: true)
+        },
+        .decodeOnly("response to a probe") { bytes in
+            var probe = HTTPProbe(path: "/")
+            for piece in bytes.split(separator: 0xFE) { probe.receive(Array(piece)) }
+            _ = probe.failure
+        },
     ]
 }

@@ -1,0 +1,236 @@
+import HoldfastCore
+import HoldfastGuardCore
+import HoldfastRunCore
+import Testing
+
+@Suite("The runner's state machine")
+struct RunStateMachineTests {
+    /// A machine with a virtual clock, whose job has PID 10.
+    struct Run {
+        var machine: RunStateMachine
+        var now = Duration.seconds(1000)
+        var effects: [RunEffect] = []
+
+        init(executes: Bool = true, _ configure: (inout RunnerPlan) -> Void) {
+            var plan = RunnerPlan(RunPlan())
+            configure(&plan)
+            self.machine = RunStateMachine(plan, stopSignal: 2, processID: 9)
+            self.send(.start)
+            if executes { self.send(.executed(processID: 10)) }
+        }
+
+        @discardableResult
+        mutating func send(_ event: RunEvent) -> [RunEffect] {
+            let effects = self.machine.receive(event, at: self.now)
+            self.effects += effects
+            return effects
+        }
+
+        mutating func notify(_ text: String) {
+            self.send(.notified(RunNotification(Array(text.utf8))))
+        }
+
+        /// Lets time pass with punctual wake-ups.
+        mutating func wait(_ duration: Duration) {
+            let end = self.now + duration
+            for _ in 0..<10_000 {
+                guard let due = self.machine.nextWakeUp, due <= end else { return self.now = end }
+                self.now = max(self.now, due)
+                self.send(.timer)
+            }
+            Issue.record("the machine never sleeps")
+        }
+
+        var statuses: [RunStatus] {
+            self.effects.compactMap {
+                if case .report(.status(let each)) = $0 { each } else { nil }
+            }
+        }
+
+        var failure: (cause: RunExit.Cause, details: RunDetails)? {
+            for case .report(.failed(let cause, let details)) in self.effects {
+                return (cause, details)
+            }
+            return nil
+        }
+    }
+
+    private static let probe = RunTask.healthProbe(.tcp(port: 1))
+
+    @Test("Hooks run in order, and a job that needs no keeper replaces the runner")
+    func hooks() {
+        let hooks = [RunPlan.PreStartHook(command: ["a"]), .init(command: ["b"])]
+        var run = Run(executes: false) { $0.job.preStart = hooks }
+        #expect(run.effects == [.start(.preStart(0))])
+        #expect(run.send(.taskFinished(.preStart(0), nil)) == [.start(.preStart(1))])
+        var failing = run
+        var stopped = run
+        var slow = run
+        #expect(run.send(.taskFinished(.preStart(1), nil)).last == .execute)
+
+        failing.send(.taskFinished(.preStart(1), RunFailure("no", status: .exited(code: 3))))
+        #expect(failing.failure?.cause == .preStartFailed)
+        #expect(failing.failure?.details.message == "hook 2 of 2: no")
+        #expect(failing.effects.suffix(2) == [.report(.exited(.exited(code: 3))), .exit])
+
+        #expect(stopped.send(.request(.stop(isFenced: false))) == [.terminate(.preStart(1))])
+        #expect(stopped.send(.taskFinished(.preStart(1), nil)).last == .exit)
+        #expect(stopped.failure == nil && !stopped.effects.contains(.execute))
+
+        slow.wait(.seconds(90))
+        #expect(slow.failure?.cause == .preStartFailed)
+    }
+
+    @Test("A run is ready only when every condition is met, and then sleeps")
+    func readiness() {
+        var run = Run {
+            $0.job.ready = ReadinessCheck(waitsForNotification: true, after: .seconds(2))
+            $0.listener = .port(80)
+        }
+        run.notify("READY=1")
+        run.wait(.milliseconds(1999))
+        #expect(!run.effects.contains(.start(.listenerCheck)))
+        run.wait(.milliseconds(1))
+        run.send(.taskFinished(.listenerCheck, RunFailure("deaf")))
+        #expect(run.machine.nextWakeUp == run.now + .milliseconds(10))
+        run.wait(.milliseconds(10))
+        #expect(run.statuses.map(\.isReady) == [false])
+        run.send(.taskFinished(.listenerCheck, nil))
+        #expect(run.statuses.map(\.isReady) == [false, true])
+        #expect(run.machine.nextWakeUp == nil)
+    }
+
+    @Test("The ready timeout can be extended, and does not count frozen time")
+    func readyTimeout() {
+        var run = Run { $0.job.ready = ReadinessCheck(waitsForNotification: true) }
+        run.wait(.seconds(80))
+        run.notify("EXTEND_TIMEOUT_USEC=20000000")
+        run.now += .seconds(500)
+        run.send(.thawed)
+        run.now += .seconds(500)
+        run.wait(.seconds(18))
+        #expect(run.failure == nil)
+        run.wait(.seconds(2))
+        #expect(run.failure?.cause == .notReady)
+        #expect(run.failure?.details.message?.hasSuffix("has not sent READY=1") == true)
+    }
+
+    @Test("Only a service fails by exiting with status 0 too early", arguments: [true, false])
+    func earlyExit(isService: Bool) {
+        var run = Run { ($0.listener, $0.isService) = (.port(80), isService) }
+        #expect(run.send(.processExited(10, .exited(code: 0), survivor: nil)).last == .exit)
+        #expect(run.failure?.cause == (isService ? .notReady : nil))
+    }
+
+    @Test("Misses count from zero after a success and after a thaw")
+    func health() {
+        var run = Run { $0.job.health = HealthCheck(probe: .tcp(port: 1)) }
+        func miss(_ count: Int) {
+            for _ in 0..<count {
+                run.wait(.seconds(10))
+                run.send(.taskFinished(Self.probe, RunFailure("refused", lastLine: "last")))
+            }
+        }
+        miss(2)
+        run.wait(.seconds(10))
+        run.send(.taskFinished(Self.probe, nil))
+        miss(2)
+        run.wait(.seconds(11))
+        run.now += .seconds(60)
+        #expect(run.send(.thawed) == [.cancel(Self.probe)])
+        run.wait(.seconds(15))
+        #expect(
+            run.effects.contains(.log("health check failed (1 of 3): the probe timed out after 5s"))
+        )
+        miss(1)
+        #expect(run.failure == nil)
+        miss(1)
+        #expect(run.failure?.cause == .unhealthy && run.failure?.details.lastLine == "last")
+        #expect(run.machine.nextWakeUp == nil)
+    }
+
+    @Test("The watchdog follows WATCHDOG_USEC, and restarts after a freeze")
+    func watchdog() {
+        var run = Run { $0.job.health = HealthCheck(watchdog: .seconds(30)) }
+        var triggered = run
+        run.wait(.seconds(29))
+        run.notify("WATCHDOG=1")
+        run.wait(.seconds(29))
+        run.notify("WATCHDOG_USEC=5000000")
+        run.now += .seconds(60)
+        run.wait(.seconds(4))
+        #expect(run.failure == nil)
+        run.wait(.seconds(1))
+        #expect(run.failure?.cause == .unhealthy)
+        triggered.notify("WATCHDOG=trigger")
+        #expect(triggered.failure?.cause == .unhealthy)
+    }
+
+    @Test("A stream of status texts causes few reports, and the last text arrives")
+    func statusRate() {
+        var run = Run { $0.job.health = HealthCheck(watchdog: .seconds(3600)) }
+        for index in 0..<600 {
+            run.notify("STATUS=\(index)")
+            run.wait(.milliseconds(100))
+        }
+        run.wait(.seconds(10))
+        #expect(run.statuses.count <= 12 && run.statuses.last?.text == "599")
+    }
+
+    @Test("The PID file names the main process, also after an upgrade")
+    func pidFile() {
+        var run = Run { $0.job.pidFile = "/p" }
+        run.send(.pidFileRead(.success(11)))
+        #expect(run.machine.mainProcessID == 10)
+        var failed = run
+        failed.send(.processExited(10, .exited(code: 1), survivor: 11))
+        #expect(failed.effects.suffix(2) == [.report(.exited(.exited(code: 1))), .exit])
+
+        #expect(run.send(.processExited(10, .exited(code: 0), survivor: 11)) == [.readPIDFile])
+        run.send(.pidFileRead(.success(11)))
+        #expect(run.statuses.last == RunStatus(processID: 11, isReady: true))
+        run.send(.processExited(11, .exited(code: 0), survivor: 12))
+        run.send(.pidFileRead(.failure(RunFailure("missing"))))
+        run.wait(.seconds(1))
+        run.send(.pidFileRead(.success(12)))
+        #expect(run.statuses.last?.processID == 12 && run.failure == nil)
+        run.send(.processExited(12, .signaled(9, dumpedCore: false), survivor: 13))
+        #expect(run.send(.pidFileRead(.failure(RunFailure("stale")))).last == .exit)
+        #expect(run.failure?.cause == .daemonExited)
+    }
+
+    @Test("The stop command replaces the signal, unless it fails or the run is fenced")
+    func stopCommand() {
+        var run = Run { $0.job.stopCommand = ["stop"] }
+        var fenced = run
+        let signals: [RunEffect] = [.signalMain(2), .signalMain(18)]
+        #expect(fenced.send(.request(.stop(isFenced: true))) == signals)
+        #expect(run.send(.request(.stop(isFenced: false))).last == .start(.stop(["stop"])))
+        var failing = run
+        #expect(
+            failing.send(.taskFinished(.stop(["stop"]), RunFailure("no"))).suffix(2) == signals[...]
+        )
+        #expect(!run.send(.processExited(10, .exited(code: 0), survivor: nil)).contains(.exit))
+        #expect(run.send(.taskFinished(.stop(["stop"]), nil)) == [.exit])
+        #expect(!run.effects.contains(.signalMain(2)))
+    }
+
+    @Test("Every reload gets one answer")
+    func reload() {
+        var run = Run { $0.job.ready = ReadinessCheck(waitsForNotification: true) }
+        run.send(.request(.control(request: 1, .command(["r"]))))
+        run.notify("READY=1")
+        for request: UInt64 in [2, 3] {
+            run.send(.request(.control(request: request, .command(["r"]))))
+        }
+        run.wait(.seconds(90))
+        run.send(.request(.control(request: 4, .command(["r"]))))
+        run.send(.taskFinished(.reload(["r"]), nil))
+        var answers: [UInt64: RunControl.Result] = [:]
+        for case .report(.controlled(let request, let result)) in run.effects {
+            #expect(answers.updateValue(result, forKey: request) == nil)
+        }
+        #expect(answers[1] == .refused(.starting) && answers[3] == .refused(.busy))
+        #expect(answers[2] == .failed("the command timed out after 1m30s") && answers[4] == .done)
+    }
+}

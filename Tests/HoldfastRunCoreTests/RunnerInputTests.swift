@@ -1,0 +1,111 @@
+import HoldfastCore
+import HoldfastRunCore
+import TestSupport
+import Testing
+
+@Suite("The runner's inputs")
+struct RunnerInputTests {
+    private static let file = #"""
+        # comment
+        ; comment
+          A = plain  text\#u{20}\#t
+        B='one\n
+        two'
+        C="a\"b\$c\d" 'e' f
+        D=x\
+        y\\#u{20}
+        export E=1
+        HOLDFAST_TOKEN=1
+        nothing
+        F=$A # kept
+        G=
+        """#
+
+    private static var plan: RunnerPlan {
+        var job = RunPlan()
+        job.ready = ReadinessCheck(probe: .http(path: "/", port: 1), after: .seconds(1))
+        (job.runtimeDirectory, job.pidFile) = ("a/b", "/p")
+        var plan = RunnerPlan(job)
+        (plan.listener, plan.proxyGroupIDs, plan.userName) = (.socket("/s"), [1, 2], "app")
+        return plan
+    }
+
+    @Test("An environment file has systemd's syntax")
+    func environmentFile() throws {
+        let contents = try EnvironmentFileContents(Array(Self.file.utf8))
+        #expect(
+            contents.variables.map(\.entry) == [
+                "A=plain  text", "B=one\\n\ntwo", "C=a\"b$c\\def", "D=xy ", "F=$A # kept", "G=",
+            ])
+        #expect(contents.ignoredLines == [9, 10, 11])
+        #expect(throws: RunFailure("has a value on line 2 that is not UTF-8 text")) {
+            try EnvironmentFileContents(Array("A=1\r\nSECRET=a\0b".utf8))
+        }
+    }
+
+    @Test("A file replaces only the defaults, and a root hook gets only trusted files")
+    func precedence() throws {
+        var environment = RunEnvironment(["PATH=d", "HOME=d", "A=env"], defaultCount: 2)
+        environment.files = [
+            .init(try EnvironmentFileContents(Array("A=1\nB=1".utf8)), isTrusted: true),
+            .init(try EnvironmentFileContents(Array("PATH=2\nB=2".utf8)), isTrusted: false),
+        ]
+        #expect(environment.entries().sorted() == ["A=env", "B=2", "HOME=d", "PATH=2"])
+        #expect(
+            environment.entries(isRootHook: true).sorted() == [
+                "A=env", "B=1", "HOME=/root", "LOGNAME=root", "PATH=d", "USER=root",
+            ])
+    }
+
+    @Test("Values are masked in a last line, even where the line is cut")
+    func masking() throws {
+        var environment = RunEnvironment([], defaultCount: 0)
+        let contents = try EnvironmentFileContents(Array("A=hunter22\nB=1".utf8))
+        environment.files = [.init(contents, isTrusted: false)]
+        var line = LastLine()
+        line.append(Array("first\n1 bad hun".utf8))
+        line.append(Array("ter22\u{1B}!\r\n\n".utf8))
+        #expect(environment.masked(line.bytes) == "1 bad *** !")
+        line.append(Array(("x" + String(repeating: "hunter22", count: 200)).utf8))
+        #expect(environment.masked(line.bytes, isCut: line.isCut) == "x***")
+    }
+
+    @Test("An HTTP probe passes on a final status from 200 to 399")
+    func http() {
+        func message(_ chunks: String...) -> String? {
+            var probe = HTTPProbe(path: "/up?token=secret")
+            for chunk in chunks { probe.receive(Array(chunk.utf8)) }
+            return probe.failure?.message
+        }
+        #expect(message("HTTP/1.0 3", "02 Found\r\n") == nil)
+        #expect(
+            message("HTTP/1.1 103 Hints\r\nA: b\r\n\r\n", "HTTP/1.1 503\r\n")
+                == "GET /up returned status 503")
+        #expect(message("-ERR 200\r\n") == "GET /up got a response that is not HTTP")
+        #expect(HTTPProbe(path: "/a\r\n").request(port: nil).starts(with: "GET /a%0D%0A ".utf8))
+    }
+
+    @Test(
+        "A plan cannot name a directory outside its base",
+        arguments: ["", "..", "/etc", "a/../..", "..\0x", "../\u{301}x", "a//b"])
+    func hostileDirectory(name: String) throws {
+        var plan = Self.plan
+        #expect(try RunnerPlan(bytes: plan.bytes) == plan)
+        plan.job.stateDirectory = name
+        #expect(throws: WireFormatError.badText) { try RunnerPlan(bytes: plan.bytes) }
+    }
+
+    @Test("Damaged input is rejected or decoded, and never traps")
+    func damagedInput() throws {
+        var random = SeededRandom(seed: 1)
+        let message = Array("MAINPID=7\nEXTEND_TIMEOUT_USEC=18446744073709551615\nSTATUS=x".utf8)
+        #expect(RunNotification(message).mainProcessID == 7)
+        for _ in 0..<500 {
+            if let plan = try? RunnerPlan(bytes: Self.plan.bytes.mutated(using: &random)) {
+                #expect(try RunnerPlan(bytes: plan.bytes) == plan)
+            }
+            _ = try? EnvironmentFileContents(Array(Self.file.utf8).mutated(using: &random))
+            _ = RunNotification(message.mutated(using: &random))
+        }
+    }
+}

@@ -1,0 +1,211 @@
+import Foundation
+import GuardTestSupport
+import HoldfastCore
+import HoldfastGuardCore
+import HoldfastRunCore
+import Testing
+
+@Suite("The runner prepares a job", .serialized, .enabled(if: GuardHarness.isRoot))
+struct RunnerPreparationTests: GuardSuite {
+    /// Gives the guard an empty /run and /var/lib of its own.
+    private static let isolated = [
+        "/usr/bin/unshare", "--mount", "/bin/sh", "-ec",
+        "for d in /run /var/lib; do mount -t tmpfs -o mode=755 tmpfs $d; done; exec \"$@\"", "sh",
+    ]
+
+    @Test("The job has exactly its capabilities, limits and descriptors", arguments: [0, 65534])
+    func identity(user: UInt32) throws {
+        try self.withRunner { bench in
+            let script = "cat /proc/$$/status; ulimit -Sn; ulimit -Hn; ls -m /proc/$$/fd; echo end"
+            for isKept in [false, true] {
+                let name = try bench.launch("k\(isKept)", script) { plan, spec in
+                    (spec.userID, spec.directory, plan.hasReloadCommand) = (user, "/", isKept)
+                    plan.job.capabilities = ["net_bind_service"]
+                    plan.job.protections = [.privileges]
+                    plan.job.ulimits = [.init(.nofile, soft: 100, hard: 200)]
+                }
+                let output = try bench.agent.output(of: name, until: "\nend")
+                for set in ["Prm", "Eff", "Bnd", "Amb"] {
+                    #expect(output.contains("Cap\(set):\t0000000000000400"))
+                }
+                #expect(output.contains("Uid:\t\(user)\t\(user)\t\(user)\t\(user)"))
+                #expect(output.contains("NoNewPrivs:\t1") && output.contains("100\n200\n0, 1, 2\n"))
+                #expect(try bench.outcome(name) == "natural: exited(code: 0)")
+            }
+        }
+    }
+
+    @Test("G16: A plan gets none of root's rights where root is not allowed")
+    func hostilePlan() throws {
+        try self.withRunner { bench in
+            let secret = bench.harness.directory + "/secret"
+            try bench.write("A=1", to: secret, mode: 0o600)
+            let cases: [(String, (inout RunPlan) -> Void)] = [
+                ("run as root", { $0.preStart = [.init(command: ["true"], runsAsRoot: true)] }),
+                ("run as root", { $0.capabilities = ["chown"] }),
+                ("run as root", { $0.ulimits = [.init(.nofile, soft: 1, hard: 1 << 40)] }),
+                ("Permission denied", { $0.environmentFiles = [.init(path: secret)] }),
+            ]
+            for (index, each) in cases.enumerated() {
+                let name = try bench.launch("k\(index)", "true") { plan, spec in
+                    each.1(&plan.job)
+                    spec.allowsRoot = false
+                }
+                let outcome = try bench.outcome(name)
+                #expect(outcome.hasPrefix("setupFailed") && outcome.contains(each.0), "\(outcome)")
+            }
+        }
+    }
+
+    @Test("Root reads only its own paths, and its hooks get only its own files")
+    func environmentFiles() throws {
+        try self.withRunner { bench in
+            let (secret, own) = (bench.harness.directory + "/secret", bench.work + "/own")
+            try bench.write("SECRET=hunter22", to: secret, mode: 0o600)
+            try bench.write("OWN=1\nPYTHONPATH=/x", to: own)
+            let show = "echo \"<$(id -u) $SECRET $OWN $LATE>\" > /dev/stderr"
+            let name = try bench.launch("good", show + "; echo end") { plan, _ in
+                plan.job.environmentFiles = [
+                    .init(path: secret), .init(path: own),
+                    .init(path: bench.work + "/late", isOptional: true),
+                ]
+                plan.job.preStart = [
+                    .init(command: ["sh", "-c", show + "; echo LATE=2 > late"]),
+                    .init(command: ["sh", "-c", show], runsAsRoot: true),
+                ]
+            }
+            #expect(
+                try bench.agent.output(of: name, until: "end")
+                    == "<65534 hunter22 1 >\n<0 hunter22  >\n<65534 hunter22 1 2>\nend\n")
+
+            try #require(symlink(secret, bench.work + "/link") == 0)
+            try #require(mkfifo(bench.work + "/fifo", 0o644) == 0)
+            let problems = [
+                "link": "Permission denied", "fifo": "not a regular file", "none": "does not exist",
+                "own": "on line 2 that 'allow'",
+            ]
+            for (file, problem) in problems {
+                let name = try bench.launch(file, "true") { plan, spec in
+                    plan.job.environmentFiles = [.init(path: bench.work + "/" + file)]
+                    spec.programRules.shells = ["/nonexistent"]
+                }
+                #expect(try bench.outcome(name).contains(problem))
+            }
+
+            let leaky = try bench.launch("leaky", "true") { plan, _ in
+                plan.job.environmentFiles = [.init(path: secret)]
+                plan.job.preStart = [
+                    .init(command: ["sh", "-c", "seq 9; echo bad $SECRET; exit 3"])
+                ]
+            }
+            let exit = try bench.agent.waitForExit(of: leaky)
+            #expect(exit.cause == .preStartFailed && exit.status == .exited(code: 3))
+            #expect(exit.details.lastLine == "bad ***")
+        }
+    }
+
+    @Test("Directories belong to the job, and give it nothing else")
+    func directories() throws {
+        try self.withRunner(through: Self.isolated) { bench in
+            let root = "/proc/\(bench.harness.processID)/root"
+            let kept = bench.harness.directory + "/host.yaml"
+            let script = """
+                echo "$RUNTIME_DIRECTORY $PWD <$(ls $RUNTIME_DIRECTORY)> <$(ls)>"; touch state
+                cd $RUNTIME_DIRECTORY; mkdir -p d/e; ln -s \(bench.harness.directory) d/link
+                chmod 500 d; echo end
+                """
+            func run(_ key: String, _ directory: String, allowsRoot: Bool) throws -> RunID {
+                let name = try bench.launch(key, script) { plan, spec in
+                    (plan.job.runtimeDirectory, plan.job.stateDirectory) = (directory, directory)
+                    (plan.startsInStateDirectory, spec.allowsRoot) = (true, allowsRoot)
+                }
+                _ = try bench.outcome(name)
+                return name
+            }
+            _ = try run("first", "app/x", allowsRoot: true)
+            for allowsRoot in [true, false] {
+                let name = try run("again\(allowsRoot)", "app/x", allowsRoot: allowsRoot)
+                #expect(
+                    try bench.agent.output(of: name, until: "\n")
+                        == "/run/app/x /var/lib/app/x <> <state>\nend\n")
+            }
+            #expect(access(kept, F_OK) == 0)
+            let confined = try run("confined", "tmpfiles.d", allowsRoot: false)
+            _ = try bench.agent.output(of: confined, until: "\n/run/holdfast-run/tmpfiles.d /var/")
+            #expect(access(root + "/run/tmpfiles.d", F_OK) != 0)
+            for (directory, problem) in [
+                "app": "does not belong", "holdfast": "another name",
+                "app/x/d/link/y": "symbolic link",
+            ] {
+                let name = try run("k\(directory.count)", directory, allowsRoot: true)
+                #expect(try bench.outcome(name).contains(problem))
+            }
+        }
+    }
+
+    @Test("protect hides and locks the usual directories, but not the job's own")
+    func protections() throws {
+        try self.withRunner(through: Self.isolated) { bench in
+            let script = """
+                echo "<$(ls /tmp)$(ls /root)>"; test -w /etc || test -w /usr || echo locked
+                touch /tmp/a /run/app/a && echo end
+                """
+            let name = try bench.launch("k", script) { plan, spec in
+                (spec.userID, spec.directory, plan.job.runtimeDirectory) = (0, "/", "app")
+                plan.job.protections = [.tmp, .system, .home]
+            }
+            #expect(try bench.agent.output(of: name, until: "end") == "<>\nlocked\nend\n")
+        }
+    }
+
+    @Test("G17: The program rules apply to the command, hooks and probes")
+    func programRules() throws {
+        try self.withRunner { bench in
+            let shell = ["sh", "-c", "true"]
+            let cases: [(String, (inout RunnerPlan, inout LaunchSpec) -> Void)] = [
+                ("setupFailed", { $1.executable = "sh" }),
+                ("preStartFailed", { plan, _ in plan.job.preStart = [.init(command: shell)] }),
+                (
+                    "unhealthy",
+                    { plan, _ in
+                        plan.job.health = HealthCheck(probe: .command(shell))
+                        plan.job.health?.interval = .milliseconds(10)
+                    }
+                ),
+            ]
+            for (cause, configure) in cases {
+                let name = try bench.launch(cause, "") { plan, spec in
+                    (spec.executable, spec.arguments) = ("sleep", ["sleep", "60"])
+                    spec.programRules.shells = ["/bin/sh"]
+                    configure(&plan, &spec)
+                }
+                #expect(try bench.outcome(name).hasPrefix("\(cause): cannot execute a shell"))
+                #expect(try bench.agent.waitForExit(of: name).details.lastLine != nil)
+            }
+        }
+    }
+
+    @Test("A guard without root or cgroups uses the user's directories, and explains its limits")
+    func unprivilegedGuard() throws {
+        let directory = try GuardHarness.makeDirectory()
+        for program in ["/holdfast-guard", "/holdfast-run"] {
+            let source = (GuardHarness.executable as NSString).deletingLastPathComponent + program
+            try GuardHarness.install(source, at: directory + program)
+        }
+        let harness = try GuardHarness(
+            user: RunnerTestBench.user, directory: directory,
+            executable: directory + "/holdfast-guard")
+        defer { harness.tearDown() }
+        let bench = try RunnerTestBench(harness, try harness.connect())
+        defer { bench.agent.close() }
+        let name = try bench.launch("k", "echo $PWD $HOLDFAST_GUARD_RUN") { plan, _ in
+            (plan.job.stateDirectory, plan.userStateDirectory) = ("app", bench.work + "/a/b")
+            (plan.startsInStateDirectory, plan.hasReloadCommand) = (true, true)
+        }
+        _ = try bench.agent.output(of: name, until: "\(bench.work)/a/b/app \(harness.name)/")
+        let sandboxed = try bench.launch("tmp", "true") { plan, _ in plan.job.protections = [.tmp] }
+        #expect(try bench.outcome(sandboxed).contains("needs a guard that runs as root"))
+        let limited = try bench.launch("pids", "true") { plan, _ in plan.job.limits.pids = 9 }
+        #expect(try bench.outcome(limited).contains("'limits.pids' needs a cgroup"))
+    }
+}
