@@ -10,6 +10,7 @@
 #include <sys/prctl.h>
 #include <sys/signalfd.h>
 #include <sys/syscall.h>
+#include <time.h>
 #include <unistd.h>
 
 #ifndef SYS_mount_setattr
@@ -36,7 +37,12 @@ void holdfast_run_set_alarm(unsigned seconds) {
     sigset_t set;
     sigemptyset(&set);
     sigaddset(&set, SIGALRM);
-    alarm(seconds);
+    /* Unlike alarm(2), such a timer is deleted by a successful exec. */
+    static timer_t timer;
+    static bool is_created;
+    is_created = is_created || timer_create(CLOCK_MONOTONIC, NULL, &timer) == 0;
+    struct itimerspec when = {.it_value = {.tv_sec = seconds}};
+    if (is_created) timer_settime(timer, 0, &when, NULL);
     sigprocmask(seconds == 0 ? SIG_BLOCK : SIG_UNBLOCK, &set, NULL);
 }
 

@@ -118,13 +118,17 @@ final class Runner {
 
     /// Waits for room in the log pipe while it is full, and reads the helpers' output otherwise.
     private func watchLog() {
+        guard
+            self.isLogWatched || self.log.isBlocked || !self.helpers.isEmpty
+                || !self.exitedHelpers.isEmpty
+        else { return }
         if self.isLogWatched != self.log.isBlocked {
             self.isLogWatched.toggle()
             let fd = self.log.descriptor
             holdfast_epoll_set_writing(self.epoll, fd, UInt64(fd), self.isLogWatched)
         }
+        guard !self.log.isBlocked else { return }
         for helper in self.helpers + self.exitedHelpers where helper.isOutputPaused {
-            guard !self.log.isBlocked else { return }
             helper.isOutputPaused = false
             if let fd = helper.output { self.watch(fd) }
         }
@@ -197,7 +201,6 @@ final class Runner {
         self.run.startAlarm()
         let failure = RunnableCommand(mainOf: self.run).execute(in: self.run, parent: self.guardID)
         {
-            holdfast_run_set_alarm(0)
             RunnerProgram.send(.executing)
         }
         self.answers.append(.setupFailed(failure))

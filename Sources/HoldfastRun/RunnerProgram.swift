@@ -37,8 +37,8 @@ package enum RunnerProgram {
     private static func readLaunch() throws(RunFailure) -> (LaunchSpec, RunnerPlan) {
         let fd = RunnerRequest.launchDescriptor
         defer { close(fd) }
-        lseek(fd, 0, SEEK_SET)
-        guard let bytes = System.read(fd, upTo: Int(holdfast_memfd_size(fd))),
+        var bytes = [UInt8](repeating: 0, count: Int(holdfast_memfd_size(fd)))
+        guard pread(fd, &bytes, bytes.count, 0) == bytes.count,
             case .launch(let spec)? = try? GuardFrame.decodeRequest(bytes),
             let plan = try? RunnerPlan(bytes: spec.plan)
         else {

@@ -77,8 +77,10 @@ package struct RunStateMachine: Sendable {
     var isSupervised: Bool { !self.hasFailed && !self.isStopping && self.phase != .finished }
 
     /// The time at which to send `RunEvent.timer`, or `nil` if nothing is due.
-    package var nextWakeUp: Duration? {
-        guard let lastEventAt = self.lastEventAt else { return nil }
+    package private(set) var nextWakeUp: Duration?
+
+    /// The earliest deadline on `clock`.
+    private var nextDeadline: Duration? {
         var earliest: Duration?
         func consider(_ deadline: Duration?) {
             if let deadline { earliest = min(earliest ?? deadline, deadline) }
@@ -96,7 +98,7 @@ package struct RunStateMachine: Sendable {
                 consider(min(self.readiness.deadline, self.clock + Self.tick))
             }
         }
-        return earliest.map { lastEventAt + max(.zero, $0 - self.clock) }
+        return earliest
     }
 
     /// Handles an event at a time on a monotonic clock, and returns the effects in order.
@@ -119,6 +121,7 @@ package struct RunStateMachine: Sendable {
         case .notified(let notification): self.handleNotification(notification)
         }
         self.publishStatus()
+        self.nextWakeUp = self.nextDeadline.map { now + max(.zero, $0 - self.clock) }
         defer { self.effects = [] }
         return self.effects
     }

@@ -19,7 +19,7 @@ int holdfast_run_pipe(int ends[2]);
 
 /* Blocks all signals, or none. */
 void holdfast_run_block_signals(bool blocked);
-/* Makes SIGALRM kill this process after `seconds`. 0 cancels that and blocks the signal again. */
+/* Makes SIGALRM kill this process after `seconds`, unless an exec or a value of 0 cancels it. */
 void holdfast_run_set_alarm(unsigned seconds);
 /* Returns a signalfd for SIGCHLD and SIGCONT that does not block. */
 int holdfast_run_child_signalfd(void);

@@ -47,8 +47,10 @@ struct ManagedDirectory {
         let first = self.components[0]
         let isHoldfasts = ["holdfast", "holdfast-guard", Self.confinedName, Self.socketsName]
             .contains(first)
-        // A job that runs as root would empty these.
-        let isSystems = ["dbus", "lock", "log", "systemd", "udev", "user"].contains(name)
+        // A job that runs as root would empty these, and root obeys the files in some of them.
+        let isSystems =
+            ["dbus", "systemd", "udev", "user"].contains(first) || first.hasSuffix(".d")
+            || ["lock", "log", "log/journal"].contains(name)
         guard !isHoldfasts, !isSystems || kind == .state else {
             throw RunFailure("'\(self.field)' cannot be \(self.base)/\(name); choose another name")
         }

@@ -130,14 +130,15 @@ struct RunnerPreparationTests: GuardSuite {
                         == "/run/app/x /var/lib/app/x <> <state>\nend\n")
             }
             #expect(access(kept, F_OK) == 0)
-            let confined = try run("confined", "tmpfiles.d", allowsRoot: false)
-            _ = try bench.agent.output(of: confined, until: "\n/run/holdfast-run/tmpfiles.d /var/")
-            #expect(access(root + "/run/tmpfiles.d", F_OK) != 0)
+            let confined = try run("confined", "sudo", allowsRoot: false)
+            _ = try bench.agent.output(of: confined, until: "\n/run/holdfast-run/sudo /var/")
+            #expect(access(root + "/run/sudo", F_OK) != 0)
             for (directory, problem) in [
-                "app": "does not belong", "holdfast": "another name",
+                "app": "does not belong", "holdfast": "another name", "tmpfiles.d": "another name",
+                "systemd/system": "another name",
                 "app/x/d/link/y": "symbolic link",
             ] {
-                let name = try run("k\(directory.count)", directory, allowsRoot: true)
+                let name = try run("k-" + directory.filter(\.isLetter), directory, allowsRoot: true)
                 #expect(try bench.outcome(name).contains(problem))
             }
         }
