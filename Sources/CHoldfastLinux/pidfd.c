@@ -28,11 +28,11 @@ int holdfast_pidfd_send_signal(int pidfd, int signal) {
     return syscall(SYS_pidfd_send_signal, pidfd, signal, NULL, 0) < 0 ? -errno : 0;
 }
 
-static int reap(int pidfd, struct holdfast_exit *ended, int options) {
+static int reap(int id_type, int id, struct holdfast_exit *ended, int options) {
     siginfo_t info = {0};
     struct rusage usage = {0};
     /* Only the system call has the last argument, not libc's function. */
-    if (syscall(SYS_waitid, hf_P_PIDFD, pidfd, &info, WEXITED | options, &usage) < 0) return -errno;
+    if (syscall(SYS_waitid, id_type, id, &info, WEXITED | options, &usage) < 0) return -errno;
     if (info.si_pid == 0) return 0;
     ended->code = info.si_status;
     ended->is_signal = info.si_code != CLD_EXITED;
@@ -43,9 +43,13 @@ static int reap(int pidfd, struct holdfast_exit *ended, int options) {
     return 1;
 }
 
-int holdfast_reap(int pidfd, struct holdfast_exit *ended) { return reap(pidfd, ended, WNOHANG); }
+int holdfast_reap(int pidfd, struct holdfast_exit *ended) {
+    return reap(hf_P_PIDFD, pidfd, ended, WNOHANG);
+}
 
-int holdfast_wait_and_reap(int pidfd, struct holdfast_exit *ended) { return reap(pidfd, ended, 0); }
+int holdfast_wait_and_reap(int pidfd, struct holdfast_exit *ended) {
+    return reap(hf_P_PIDFD, pidfd, ended, 0);
+}
 
 pid_t holdfast_peek_exited_child(void) {
     siginfo_t info = {0};
@@ -53,8 +57,6 @@ pid_t holdfast_peek_exited_child(void) {
     return info.si_pid;
 }
 
-int holdfast_reap_pid(pid_t pid) {
-    siginfo_t info = {0};
-    if (waitid(P_PID, (id_t)pid, &info, WEXITED | WNOHANG) < 0) return -errno;
-    return info.si_pid != 0;
+int holdfast_reap_pid(pid_t pid, struct holdfast_exit *ended) {
+    return reap(P_PID, pid, ended, WNOHANG);
 }

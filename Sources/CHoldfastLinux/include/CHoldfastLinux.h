@@ -77,7 +77,7 @@ int holdfast_wait_and_reap(int pidfd, struct holdfast_exit *ended);
 pid_t holdfast_peek_exited_child(void);
 
 /* Reaps child `pid` if it has exited. Returns 1, or 0 if it is running. Fails with -ECHILD. */
-int holdfast_reap_pid(pid_t pid);
+int holdfast_reap_pid(pid_t pid, struct holdfast_exit *ended);
 
 /* ---- the virtual machine's clock: vmclock.c ---------------------------------------------- */
 

@@ -372,6 +372,14 @@ final class CgroupContainment: ContainmentStrategy {
         self.escapedProcesses.forgetMainProcess(of: child)
     }
 
+    func launch(ofOrphan processID: Int32) -> Int32? {
+        guard let path = CgroupPath.path(ofProcess: processID), path.hasPrefix(self.runsPath + "/")
+        else { return nil }
+        // The name of a run's cgroup ends with its launch number.
+        let name = path.dropFirst(self.runsPath.count + 1).prefix { $0 != "/" }
+        return name.split(separator: ".").last.flatMap { UInt32($0) }.map(Int32.init(bitPattern:))
+    }
+
     func exemptSentinel(_ processID: Int32?) { self.escapedProcesses.exemptSentinel(processID) }
 
     func signal(_ child: SupervisedChild, _ signalNumber: Int32) {

@@ -43,6 +43,8 @@ protocol ContainmentStrategy: AnyObject {
     func register(_ child: SupervisedChild)
     /// Forgets the PID of a main process that was reaped, because the kernel may reuse it.
     func forgetMainProcess(of child: SupervisedChild)
+    /// Returns the launch number of an orphan that has exited and is not reaped yet, if it is known.
+    func launch(ofOrphan processID: Int32) -> Int32?
     /// Records the PID of the sentinel, which belongs to no run and must not be killed.
     ///
     /// Pass `nil` if there is no sentinel.

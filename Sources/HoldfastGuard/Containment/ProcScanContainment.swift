@@ -176,6 +176,11 @@ final class ProcScanContainment: ContainmentStrategy {
         self.launchesByMainPID[child.processID] = nil
     }
 
+    func launch(ofOrphan processID: Int32) -> Int32? {
+        self.launchesByGroupID[CurrentProcess.session(of: processID)]
+            ?? self.orphanTags[processID]?.launch
+    }
+
     func exemptSentinel(_ processID: Int32?) {
         self.sentinelID = processID ?? 0
     }

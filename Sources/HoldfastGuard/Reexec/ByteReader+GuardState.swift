@@ -136,6 +136,8 @@ extension ByteReader {
         }
         child.wasSignaled = try self.bool()
         child.channel = try self.optional { reader throws(WireFormatError) in try reader.integer() }
+        child.cpuMicroseconds = try self.integer()
+        child.peakMemoryBytes = try self.integer()
         guard slot < Limits.runCount, LaunchSpec.validSignals.contains(child.stopSignal) else {
             throw .tooLarge
         }

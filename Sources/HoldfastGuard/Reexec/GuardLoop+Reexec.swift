@@ -142,7 +142,7 @@ extension GuardLoop {
 
 extension SupervisedChild {
     func serialized(in slot: Int) -> SerializedGuardState.Child {
-        SerializedGuardState.Child(
+        var saved = SerializedGuardState.Child(
             slot: slot, generation: self.generation, cgroup: self.cgroup.name,
             cgroupNumber: self.cgroup.launchNumber, group: self.cgroup.group?.directory,
             parentPath: self.cgroup.parentPath, pidfd: self.pidfd.rawValue ?? -1,
@@ -154,6 +154,10 @@ extension SupervisedChild {
                 .init(reportSocket: $0.reportSocket.rawValue ?? -1, deadline: $0.deadline)
             },
             wasSignaled: self.wasSignaled, channel: self.channel?.socket.rawValue)
+        (saved.cpuMicroseconds, saved.peakMemoryBytes) = (
+            self.cpuMicroseconds, self.peakMemoryBytes
+        )
+        return saved
     }
 
     init(
@@ -174,6 +178,9 @@ extension SupervisedChild {
             isFreezePending: saved.isFreezePending,
             isFreezeRequested: saved.isFreezeRequested)
         self.wasSignaled = saved.wasSignaled
+        (self.cpuMicroseconds, self.peakMemoryBytes) = (
+            saved.cpuMicroseconds, saved.peakMemoryBytes
+        )
         guard let attachment else {
             self.killSwitch = try ProcessGroupKillSwitch(inheriting: saved.killSwitch)
             if let channel = saved.channel {

@@ -175,5 +175,7 @@ extension ByteWriter {
         }
         self.write(child.wasSignaled)
         self.write(child.channel) { writer, fd in writer.write(fd) }
+        self.write(child.cpuMicroseconds)
+        self.write(child.peakMemoryBytes)
     }
 }

@@ -43,6 +43,9 @@ package struct SerializedGuardState: Equatable, Sendable {
         package var launch: PendingExec?
         /// The connection to the run's runner, if it is open.
         package var channel: Int32?
+        /// The resource use of the run's processes that the guard has reaped.
+        package var cpuMicroseconds: UInt64 = 0
+        package var peakMemoryBytes: UInt64 = 0
 
         package init(
             slot: Int, generation: UInt32, cgroup: String, cgroupNumber: Int32, group: Int32?,

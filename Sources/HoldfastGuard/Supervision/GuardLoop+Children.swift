@@ -327,7 +327,7 @@ extension GuardLoop {
         self.children[slot]?.hasExited = true
         self.strategy.forgetMainProcess(of: child)
         self.drainReports(slot)
-        self.perform(self.machine.receive(.measured(slot: slot, usage), at: Clocks.read()))
+        self.addUsage(usage, to: slot)
         self.strategy.invalidateScan()
         self.children[slot]?.unreportedExit = status
         if self.children[slot].flatMap(self.state)?.contains(.populated) != true {
@@ -341,10 +341,7 @@ extension GuardLoop {
     /// whether the process tree is empty.
     private func reportExit(_ slot: Int, isEmpty: Bool) {
         guard let child = self.child(slot) else { return }
-        // The cgroup's accounting covers all processes, so it replaces that of the main process.
-        if isEmpty, let usage = child.cgroup.group?.usage {
-            self.perform(self.machine.receive(.measured(slot: slot, usage), at: Clocks.read()))
-        }
+        if isEmpty { self.reportUsage(of: child, slot) }
         if let status = child.unreportedExit {
             self.children[slot]?.unreportedExit = nil
             let count = isEmpty ? 0 : self.strategy.processCount(child)
@@ -477,6 +474,7 @@ extension GuardLoop {
     /// Reaps exited children, including the orphans that the guard adopts as a subreaper.
     func reapOrphans() {
         var slots: [Int32: Int]?
+        var slotsByLaunch: [Int32: Int]?
         self.hasUnreapedOrphans = false
         for _ in 0..<Self.orphansPerTurn {
             guard let pid = ChildReaper.peekExitedChild() else { return }
@@ -485,8 +483,11 @@ extension GuardLoop {
             if let slot = known[pid], self.child(slot)?.hasExited == false {
                 self.reap(slot)
             } else {
-                ChildReaper.reapAndDiscard(pid)
-                self.helpers.remove(pid)
+                let launch =
+                    self.helpers.remove(pid) == nil ? self.strategy.launch(ofOrphan: pid) : nil
+                guard let usage = ChildReaper.reap(orphan: pid), let launch else { continue }
+                slotsByLaunch = slotsByLaunch ?? self.slotsByLaunchNumber
+                if let slot = slotsByLaunch?[launch] { self.addUsage(usage, to: slot) }
             }
         }
         self.hasUnreapedOrphans = true

@@ -66,6 +66,10 @@ struct SupervisedChild {
     var channel: RunnerChannel?
     /// The number of packets read from `channel` since the last check for timeouts.
     var reportCount = 0
+    /// The total CPU time of the run's processes that the guard has reaped.
+    var cpuMicroseconds: UInt64 = 0
+    /// The peak memory of the largest of those processes.
+    var peakMemoryBytes: UInt64 = 0
     /// The exit status of the main process, until it is reported to the state machine.
     var unreportedExit: RunExit.Status?
     /// Whether the child is queued for `GuardLoop.verifyExits()`.

@@ -19,9 +19,12 @@ package enum ChildReaper {
     {
         var exitInfo = holdfast_exit()
         guard let fd = pidfd.rawValue, holdfast_reap(fd, &exitInfo) == 1 else { return nil }
-        let usage = RunUsage(
+        return (Self.status(exitInfo), Self.usage(exitInfo))
+    }
+
+    private static func usage(_ exitInfo: holdfast_exit) -> RunUsage {
+        RunUsage(
             cpuMicroseconds: exitInfo.cpu_microseconds, peakMemoryBytes: exitInfo.peak_memory_bytes)
-        return (Self.status(exitInfo), usage)
     }
 
     /// Waits for a child that is certain to exit, reaps it, and returns its exit status.
@@ -45,10 +48,9 @@ package enum ChildReaper {
         return pid > 0 ? pid : nil
     }
 
-    /// Reaps a child by its PID and discards its exit status.
-    ///
-    /// Use this for adopted orphans.
-    package static func reapAndDiscard(_ processID: Int32) {
-        _ = holdfast_reap_pid(processID)
+    /// Reaps an adopted orphan that has exited, and returns its resource use.
+    package static func reap(orphan processID: Int32) -> RunUsage? {
+        var exitInfo = holdfast_exit()
+        return holdfast_reap_pid(processID, &exitInfo) == 1 ? Self.usage(exitInfo) : nil
     }
 }
