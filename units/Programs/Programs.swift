@@ -1,3 +1,3 @@
-// This module is intentionally empty. It depends on the three shipped programs, so
+// This module is intentionally empty. It depends on the four shipped programs, so
 // `swift build --target HoldfastPrograms` builds all of them in one parallel build.
 // `--product` accepts only one program, and a plain `swift build` also builds the test tools.

@@ -9,8 +9,8 @@ struct DevExecutables {
     let agent: String
     let guardProcess: String
 
-    /// Locates the agent and the guard next to the running executable, or in the sibling `sbin`
-    /// directory of a package.
+    /// Locates the agent, the guard and `holdfast-run` next to the running executable, or in the
+    /// sibling `sbin` directory of a package.
     ///
     /// - Throws: `CommandFailure` if an executable is missing.
     static func find() throws(CommandFailure) -> DevExecutables {
@@ -26,7 +26,8 @@ struct DevExecutables {
         let directory = access("\(cliDirectory)/holdfastd", F_OK) == 0 ? cliDirectory : packaged
         let found = DevExecutables(
             cli: path, agent: "\(directory)/holdfastd", guardProcess: "\(directory)/holdfast-guard")
-        for program in [found.agent, found.guardProcess] where access(program, X_OK) != 0 {
+        for program in [found.agent, found.guardProcess, "\(directory)/holdfast-run"]
+        where access(program, X_OK) != 0 {
             throw .system(
                 "cannot use \(program)",
                 next: "build or install it in the same directory as holdfast",

@@ -24,6 +24,7 @@ struct DevCommandTests {
             try Self.copy(CommandOutput.programDirectory + "/holdfast", to: self.root + "/holdfast")
             try Self.writeScript(agent, to: self.root + "/holdfastd")
             try Self.writeScript(guardProcess, to: self.root + "/holdfast-guard")
+            try Self.writeScript(Self.wellBehavedScript, to: self.root + "/holdfast-run")
         }
 
         deinit {

@@ -2,12 +2,13 @@ import Glibc
 
 /// The paths of the programs under test, and of the helper programs and examples that tests run.
 ///
-/// `HOLDFAST_PROGRAMS` names a directory with the three shipped programs. By default they come from
+/// `HOLDFAST_PROGRAMS` names a directory with the four shipped programs. By default they come from
 /// the build that contains the tests. All files are copied to a temporary directory, because the
 /// agent's user and the jobs' user may have no access to the checkout or the toolchain.
 enum TestPrograms {
     static var agent: String { self.directory + "/holdfastd" }
     static var guardProgram: String { self.directory + "/holdfast-guard" }
+    static var runner: String { self.directory + "/holdfast-run" }
     static var command: String { self.directory + "/holdfast" }
     static var locker: String { self.directory + "/holdfast-locker" }
     static var migration: String { self.directory + "/example-migration" }

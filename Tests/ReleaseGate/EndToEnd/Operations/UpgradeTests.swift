@@ -132,6 +132,7 @@ private struct Release {
         try #require(try self.copy(TestPrograms.command, as: "holdfast"))
         // The guard never reports a version, so the linker may drop its version marker.
         _ = try self.copy(TestPrograms.guardProgram, as: "holdfast-guard")
+        _ = try self.copy(TestPrograms.runner, as: "holdfast-run")
     }
 
     /// Copies a program and patches its version marker.
