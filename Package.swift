@@ -444,7 +444,7 @@ if Context.environment["HOLDFAST_GATE"] != nil {
             "holdfast-benchmark",
             [
                 "HoldfastCore", "HoldfastJSON", "HoldfastGuardCore", "HoldfastLinux",
-                "HoldfastSpec", "HoldfastAPI", "Holdfast", "HoldfastCommand",
+                "HoldfastRunCore", "HoldfastSpec", "HoldfastAPI", "Holdfast", "HoldfastCommand",
             ], path: "Tests/Benchmark", exclude: ["README.md"]),
     ]
 }

@@ -5,8 +5,8 @@ import Glibc
 ///     holdfast-benchmark DIRECTORY [PART…]
 ///
 /// DIRECTORY must be empty, have a short path, and be on the disk to measure. PART is one of
-/// `guard`, `changes`, `locks`, `child`, `host`, `crowd`, `sizes`, `schedules`, `sequences`,
-/// `votes`, `failures` and `forgetting`. By default all parts run.
+/// `guard`, `runner`, `changes`, `locks`, `child`, `host`, `crowd`, `sizes`, `schedules`,
+/// `sequences`, `votes`, `failures` and `forgetting`. By default all parts run.
 ///
 /// The results are printed to standard output as a table. The exit status is 0 if every target was
 /// met, 1 if a target was missed, and 70 if a measurement failed.
@@ -15,7 +15,7 @@ import Glibc
 @main
 enum Benchmark {
     private static let parts = [
-        "sizes", "guard", "changes", "locks", "child", "crowd", "host", "schedules",
+        "sizes", "guard", "runner", "changes", "locks", "child", "crowd", "host", "schedules",
         "sequences", "votes", "failures", "forgetting",
     ]
     private static let shortLeaseSeconds = 2.0
@@ -56,16 +56,14 @@ enum Benchmark {
         report.add("baseline: child killed → reaped", baselines.killAndReap)
         report.add("baseline: /bin/true, start → exit", baselines.emptyProgram)
         if parts.contains("sizes") {
-            let programs = [
-                BenchmarkExecutables.cli, BenchmarkExecutables.agent,
-                BenchmarkExecutables.guardProgram,
-            ]
-            for (name, program) in zip(["holdfast", "holdfastd", "holdfast-guard"], programs) {
+            for name in ["holdfast", "holdfastd", "holdfast-guard", "holdfast-run"] {
+                let program = "\(BenchmarkExecutables.directory)/\(name)"
                 report.add("size of \(name)", try BenchmarkExecutables.fileMegabytes(program), "MB")
             }
         }
         if parts.contains("guard") { try GuardBenchmark.measure(directory, baselines, &report) }
-        if !parts.isSubset(of: ["sizes", "guard"]) {
+        if parts.contains("runner") { try RunnerBenchmark.measure(directory, baselines, &report) }
+        if !parts.isSubset(of: ["sizes", "guard", "runner"]) {
             try Self.measureHosts(directory, parts, baselines, &report)
         }
         return report

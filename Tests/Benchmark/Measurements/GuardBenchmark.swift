@@ -10,29 +10,30 @@ final class GuardBenchmark {
     private static let launchCount = 1000
     private static let exitCount = 200
 
-    private let process: SpawnedProcess
-    private let connection: GuardConnection
+    let process: SpawnedProcess
+    let connection: GuardConnection
     private var processIDs: [Token: pid_t] = [:]
     private var sequence: UInt64 = 0
 
     static func measure(
         _ directory: String, _ baselines: Baselines, _ report: inout BenchmarkReport
     ) throws {
-        let benchmark = try GuardBenchmark(directory)
+        let benchmark = try GuardBenchmark(directory, part: "guard")
         defer { benchmark.process.terminate(within: 20) }
         try benchmark.measure(baselines, &report)
         benchmark.connection.close()
     }
 
-    private init(_ directory: String) throws {
-        let guardDirectory = directory + "/guard"
+    /// Starts a guard in the subdirectory `part`, and gives it a lease.
+    init(_ directory: String, part: String) throws {
+        let guardDirectory = "\(directory)/\(part)"
         guard mkdir(guardDirectory, 0o755) == 0 else {
             throw BenchmarkError.system("make \(guardDirectory)")
         }
         // The guard uses only the path of the configuration file, so the file can be empty.
         let file = creat(guardDirectory + "/holdfast.yaml", 0o644)
         close(file)
-        let name = directory.split(separator: "/").suffix(1).joined() + "-guard"
+        let name = directory.split(separator: "/").suffix(1).joined() + "-\(part)"
         self.process = try SpawnedProcess(
             [
                 BenchmarkExecutables.guardProgram, "--config", guardDirectory + "/holdfast.yaml",
@@ -51,7 +52,7 @@ final class GuardBenchmark {
         try self.renew()
     }
 
-    private func renew() throws {
+    func renew() throws {
         self.sequence += 1
         let now = Clocks.read()
         try self.connection.send(
@@ -62,7 +63,7 @@ final class GuardBenchmark {
     }
 
     /// Reads the guard's reports until `body` returns a value, and returns that value.
-    private func wait<Found>(for body: (GuardReport) -> Found?) throws -> Found {
+    func wait<Found>(for body: (GuardReport) -> Found?) throws -> Found {
         while true {
             guard case .report(let report, _) = try self.connection.receive() else {
                 throw BenchmarkError("the guard closed the connection")

@@ -3,6 +3,7 @@ import GuardTestSupport
 import HoldfastCore
 import HoldfastGuardCore
 import HoldfastLinux
+import HoldfastRunCore
 import Testing
 
 /// Compares a trace of the guard's thread with the tables in system-calls.md (G12).
@@ -32,7 +33,12 @@ struct SystemCallTests: GuardSuite {
         missing.executable = "/nonexistent"
         let daemon = LaunchSpecs.shell("daemon", "(setsid sleep 100 &); sleep 0.05")
         let service = LaunchSpecs.shell("service", Self.tickerScript)
-        for spec in [missing, daemon, service] { try agent.send(.launch(spec)) }
+        var (kept, plan) = (LaunchSpecs.shell("kept", Self.tickerScript), RunPlan())
+        plan.stopCommand = ["/bin/true"]
+        kept.plan = RunnerPlan(plan).bytes
+        for spec in [missing, daemon, service, kept] { try agent.send(.launch(spec)) }
+        _ = try agent.output(of: kept.name, until: "on")
+        #expect(try agent.control(kept.name, .signal(SIGCONT)) == .done)
         _ = try agent.waitForExit(of: daemon.name)
         try agent.send(.acknowledge(daemon.name))
         let holders = try ProcessAttachmentMode.allCases.map { _ in try LockHolderProcess.start() }
@@ -51,8 +57,10 @@ struct SystemCallTests: GuardSuite {
         try agent.wait { $0 == .fenced(epoch: 1) }
         try agent.renew(sequence: 3)
         try agent.send(.attachment(.detach(Nonce(high: 1, low: 1), kills: false)))
-        try agent.send(.stop(service.name, immediately: false))
-        _ = try agent.waitForExit(of: service.name)
+        for spec in [service, kept] {
+            try agent.send(.stop(spec.name, immediately: false))
+            _ = try agent.waitForExit(of: spec.name)
+        }
         let revoked = LaunchSpecs.shell("revoked", Self.tickerScript)
         try agent.send(.launch(revoked))
         try agent.wait { if case .launched(revoked.name, _) = $0 { true } else { false } }

@@ -476,6 +476,20 @@ package enum Mutant: UInt16, Hashable, Sendable, CaseIterable {
     case g11UnfrozenIsKilled
     /// A killed run keeps the kernel timer armed until its last process has exited.
     case g11HaltedDisarmsTimer
+    /// The guard believes the agent's claim that a job may use root's privileges.
+    case g16RootIsReplaced
+    /// A runner's later failure replaces the explanation of the first.
+    case g19FirstCauseCounts
+    /// A stop is lost if the runner executes the job's command before it reads the request.
+    case g19StopSurvivesExec
+    /// The guard lets a runner start a stop command after the soft deadline.
+    case g19NoCommandWhenFenced
+    /// A signal for an earlier run reaches the key's current run.
+    case g20ExactToken
+    /// The guard signals a frozen run.
+    case g20NotWhileFrozen
+    /// A service that becomes a daemon is reported as a success.
+    case g21DaemonFails
 
     /// A host claims a key although the holder's session is open.
     case c1HolderIsClosed

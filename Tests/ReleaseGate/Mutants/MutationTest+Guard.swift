@@ -5,7 +5,7 @@ import HoldfastSimulation
 /// Mutation tests for the guard's state machine.
 extension MutationTest {
     static var guardTests: [MutationTest] {
-        Self.epochTests + Self.deadlineTests + Self.launchTests
+        Self.epochTests + Self.deadlineTests + Self.launchTests + Self.runnerTests
     }
 
     // MARK: Fixtures
@@ -65,6 +65,76 @@ extension MutationTest {
 
     private static func isThaw(_ effect: GuardEffect) -> Bool {
         if case .thaw = effect { true } else { false }
+    }
+
+    // MARK: Runners and causes
+
+    /// Launches a service with a plan as token 5, and returns the effects of the last of `events`.
+    private static func runnerEffects(
+        of events: [GuardEvent], at milliseconds: Int64 = 1
+    ) -> [GuardEffect] {
+        var (machine, spec) = (Self.guardMachine(running: false), Self.launchSpec(5))
+        (spec.plan, spec.mustStayInForeground) = ([1], true)
+        _ = machine.receive(.request(.launch(spec)), at: Self.clockReading(0))
+        _ = machine.receive(.launched(slot: 0, processID: 100), at: Self.clockReading(0))
+        return events.map { machine.receive($0, at: Self.clockReading(milliseconds)) }.last ?? []
+    }
+
+    private static func reportedExit(in effects: [GuardEffect]) -> RunExit? {
+        for case .report(.exited(_, let exit)) in effects { return exit }
+        return nil
+    }
+
+    private static var runnerTests: [MutationTest] {
+        let name = RunID(key: "k", token: 5)
+        let stop = GuardEvent.request(.stop(name, immediately: false))
+        return [
+            Self.unit(.g16RootIsReplaced, "the host's policy decides about root", .defect) {
+                var spec = Self.launchSpec(5)
+                spec.allowsRoot = true
+                let policy = LaunchPolicy(
+                    groups: [0], allowsOtherGroups: false, programRules: ExecRestrictions())
+                return policy.apply(to: spec)?.allowsRoot == false
+            },
+            Self.unit(.g19FirstCauseCounts, "the first failure is reported", .defect) {
+                let effects = Self.runnerEffects(of: [
+                    .runner(slot: 0, .failed(.unhealthy, RunDetails(message: "first"))),
+                    .runner(slot: 0, .failed(.notReady, RunDetails(message: "second"))),
+                    .mainExited(slot: 0, .exited(code: 0), isEmpty: true),
+                ])
+                return Self.reportedExit(in: effects)?.details.message == "first"
+            },
+            Self.unit(.g19StopSurvivesExec, "a stop during the exec reaches the job", .defect) {
+                Self.runnerEffects(of: [stop, .runner(slot: 0, .executing), .runnerClosed(slot: 0)])
+                    == [.signal(slot: 0)]
+            },
+            Self.unit(
+                .g19NoCommandWhenFenced, "no stop command starts after the soft deadline",
+                .noExecutionAfterClose
+            ) {
+                Self.runnerEffects(of: [stop], at: 3700)
+                    == [.runner(slot: 0, .stop(isFenced: true))]
+            },
+            Self.unit(.g20ExactToken, "a signal never reaches a later run", .defect) {
+                let older = RunID(key: "k", token: 4)
+                return Self.runnerEffects(of: [.request(.control(older, request: 1, .signal(9)))])
+                    == [.report(.controlled(older, request: 1, .refused(.notRunning)))]
+            },
+            Self.unit(.g20NotWhileFrozen, "a frozen run receives no SIGCONT", .mutualExclusion) {
+                var machine = Self.guardMachine()
+                _ = Self.enforce(&machine, 4000)
+                let request = GuardRequest.control(name, request: 1, .signal(18))
+                return machine.receive(.request(request), at: Self.clockReading(4001))
+                    == [.report(.controlled(name, request: 1, .refused(.frozen)))]
+            },
+            Self.unit(.g21DaemonFails, "a service that detaches has failed", .defect) {
+                let effects = Self.runnerEffects(of: [
+                    .mainExited(slot: 0, .exited(code: 0), isEmpty: false, orphanCount: 1),
+                    .emptied(slot: 0),
+                ])
+                return Self.reportedExit(in: effects)?.cause == .daemonExited
+            },
+        ]
     }
 
     // MARK: Epochs

@@ -151,6 +151,15 @@ package final class FakeAgent: Sendable {
         }
     }
 
+    /// Requests an action on a run, and waits for its result.
+    package func control(_ name: RunID, _ control: RunControl) throws -> RunControl.Result {
+        let request = UInt64.random(in: 0...UInt64.max)
+        try self.send(.control(name, request: request, control))
+        return try self.find { report in
+            if case .controlled(name, request, let result) = report { result } else { nil }
+        }
+    }
+
     /// Waits up to `timeout` for the connection to close, and returns whether it did.
     package func isClosed(within timeout: Duration = .seconds(10)) -> Bool {
         let start = Clocks.read()
