@@ -71,11 +71,13 @@ struct RunnableCommand {
             return error
         }
         launch.executable = UnsafePointer(strdup(path))
+        // This also meets a hanging file system before the exec is announced.
+        let exists = access(path, F_OK) == 0
         willExecute()
         holdfast_run_block_signals(false)
         holdfast_launch_execute(&launch)
         var failure = Self.failure(of: launch, "")
-        if launch.error == ENOENT, access(path, F_OK) == 0 {
+        if launch.error == ENOENT, exists {
             failure.message += "; the program exists, but its interpreter does not"
         }
         failure.lastLine = self.displayName

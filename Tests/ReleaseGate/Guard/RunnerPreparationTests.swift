@@ -186,6 +186,24 @@ struct RunnerPreparationTests: GuardSuite {
         }
     }
 
+    @Test("A program on a hanging file system fails", .enabled(if: HungFileSystem.isAvailable))
+    func hangingProgram() throws {
+        try self.withRunner { bench in
+            let hung = try HungFileSystem(in: bench.harness.directory)
+            defer { hung.unmount() }
+            let name = try bench.launch("k", "") { plan, spec in
+                (spec.userID, spec.groupID, spec.executable) = (0, 0, hung.path + "/program")
+                plan.readyTimeout = .seconds(1)
+            }
+            #expect(try bench.outcome(name).hasPrefix("setupFailed: timed out"))
+            #expect(throws: FakeAgent.MissingReport.self) {
+                try bench.agent.wait(within: .zero) {
+                    if case .status(_, let status) = $0 { status.isReady } else { false }
+                }
+            }
+        }
+    }
+
     @Test("A guard without root or cgroups uses the user's directories, and explains its limits")
     func unprivilegedGuard() throws {
         let directory = try GuardHarness.makeDirectory()
