@@ -240,6 +240,8 @@ extension Node {
         else {
             return nil
         }
+        // C17: so may its dependencies.
+        guard self.unmetDependencies(of: record).isEmpty else { return nil }
         return self.spec(of: job, in: record)
     }
 
@@ -292,8 +294,10 @@ extension Node {
     /// Compares a local run with the record that names the local session as its holder, and acts on
     /// the differences.
     private mutating func reconcileRun(_ key: Key, _ record: KeyRecord, _ holder: Holder) {
-        if let run = self.runs[key], run.token == record.token, let status = run.status {
-            if holder.status != status { self.recordStatus(status, of: key, holder) }
+        if let run = self.runs[key], run.token == record.token, case .running = run.phase {
+            if let status = run.status, holder.status != status {
+                self.recordStatus(status, of: key, holder)
+            }
             if record.isScheduled || Self.timeout(of: record) != nil {
                 self.scheduleRunTimeout(key, record)
             }

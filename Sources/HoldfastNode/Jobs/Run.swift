@@ -37,11 +37,14 @@ package struct Run: Hashable, Sendable {
     /// Whether the change that frees the key is in flight.
     package internal(set) var isFreeing = false
 
-    /// The status that the record should show, or `nil` unless the run is running (C16).
+    /// The status that the record should show, or `nil` while the job has no known process (C16).
+    ///
+    /// The process of a launch with a runner is the runner, which the record never names.
     var status: RunStatus? {
         guard case .running(let processID) = self.phase else { return nil }
-        // mutant c16ReadyIsReported: RunStatus(processID: processID, isReady: true)
-        return self.reportedStatus ?? RunStatus(processID: processID, isReady: self.isReadyAtLaunch)
+        // mutant c16ReadyIsReported: return RunStatus(processID: processID, isReady: true)
+        guard self.reportedStatus == nil, self.isReadyAtLaunch else { return self.reportedStatus }
+        return RunStatus(processID: processID, isReady: true)
     }
 
     package var hasEnded: Bool {

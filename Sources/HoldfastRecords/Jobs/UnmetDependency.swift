@@ -25,7 +25,7 @@ package struct UnmetDependency: Hashable, Sendable {
     package var text: String {
         switch self.reason {
         case .notReady, .notStarted: "waiting for \(self.key)"
-        case .notFinished: "waiting for \(self.key) to finish"
+        case .notFinished: "waiting for \(self.key) to finish (set 'ready' if it is a service)"
         case .stopped: "waiting for \(self.key), which is stopped"
         case .failed: "waiting for \(self.key), which has failed"
         case .missing: "waiting for \(self.key), which does not exist"
