@@ -21,6 +21,14 @@ extension RecordSamples {
                 $0.lastRequest = self.identifier
             },
             self.keyRecord("moving") { $0.destination = self.otherHost },
+            self.keyRecord("failed-on-a-host") {
+                $0.definitionToken = 4
+                $0.hostFailures = HostFailures([
+                    .init(
+                        host: self.otherHost, count: 3, isAvoided: true, wasTried: false,
+                        lastFailedAt: self.time(9))
+                ])
+            },
             self.keyRecord("locked") {
                 let places = (1...2).map {
                     LockQueueEntry(

@@ -70,6 +70,12 @@ enum EncodingSamples {
         full.lastRequest = Self.nonce
         var moving = full
         moving.destination = Self.host
+        moving.definitionToken = 4
+        moving.hostFailures = HostFailures([
+            .init(
+                host: Self.host, count: 3, isAvoided: true, wasTried: false, lastFailedAt: Self.time
+            )
+        ])
         return [KeyRecord(), full, moving, Self.locked] + ScheduleSamples.records
             + Self.terminations.map { how in
                 var record = KeyRecord()
@@ -144,6 +150,8 @@ enum EncodingSamples {
             .restart(request: nonce, at: time),
             .claim(session: session, nonce: nonce, at: time),
             .started(nonce: nonce, processID: 77, at: time), .reap(at: time),
+            .started(nonce: nonce, processID: 77, at: time, isReady: false, text: "loading"),
+            .requestMove(to: host, request: nonce),
             .lock(.acquire(lockQueueEntry, permits: 512, waits: true)),
             .lock(.acquire(lockQueueEntry, permits: 1, waits: false)),
             .lock(.release(nonce, of: session, at: time)),

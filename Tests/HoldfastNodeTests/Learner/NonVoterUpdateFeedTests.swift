@@ -19,38 +19,9 @@ struct NonVoterUpdateFeedTests {
             restart: RestartPolicy(delay: .zero, maximumDelay: .zero))
     }
 
-    /// Returns a cluster of three voters and two non-voters.
-    private func fiveHostCluster() throws -> TestCluster {
-        let names = ["a", "b", "c", "d", "e"].map { name($0) }
-        var cluster = TestCluster(standalone: names)
-        cluster.start()
-        _ = cluster.perform(.createCluster(name: "prod"), at: self.a)
-        for host in names.dropFirst() {
-            let isUp = cluster.run(until: { $0.isServing(self.a) }, within: .seconds(5))
-            try #require(isUp)
-            let acceptor = cluster.hosts[host]?.disk.acceptor ?? Identifier128(high: 0, low: 0)
-            let response = cluster.perform(
-                .admit(AdmissionRequest(host: host, acceptor: acceptor, address: "\(host):1")),
-                at: self.a)
-            guard case .membership(.admitted(let grant)) = response else {
-                Issue.record("\(host) was not admitted: \(String(describing: response))")
-                continue
-            }
-            _ = cluster.perform(.join(grant), at: host)
-        }
-        let isFormed = cluster.run(
-            until: { cluster in
-                names.allSatisfy(cluster.isServing)
-                    && cluster.hosts[self.e]?.node?.configuration?.voters.count == 3
-            }, within: .seconds(20))
-        try #require(isFormed)
-        cluster.run(for: .seconds(5))
-        return cluster
-    }
-
     @Test("A job pinned to one non-voter runs there, and the other non-voter is not notified")
     func onlyEligibleNonVoterIsNotified() throws {
-        var cluster = try self.fiveHostCluster()
+        var cluster = try TestCluster.withNonVoters()
         let web = key("web")
         _ = cluster.perform(.change(web, .declare(Self.service(on: self.d))), at: self.a)
         let runs = cluster.run(until: { $0.runners(of: web) == [self.d] }, within: .seconds(2))
@@ -75,7 +46,7 @@ struct NonVoterUpdateFeedTests {
 
     @Test("A non-voter evicts a key that it wrote once the key no longer concerns it")
     func irrelevantKeyIsEvicted() throws {
-        var cluster = try self.fiveHostCluster()
+        var cluster = try TestCluster.withNonVoters()
         let web = key("web")
         _ = cluster.perform(.change(web, .declare(Self.service(on: self.d))), at: self.e)
         #expect(cluster.cachedRecord(web, on: self.e) != nil)
@@ -86,7 +57,7 @@ struct NonVoterUpdateFeedTests {
 
     @Test("A non-voter fetches all records on request and stays subscribed for one minute")
     func subscriptionLastsOneMinute() throws {
-        var cluster = try self.fiveHostCluster()
+        var cluster = try TestCluster.withNonVoters()
         for index in 0..<300 {
             var spec = Self.service(on: self.d)
             spec.start = .onDemand
@@ -123,7 +94,7 @@ struct NonVoterUpdateFeedTests {
 
     @Test("X4: A subscribed non-voter drops the values that a recovery lost")
     func valuesLostInRecoveryAreEvicted() throws {
-        var cluster = try self.fiveHostCluster()
+        var cluster = try TestCluster.withNonVoters()
         let (deleted, new) = (EntryID(key: key("deleted")), EntryID(key: key("new")))
         let put = RequestedEntryChange.put(EntryPut(value: [1], at: cluster.currentTime.wall))
         _ = cluster.perform(.syncAll, at: self.e)
@@ -157,7 +128,7 @@ struct NonVoterUpdateFeedTests {
 
     @Test("A request for all records fails when all voters are down")
     func subscriptionFailsWithoutVoters() throws {
-        var cluster = try self.fiveHostCluster()
+        var cluster = try TestCluster.withNonVoters()
         for host in TestCluster.names { cluster.crashMachine(host) }
         cluster.run(for: .seconds(5))
         #expect(cluster.perform(.syncAll, at: self.e) == .noQuorum)
@@ -165,7 +136,7 @@ struct NonVoterUpdateFeedTests {
 
     @Test("A value bound to a process on a non-voter ends with it, even after an agent restart")
     func processBindingOnNonVoter() throws {
-        var cluster = try self.fiveHostCluster()
+        var cluster = try TestCluster.withNonVoters()
         let session = try #require(cluster.hosts[self.d]?.node?.openSession)
         let identity = ProcessIdentity(
             bootID: Identifier128(high: 1, low: 2), processID: 77, startTicks: 5)
@@ -198,7 +169,7 @@ struct NonVoterUpdateFeedTests {
 
     @Test("A schedule pinned to a non-voter resumes promptly after its agent restarts")
     func scheduleResumesAfterRestart() throws {
-        var cluster = try self.fiveHostCluster()
+        var cluster = try TestCluster.withNonVoters()
         let tick = key("tick")
         var spec = Self.service(on: self.d)
         spec.restart = RestartPolicy()
@@ -216,7 +187,7 @@ struct NonVoterUpdateFeedTests {
 
     @Test("C9: A service pinned to a drained non-voter runs there again after a reboot")
     func pinnedServiceReturnsToDrainedNonVoter() throws {
-        var cluster = try self.fiveHostCluster()
+        var cluster = try TestCluster.withNonVoters()
         let web = key("web")
         _ = cluster.perform(.change(web, .declare(Self.service(on: self.d))), at: self.a)
         let runs = cluster.run(until: { $0.runners(of: web) == [self.d] }, within: .seconds(2))
@@ -233,7 +204,7 @@ struct NonVoterUpdateFeedTests {
 
     @Test("C3: A host that is notified late counts the delay from when the voter learned the key")
     func lateNotificationKeepsRestartDelay() throws {
-        var cluster = try self.fiveHostCluster()
+        var cluster = try TestCluster.withNonVoters()
         let web = key("web")
         _ = cluster.perform(.change(web, .declare(Self.service(on: self.d))), at: self.a)
         cluster.run(for: .seconds(2))

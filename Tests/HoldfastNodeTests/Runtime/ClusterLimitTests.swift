@@ -206,6 +206,13 @@ struct ClusterLimitTests {
     func largestRecordsFit() throws {
         let time = WallTime(milliseconds: 1 << 49)
         func host(_ number: Int) -> HostName { name(Self.padded(number, to: Limits.hostNameBytes)) }
+        let text = String(repeating: "x", count: Limits.runMessageBytes)
+        func details(hasTexts: Bool) -> RunDetails {
+            var details = RunDetails(orphanCount: .max)
+            (details.cpuMilliseconds, details.peakMemoryBytes) = (.max, .max)
+            if hasTexts { (details.message, details.lastLine) = (text, text) }
+            return details
+        }
         func runResult(_ number: Int) -> TickRunResult {
             // `KeyRecord` truncates the failure reason of a tick to 80 bytes.
             TickRunResult(
@@ -213,7 +220,7 @@ struct ClusterLimitTests {
                 termination: .refused(String(repeating: "x", count: 80)), cause: .spontaneous,
                 attempts: .max,
                 startedAt: WallTime(milliseconds: -time.milliseconds), endedAt: time,
-                wasReplaced: true, details: .init(orphanCount: .max))
+                wasReplaced: true, details: details(hasTexts: number < Limits.explainedTickCount))
         }
         var state = ScheduleState(since: time)
         state.outcomes = (0..<Limits.keptTickCount).map {
@@ -238,7 +245,13 @@ struct ClusterLimitTests {
             token: 1, session: session,
             termination: .refused(String(repeating: "x", count: Limits.textBytes)),
             cause: .spontaneous,
-            endedAt: time, duration: .zero, details: .init(orphanCount: 1))
+            endedAt: time, duration: .zero, details: details(hasTexts: true))
+        record.holder?.statusText = text
+        record.definitionToken = .max
+        record.hostFailures = HostFailures(
+            (0..<HostFailures.capacity).map {
+                .init(host: host($0), count: 1, isAvoided: true, wasTried: true, lastFailedAt: time)
+            })
         record.recentExitTimes = Array(repeating: time, count: 100)
         (record.lastRequest, record.destination) = (nonce, host(1))
         #expect(try KeyRecord(bytes: record.bytes) == record)

@@ -23,6 +23,8 @@ struct FakeGuard {
     private(set) var killed: [Nonce] = []
     /// The containment class that the guard reports for all processes.
     var containment = Containment.cgroup
+    /// The latest status of each run whose runner has reported one.
+    var statuses: [RunID: RunStatus] = [:]
     var highestTokens: [String: Token] = [:]
     /// Whether the guard reports its token floor when it rejects a stale token.
     ///
@@ -53,6 +55,9 @@ struct FakeGuard {
         return [.hello(hello)] + attachments.map { .attachment(.live($0)) } + [
             .attachment(.endOfList)
         ]
+            + self.liveRuns.keys.sorted().compactMap { run in
+                self.statuses[run].map { GuardReport.status(run, $0) }
+            }
             + self.unacknowledgedExits.keys.sorted().map {
                 .exited($0, self.unacknowledgedExits[$0]!)
             }

@@ -77,6 +77,24 @@ struct JobGenerator {
         spec.onQuorumLoss = self.pick(QuorumLossAction.allCases)
     }
 
+    /// Sets the hooks, probes, limits and dependencies of a service.
+    private mutating func setSupervisionFields(_ spec: inout JobSpec, bytes: Int) {
+        var plan = RunPlan()
+        plan.ready = ReadinessCheck(probe: .command(self.command(bytes, limit: 100)))
+        plan.health = HealthCheck(probe: .tcp(port: 80), watchdog: .seconds(30))
+        plan.environmentFiles = [.init(path: "/etc/a"), .init(path: "/etc/b", isOptional: true)]
+        plan.preStart = [.init(command: self.command(bytes, limit: 100))]
+        plan.stopCommand = self.command(bytes, limit: 100)
+        (plan.pidFile, plan.runtimeDirectory, plan.stateDirectory) = ("/run/a/pid", "a", "b")
+        plan.ulimits = [.init(.nofile, soft: 1024, hard: 4096)]
+        plan.limits = .init(memoryBytes: 1 << 30, milliCPUs: 500, pids: 100)
+        (plan.capabilities, plan.protections) = (["net_bind_service"], [.tmp, .home])
+        (spec.plan, spec.summary, spec.reload) = (plan, "a service", .signal(1))
+        (spec.successCodes, spec.restart.moveAfter) = ([0, 3], self.pick([nil, 100]))
+        guard self.oneIn(2) else { return }
+        spec.dependencies = (0..<Limits.dependencyCount).map { key("dependency/\(100 + $0)") }
+    }
+
     mutating func job() -> JobSpec {
         self.count += 1
         let bytes = self.pick([10, 10, 2000, 15_000, 25_000])
@@ -102,6 +120,10 @@ struct JobGenerator {
                 .socket(ByteEqualString("/run/\(self.count)")),
             ]
             spec.port = self.pick(endpoints).map { JobPort($0) }
+        }
+        if bytes <= 2000, spec.schedule == nil, self.oneIn(3) {
+            self.setSupervisionFields(&spec, bytes: bytes)
+            return spec
         }
         if self.oneIn(3) { spec.alertHooks.expectedEvery = Limits.jobDuration }
         if self.oneIn(2), let name = try? IDSequenceName("n") {

@@ -69,4 +69,33 @@ extension TestCluster {
 
     /// Delivers all messages again.
     mutating func heal() { self.shouldDeliver = { _, _, _ in true } }
+
+    /// Returns a cluster of three voters and two non-voters.
+    static func withNonVoters() throws -> TestCluster {
+        let names = ["a", "b", "c", "d", "e"].map { name($0) }
+        var cluster = TestCluster(standalone: names)
+        cluster.start()
+        _ = cluster.perform(.createCluster(name: "prod"), at: names[0])
+        for host in names.dropFirst() {
+            let isUp = cluster.run(until: { $0.isServing(names[0]) }, within: .seconds(5))
+            try #require(isUp)
+            let acceptor = cluster.hosts[host]?.disk.acceptor ?? Identifier128(high: 0, low: 0)
+            let response = cluster.perform(
+                .admit(AdmissionRequest(host: host, acceptor: acceptor, address: "\(host):1")),
+                at: names[0])
+            guard case .membership(.admitted(let grant)) = response else {
+                Issue.record("\(host) was not admitted: \(String(describing: response))")
+                continue
+            }
+            _ = cluster.perform(.join(grant), at: host)
+        }
+        let isFormed = cluster.run(
+            until: { cluster in
+                names.allSatisfy(cluster.isServing)
+                    && cluster.hosts[names[4]]?.node?.configuration?.voters.count == 3
+            }, within: .seconds(20))
+        try #require(isFormed)
+        cluster.run(for: .seconds(5))
+        return cluster
+    }
 }

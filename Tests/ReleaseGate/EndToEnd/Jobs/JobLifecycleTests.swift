@@ -168,14 +168,17 @@ extension EndToEndTests {
                 try #require(never.last?.code == 3)
                 let failing = try cluster.wait("failing", for: .failed)
                 try #require(failing.last?.code == 3)
-                try #require(failing.restarts == 3)
+                // The limit waits until the two other hosts have been tried (C15).
+                try #require((3...5).contains(failing.restarts))
                 let always = try cluster.wait("always", for: .failed)
                 try #require(always.last?.code == 0)
                 // The job always exited with status 0, and only restarts after a failure are
                 // counted.
                 try #require(always.restarts == 0)
                 MonotonicClock.sleep(0.5)
-                try #require(try cluster.whereis("failing", at: cluster.hosts[1]).restarts == 3)
+                try #require(
+                    try cluster.whereis("failing", at: cluster.hosts[1]).restarts
+                        == failing.restarts)
 
                 let again = try cluster.hosts[2].api.send(EndpointRequest(.startJob, "failing"))
                 try #require(again.desiredState == .running)

@@ -78,7 +78,7 @@ extension EndToEndTests {
                     #expect(key.last?.message?.contains("no-such-command") == false)
                     let hosts = Set(claims.filter { $0.key == testCase.name }.compactMap(\.host))
                     #expect(hosts.count > 1, "\(testCase.name): \(hosts)")
-                    // The delays between five attempts add up to 100 + 200 + 400 + 400 ms.
+                    // The delays between five attempts add up to 100 + 100 + 400 + 400 ms.
                     #expect(failed[testCase.name] ?? 0 > 1.0, "\(testCase.name)")
                 }
                 try #require(cluster.hosts.allSatisfy { $0.cgroups?.runCgroupCount ?? 0 == 0 })

@@ -1,0 +1,92 @@
+import HoldfastAPI
+import Testing
+
+@testable import ClusterHarness
+
+extension EndToEndTests {
+    @Suite("Moves and dependencies", .timeLimit(.minutes(3)))
+    struct MoveAndDependencyTests {
+        @Test("A job leaves a host on which it fails, and moves by hand (C9, C15)")
+        func moves() throws {
+            try Cluster.runFormed { cluster in
+                let onH3 = "shell: 'test $HOLDFAST_HOST = h3 || exit 1; echo done'"
+                let hook = "pre_start: 'test $HOLDFAST_HOST != h1'"
+                try cluster.apply(
+                    """
+                      picky:
+                        shell: test $HOLDFAST_HOST = h3 || exit 1; exec sleep 1000
+                        restart: {delay: 50ms, limit: 2 in 1m}
+                        hosts: {prefer: {host: h1}}
+                      web: {command: [sleep, '1000'], \(hook), hosts: {prefer: {host: h1}}}
+                      once: {shell: exit 3, \(hook), success_codes: [3], restart: never, hosts: {prefer: {host: h1}}}
+                      tick: {\(onH3), schedule: {cron: 0 3 1 1 *, retries: {count: 2, delay: 50ms}}}
+                      pinned: {command: [sleep, '1000'], hosts: {require: {host: h2}}}
+                    """)
+                try cluster.retryUntilSuccess(
+                    "holdfast run-now tick; holdfast logs tick | grep done", within: 20)
+                try cluster.retryUntilSuccess("holdfast whereis picky | grep h3", within: 20)
+                try #require(try cluster.waitUntilRunning("web").host != "h1")
+                let once = try cluster.wait("once", for: .finished).last
+                #expect(once?.code == 3 && once?.failed == false && once?.host != "h1")
+                try cluster.expectCommand(
+                    "holdfast events", prints: "because it failed to start on h1")
+
+                try cluster.expectCommand(
+                    "holdfast move web h2 && holdfast move web", prints: "h2 ", "h3 ")
+                try cluster.expectCommand(
+                    "holdfast move web h1", status: 1, prints: "failed on h1", "pre_start")
+                try #require(try cluster.waitUntilRunning("web").host != "h1")
+                try cluster.expectCommand("holdfast drain h1 && holdfast stop picky")
+                let refusals = [
+                    ("web h1", "h1 is drained"), ("web h9", "not a member"),
+                    ("picky", "is stopped"),
+                    ("pinned h3", "choose one of: h2"), ("pinned", "no other available host"),
+                    ("tick", "scheduled job"), ("once", "at most once"),
+                ]
+                for (arguments, reason) in refusals {
+                    try cluster.expectCommand(
+                        "holdfast move \(arguments)", status: 65, prints: reason)
+                }
+                try cluster.expectCommand("holdfast move wbe", status: 4)
+                try cluster.expectCommand("holdfast events", prints: "move to h2")
+                try cluster.expectCommand("holdfast run a --attach -- /nope", status: 127)
+            }
+        }
+
+        @Test("Jobs start in the order of depends_on, and drain and stop reverse it (C17, C18)")
+        func dependencies() throws {
+            try Cluster.runFormed { cluster in
+                let folder = cluster.scratch.path
+                func service(_ name: String) -> String {
+                    "shell: 'trap \"sleep 0.3; echo -\(name) >> \(folder)/order; exit\" TERM; "
+                        + "echo +\(name) >> \(folder)/order; sleep 1000 & wait', "
+                        + "hosts: {prefer: {host: h2}}"
+                }
+                func expectOrder(_ expected: String) throws {
+                    let order = try cluster.expectCommand("xargs < order; : > order")
+                    #expect(order.split(separator: "\n").first == expected[...])
+                }
+                try cluster.expectCommand(": > order; chmod 666 order")
+                try cluster.apply(
+                    """
+                      app: {\(service("app")), depends_on: [migrate, db], ready: {after: 500ms}}
+                      db: {\(service("db")), start: on-demand, ready: {command: [test, -e, \(folder)/up]}}
+                      migrate: {shell: 'echo migrate >> \(folder)/order', restart: never, depends_on: [db]}
+                    """)
+                _ = try cluster.wait("db", for: .starting)
+                try cluster.expectCommand("holdfast ps app", prints: "waiting for db")
+                try cluster.expectCommand("touch up; holdfast whereis app --wait 20s")
+                try expectOrder("+db migrate +app")
+
+                try cluster.expectCommand("holdfast move db h2 && holdfast move app h2; : > order")
+                try cluster.expectCommand("holdfast drain h2 --wait 30s", prints: "h2 is empty")
+                for key in ["app", "db"] {
+                    #expect(try cluster.whereis(key, at: cluster.hosts[0]).state == .running)
+                }
+                try expectOrder("-app +app -db +db")
+                try cluster.expectCommand("holdfast stop db app")
+                try expectOrder("-app -db")
+            }
+        }
+    }
+}
