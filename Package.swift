@@ -236,7 +236,7 @@ let package = Package(
                 "HoldfastCore", "HoldfastControllers", "HoldfastJSON", "HoldfastPaxos",
                 "HoldfastSessions", "HoldfastCalendar",
                 "HoldfastRecords", "HoldfastGuardCore", "HoldfastLinearizability", "HoldfastNode",
-                "HoldfastSequences",
+                "HoldfastSequences", "HoldfastRunCore",
             ], path: "Tests/Support/Simulation", exclude: ["README.md"]),
         module(
             "HoldfastModelChecking",

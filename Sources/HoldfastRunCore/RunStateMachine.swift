@@ -132,6 +132,7 @@ package struct RunStateMachine: Sendable {
         let last = self.lastEventAt ?? now
         let expected = self.nextWakeUp ?? now
         self.lastEventAt = now
+        // mutant g3FrozenJobIsNotJudged: return self.clock += now - last
         if case .thawed = event {
             self.forgetGap()
         } else if now > expected + Self.gapThreshold {

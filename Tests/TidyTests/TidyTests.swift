@@ -31,7 +31,7 @@ struct TidyTests {
         ],
         "HoldfastSimulation": [
             "HoldfastControllers", "HoldfastJSON",
-            "HoldfastCalendar",
+            "HoldfastCalendar", "HoldfastRunCore",
             "HoldfastCore", "HoldfastPaxos", "HoldfastSessions", "HoldfastRecords",
             "HoldfastGuardCore", "HoldfastLinearizability", "HoldfastNode", "HoldfastSequences",
         ],

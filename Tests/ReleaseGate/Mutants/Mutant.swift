@@ -588,6 +588,26 @@ package enum Mutant: UInt16, Hashable, Sendable, CaseIterable {
     case c14SequenceCompareAndSwap
     /// A host mistakes its earlier write to a sequence for the one that was just rejected.
     case c14OwnWriteOnly
+    /// A job is restarted forever on a host on which it fails.
+    case c15FailingJobMoves
+    /// The restart limit abandons a job that has failed on only one host.
+    case c15OtherHostsAreTried
+    /// A run is recorded as ready as soon as its runner is launched.
+    case c16ReadyIsReported
+    /// A job starts regardless of its dependencies.
+    case c17StartWaits
+    /// The success of an earlier definition satisfies a dependency.
+    case c17PresentDefinition
+    /// A dependent starts only at the next periodic reconciliation.
+    case c17DependentsAreWoken
+    /// A drain stops a service before its dependents.
+    case c18DependentsGoFirst
+    /// A drain stops the next service before the previous one is ready.
+    case c18NextMoveWaits
+    /// A hook or probe keeps executing while its run is frozen.
+    case g3HooksFreezeWithJob
+    /// The time for which a run was frozen counts against its health check or its ready timeout.
+    case g3FrozenJobIsNotJudged
     /// A task that was assigned to a slot before a recovery runs in that slot after it.
     case c11NoRunAcrossRecovery
     /// A dispatcher overwrites a task that has changed since the dispatcher read it.

@@ -103,6 +103,6 @@ struct MutationTest: Sendable {
         + Self.queueTests + Self.controllerTests + Self.sequenceTests + Self.membershipTests
         + Self.stateTransferTests
         + Self.reconfigurationTests + Self.tombstoneTests + Self.recoveryTests
-        + Self.availabilityTests)
+        + Self.availabilityTests + Self.supervisionTests)
         .sorted { $0.mutant.rawValue < $1.mutant.rawValue }
 }

@@ -93,6 +93,8 @@ package struct Simulation: Sendable {
         self.entries = (0..<settings.entryCount).map(Self.entry(_:))
         self.checker = InvariantChecker(names: self.names)
         self.checker.recovery.isEnabled = settings.plan.majorityLosses > 0
+        self.checker.supervision.isEnabled = settings.hasSupervision
+        self.checker.supervision.dependencyAgeLimit = settings.isCalm ? .seconds(1) : nil
         self.cutUntil = Array(repeating: .zero, count: settings.hostCount * settings.hostCount)
         self.isBuffering = self.cutUntil.map { _ in false }
         self.workload = QueueWorkload(settings)
@@ -151,6 +153,7 @@ package struct Simulation: Sendable {
         if self.violation == nil {
             self.endFaults()
             self.run(for: self.settings.convergencePhase)
+            self.requireGoodHosts()
             self.requireConvergence()
             self.requireEndedBindingsDeleted()
             self.requireFinishedTasks()
@@ -223,6 +226,7 @@ package struct Simulation: Sendable {
         case .childFreezes(let host, let name, let timerID):
             self.completeFreeze(host, name, timerID)
         case .childDies(let host, let name): self.completeKill(host, name)
+        case .runnerWakes(let host, let name, let timerID): self.wakeRunner(host, name, timerID)
         case .hostResumes(let host, let timerID): self.resumeHost(host, timerID)
         case .slewEnds(let host, let timerID): self.endSlew(host, timerID)
         case .linkStops(let from, let to, let end): self.stopLink(from, to, until: end)

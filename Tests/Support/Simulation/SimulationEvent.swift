@@ -30,6 +30,7 @@ enum SimulationEvent: Sendable {
     case childEnds(Int, RunID, timerID: UInt64)
     case childFreezes(Int, RunID, timerID: UInt64)
     case childDies(Int, RunID)
+    case runnerWakes(Int, RunID, timerID: UInt64)
 
     case hostResumes(Int, timerID: UInt64)
     case slewEnds(Int, timerID: UInt64)
@@ -60,7 +61,7 @@ extension SimulationEvent {
             .guardKilledByTimer(let host, _, _), .childEnds(let host, _, _),
             .childFreezes(let host, _, _), .childDies(let host, _), .slewEnds(let host, _),
             .queueEvent(let host, _, _), .controllerEvent(let host, _, _),
-            .poisonTaskCrashes(let host, _),
+            .poisonTaskCrashes(let host, _), .runnerWakes(let host, _, _),
             .lockClientActs(let host, _), .lockClientReconnects(let host, _):
             host
         case .hostResumes, .linkStops, .tick, .clientRequest: nil
@@ -75,7 +76,7 @@ extension SimulationEvent {
             .connects, .connectionEnds, .requestArrives, .reportArrives, .guardStarts,
             .queueEvent, .controllerEvent, .poisonTaskCrashes,
             .guardWakes, .guardPollsClock, .guardContinues, .guardKilledByTimer, .childEnds,
-            .deadGuardChecked,
+            .deadGuardChecked, .runnerWakes,
             .hostResumes, .slewEnds, .linkStops, .lockClientActs, .lockClientReconnects, .tick,
             .clientRequest:
             false
@@ -111,6 +112,7 @@ extension SimulationEvent {
         case .childEnds(_, let name, let timerID): .childEnds(host, name, timerID: timerID)
         case .childFreezes(_, let name, let timerID): .childFreezes(host, name, timerID: timerID)
         case .childDies(_, let name): .childDies(host, name)
+        case .runnerWakes(_, let name, let timerID): .runnerWakes(host, name, timerID: timerID)
         case .queueEvent, .controllerEvent, .poisonTaskCrashes: nil
         case .slewEnds(_, let timerID): .slewEnds(host, timerID: timerID)
         case .delivered, .hostResumes, .linkStops, .lockClientActs, .lockClientReconnects, .tick,

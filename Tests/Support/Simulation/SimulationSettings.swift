@@ -37,6 +37,10 @@ package struct SimulationSettings: Sendable {
     package var hasQueues = false
     /// Whether agents run all controllers, and clients give them work.
     package var hasControllers = false
+    /// Whether jobs have hooks, probes, dependencies and bad hosts, and clients move them.
+    package var hasSupervision = false
+    /// Whether no host or link fails and no host is drained, which permits stricter checks.
+    package var isCalm = false
     /// Whether clients also request listings of keys.
     package var listsKeys = false
     /// The maximum number of items that a node processes in one step.

@@ -26,6 +26,8 @@ package enum FaultProfile: String, CaseIterable, Sendable {
     case queues
     /// The faults of `queues`, while all controllers run and clients give them conflicting work.
     case controllers
+    /// Jobs have hooks, probes, dependencies and bad hosts, while clients move them and hosts fail.
+    case supervision
     /// Hosts join, are removed and are replaced, and the voters change, in addition to other
     /// faults.
     case members
@@ -65,6 +67,7 @@ package enum FaultProfile: String, CaseIterable, Sendable {
             // Alerts to one recipient are 30 seconds apart.
             (settings.faultPhase, settings.convergencePhase) = (.seconds(40), .seconds(50))
             return settings
+        case .supervision: return Self.supervision(seed)
         case .members: return Self.members(seed)
         case .recovery: return Self.recovery(seed)
         case .undying:
@@ -84,6 +87,42 @@ package enum FaultProfile: String, CaseIterable, Sendable {
         settings.convergencePhase = .seconds(30)
         change(&settings.plan)
         return settings
+    }
+
+    /// Returns the settings of the `supervision` profile.
+    ///
+    /// Every third seed has no faults but the jobs' own, and every fifth has schedules.
+    private static func supervision(_ seed: UInt64) -> SimulationSettings {
+        var settings = Self.short(seed, keys: 3, seed % 3 == 0 ? { _ in } : Self.supervision(_:))
+        (settings.hasSupervision, settings.isCalm) = (true, seed % 3 == 0)
+        settings.hasSchedules = seed % 5 == 0
+        settings.stepLimit = seed % 7 == 0 ? 1 : 64
+        settings.plan.requests = 0.8
+        // A job may fail slowly, several times on each of four hosts, and so may its dependencies.
+        settings.convergencePhase = .seconds(settings.hostCount > 3 ? 150 : 75)
+        return settings
+    }
+
+    private static func supervision(_ plan: inout FaultPlan) {
+        plan.loss = 0.02
+        plan.duplication = 0.03
+        plan.longDelays = 0.01
+        plan.longDelay = .seconds(2)
+        plan.delay = .milliseconds(5)
+        plan.isolations = 4
+        plan.partialCuts = 2
+        plan.maximumCutDuration = .seconds(4)
+        plan.agentCrashes = 3
+        plan.agentHangs = 4
+        plan.maximumHangDuration = .seconds(3)
+        plan.guardKills = 1
+        plan.guardStops = 1
+        plan.guardDisconnections = 3
+        plan.shutdowns = 1
+        plan.restartDelay = .milliseconds(500)
+        plan.ignoredStopSignals = 0.2
+        plan.spontaneousExits = 0.1
+        plan.maximumLifetime = .seconds(3)
     }
 
     /// Returns the settings of the `members` profile.

@@ -10,6 +10,7 @@ extension Simulation {
         self.stepMembership()
         self.stepQueues()
         self.stepControllers()
+        self.stepSupervision()
         if self.haveFaultsEnded {
             if !self.hasConverged { self.lastUnconvergedAt = self.now }
             return

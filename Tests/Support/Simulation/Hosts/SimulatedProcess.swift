@@ -10,12 +10,14 @@ struct SimulatedProcess: Sendable {
     let guardIncarnation: UInt64
     let epoch: Epoch
     let ignoresStop: Bool
-    let exitCode: UInt8
+    var exitCode: UInt8
     /// Whether a descendant outlives the main process until it is signaled (G6).
     let hasSurvivor: Bool
     /// Whether the process is a lock holder that the guard attached, instead of a run that it
     /// launched.
     var isAttachment = false
+    /// The run's `holdfast-run` process, until it exits or executes the job's command.
+    var runner: SimulatedRunner?
     var lockNonce: Nonce?
     var hasMainEnded = false
     /// The execution time that remains until the process exits, or `nil` if it never exits

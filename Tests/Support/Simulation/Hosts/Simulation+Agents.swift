@@ -3,6 +3,7 @@ import HoldfastGuardCore
 import HoldfastNode
 import HoldfastPaxos
 import HoldfastRecords
+import HoldfastRunCore
 
 /// The simulated agents: their life cycle, and the execution of their nodes' effects.
 extension Simulation {
@@ -234,6 +235,7 @@ extension Simulation {
 
     private mutating func launch(_ host: Int, _ name: RunID, _ epoch: Epoch, _ spec: JobSpec) {
         self.checker.tasks.recordLaunchRequest(name, spec)
+        self.checker.checkDependencies(of: name, spec)
         let delay = self.preparationDelay()
         if !self.haveFaultsEnded, self.random.chance(self.plan.failedPreparations) {
             let incarnation = self.hosts[host].agentIncarnation
@@ -244,12 +246,13 @@ extension Simulation {
                 at: self.now + delay)
             return
         }
-        let launchSpec = LaunchSpec(
+        var launchSpec = LaunchSpec(
             name: name, epoch: epoch, executable: "/bin/job", arguments: spec.command,
             environment: spec.environment.map { "\($0.name)=\($0.value)" }, directory: "/",
             userID: 0, groupID: 0, supplementaryGroups: [],
             stopSignal: spec.stop.signal, stopGrace: spec.stop.grace,
             onDeadline: LeaseDeadlinePolicy(spec.onQuorumLoss), freezeLimit: spec.freezeLimit)
+        if spec.needsRunner { launchSpec.plan = RunnerPlan(spec.plan).bytes }
         self.sendToGuard(host, .launch(launchSpec), after: delay)
     }
 }

@@ -290,7 +290,7 @@ extension Simulation {
         for (action, slot) in actions {
             guard let name = self.hosts[host].slots[slot] else { continue }
             switch action {
-            case .signal: self.signal(host, name)
+            case .signal: self.requestStop(host, name, isFenced: true)
             case .freeze: self.requestFreeze(host, name)
             case .kill: self.kill(host, name)
             }
@@ -360,7 +360,10 @@ extension Simulation {
             self.scheduleAfterReports(
                 host, .connectionEnds(host, connection: connection, isDead: false))
         case .launch(let spec, let slot, let deadline): self.launch(host, spec, slot, deadline)
-        case .signal(let slot), .runner(let slot, .stop):
+        case .runner(let slot, .stop(let isFenced)):
+            guard let name = self.hosts[host].slots[slot] else { return }
+            self.requestStop(host, name, isFenced: isFenced)
+        case .signal(let slot):
             if let name = self.hosts[host].slots[slot] { self.signal(host, name) }
         case .kill(let slot):
             if let name = self.hosts[host].slots[slot] { self.kill(host, name) }
@@ -461,7 +464,9 @@ extension Simulation {
     private mutating func finishLaunch(
         _ host: Int, _ spec: LaunchSpec, _ slot: Int, _ deadline: HoldfastCore.ClockReading
     ) {
-        let fails = self.random.chance(self.haveFaultsEnded ? 0 : self.plan.failedLaunches)
+        let fails =
+            self.random.chance(self.haveFaultsEnded ? 0 : self.plan.failedLaunches)
+            || SimulatedJobBehavior(environment: spec.environment)?.defect(on: host) == .launchFails
         let now = self.hosts[host].clock.read(at: self.now).clocks
         // mutant g5RecheckedBeforeExec: false
         let isTooLate = now.hasReached(deadline)

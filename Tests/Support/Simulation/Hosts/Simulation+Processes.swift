@@ -29,6 +29,7 @@ extension Simulation {
         self.log(host, "child", "\(name) executes")
         self.startTask(host, name)
         self.startControlledJob(host, name)
+        if self.settings.hasSupervision { self.startJob(host, spec) }
         // A guard cannot detect a pause between its last clock check and the exec.
         if !wasPaused { self.checkLease(host, spec) }
         let execution = InvariantChecker.Execution(host: host, name: name, epoch: spec.epoch)
@@ -91,7 +92,7 @@ extension Simulation {
 
     mutating func endChild(_ host: Int, _ name: RunID, _ timerID: UInt64) {
         guard let child = self.hosts[host].children[name], child.timerID == timerID,
-            !child.isFrozen
+            !child.isFrozen, !self.reportMainExit(host, name)
         else { return }
         self.finishChild(host, name)
     }
@@ -112,7 +113,7 @@ extension Simulation {
     /// Ends the main process.
     ///
     /// A surviving descendant keeps executing until it is signaled.
-    private mutating func finishChild(_ host: Int, _ name: RunID) {
+    mutating func finishChild(_ host: Int, _ name: RunID) {
         guard let child = self.hosts[host].children[name] else { return }
         let isEmpty = !child.hasSurvivor || child.isKilled || child.isStopping || child.hasMainEnded
         self.log(
@@ -135,6 +136,7 @@ extension Simulation {
     mutating func removeChild(_ host: Int, _ name: RunID) {
         guard let child = self.hosts[host].children.removeValue(forKey: name) else { return }
         self.checker.recordExecutionEnd(name, on: host)
+        self.checker.supervision.taskHosts[name] = nil
         if let nonce = child.lockNonce {
             self.lockHistory.recordLeaving(nonce, at: self.now - .zero)
         }
@@ -198,6 +200,7 @@ extension Simulation {
         child.timerID += 1
         self.hosts[host].children[name] = child
         self.checker.recordExecutionEnd(name, on: host)
+        self.freezeRunner(host, name)
         self.lastEnd[name.key] = (host, self.now)
         self.deliverToGuard(host, .event(.frozen(slot: child.slot)))
     }
@@ -218,6 +221,7 @@ extension Simulation {
                 InvariantChecker.Execution(host: host, name: name, epoch: child.epoch),
                 isLaunch: false)
         }
+        self.thawRunner(host, name)
         self.scheduleExit(host, name)
     }
 

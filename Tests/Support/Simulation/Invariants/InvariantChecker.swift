@@ -74,6 +74,7 @@ struct InvariantChecker: Sendable {
     var staleExecutions: [StaleExecution] = []
     var ticks: [String: TickState] = [:]
     var tasks = TaskCheckerState()
+    var supervision = SupervisionCheckerState()
     var entries = EntryCheckerState()
     var membership = MembershipCheckerState()
     var recovery = RecoveryCheckerState()
@@ -108,6 +109,7 @@ struct InvariantChecker: Sendable {
     mutating func recordExecutionStart(_ execution: Execution, isLaunch: Bool) {
         let name = execution.name
         self.checkExecutionAcrossRecoveries(name, isLaunch: isLaunch)
+        self.checkTasks(during: execution)
         let others = self.executing[name.key] ?? []
         let competitors = others.filter { $0 != execution }
         if let other = competitors.first, competitors.count >= self.permits(of: name.key) {
@@ -258,6 +260,7 @@ struct InvariantChecker: Sendable {
             self.fail(.linearizable, "one request changed \(key) twice")
         }
         self.tasks.recordChosen(key, record)
+        self.checkReadiness(key, record)
         self.checkRestartPolicy(key, record, after: before)
         if record.schedule != before.schedule {
             self.checkPause(key, record, after: before)

@@ -47,8 +47,10 @@ extension Simulation {
 
     /// The keys that must converge.
     ///
-    /// These are all keys that have an eligible host, unless the quorum is lost.
-    private var requiredKeys: [Key] { self.hasQuorum ? self.keys.filter(self.hasEligibleHost) : [] }
+    /// These are all keys that have an eligible host and can run (I27), unless the quorum is lost.
+    private var requiredKeys: [Key] {
+        self.hasQuorum ? self.keys.filter(self.hasEligibleHost).filter(self.canConverge) : []
+    }
 
     /// The locks that must become free.
     ///

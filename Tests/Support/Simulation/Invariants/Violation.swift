@@ -38,6 +38,14 @@ package struct Violation: Error, Hashable, Sendable, CustomStringConvertible {
         case invitationLimit = "I24"
         /// An agreed sequence issues each number once.
         case uniqueNumbers = "I25"
+        /// No hook or probe overlaps another run of its key.
+        case hooksStayInRun = "I26"
+        /// A job that can run on some host eventually does.
+        case jobFindsHost = "I27"
+        /// Readiness is recorded only for a ready job, and only a defect counts as a failure.
+        case truthfulSupervision = "I28"
+        /// A job is launched only after its dependencies were met.
+        case dependenciesAreMet = "I29"
         /// A view allocates each sequence number once, and none that a member knows to be in use.
         case allocatedOnce = "N3"
         /// A returned sequence number is durable on all members of the view.

@@ -61,6 +61,8 @@ package struct JobDefinitionModel: SequentialModel {
         case (.read, nil): state
         case (.change(.schedule), .done): Self.effect(onScheduleOf: state, isDone: true)
         case (.change(.schedule), nil): Self.effect(onScheduleOf: state, isDone: false)
+        case (.change(.move), .done): Self.effect(ofMoveOn: state)
+        case (.change(.move), nil): Self.effect(ofMoveOn: state) ?? state
         case (.change(let change), .done): Self.effect(of: change, on: state)
         case (.change(let change), nil): Self.effect(of: change, on: state) ?? state
         case (.change, .unknownKey): state.job == nil ? state : nil
@@ -137,6 +139,18 @@ package struct JobDefinitionModel: SequentialModel {
         } else if let increment = written.job?.generation {
             next.generations = (lower + increment)...(upper + increment)
         }
+        return next
+    }
+
+    /// Returns the state after a move, or `nil` if the job cannot move.
+    ///
+    /// Whether a move takes effect depends on the job's host, which the model does not track.
+    private static func effect(ofMoveOn state: State) -> State? {
+        var record = KeyRecord()
+        record.job = state.job
+        guard record.isMovable else { return nil }
+        var next = state
+        next.request = .unseen
         return next
     }
 

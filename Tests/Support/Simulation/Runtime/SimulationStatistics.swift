@@ -99,6 +99,10 @@ package struct SimulationStatistics: Equatable, Sendable {
     package var invitedHosts = 0
     /// The number of successful requests to agreed sequences.
     package var agreedNumbers = 0
+    package var hooksAndProbes = 0
+    /// The number of runs that a runner judged to have failed.
+    package var runnerFailures = 0
+    package var frozenRunners = 0
     package var launches = 0
     package var freezes = 0
     package var failovers = 0
@@ -162,6 +166,8 @@ package struct SimulationStatistics: Equatable, Sendable {
             ("alerts", \.alerts), ("runs in histories", \.recordedRuns),
             ("revisions saved", \.savedRevisions), ("hosts invited", \.invitedHosts),
             ("agreed numbers", \.agreedNumbers),
+            ("hooks and probes", \.hooksAndProbes), ("runner failures", \.runnerFailures),
+            ("frozen runners", \.frozenRunners),
             ("backups", \.backups), ("restores", \.restores), ("recoveries", \.recoveries),
             ("recoveries abandoned", \.failedRecoveries), ("clocks rejected", \.clockRejections),
             ("claims", \.claims),

@@ -13,6 +13,7 @@ extension Simulation {
 
     mutating func sendRandomRequest() {
         guard !self.haveFaultsEnded else { return }
+        if self.settings.hasSupervision { return self.sendSupervisionRequest() }
         if !self.entries.isEmpty, self.random.chance(self.settings.entryRequestFraction) {
             return self.requestEntry()
         }

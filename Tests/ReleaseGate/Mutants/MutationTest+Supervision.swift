@@ -1,0 +1,84 @@
+import HoldfastCore
+import HoldfastNode
+import HoldfastRecords
+import HoldfastSimulation
+
+/// The mutants of moves, readiness, dependencies and the order of a drain (C15 to C18).
+extension MutationTest {
+    static let supervisionTests: [MutationTest] = [
+        Self.randomized(
+            .supervision, .g3HooksFreezeWithJob, violates: [.hooksStayInRun], maxSeeds: 60),
+        Self.randomized(
+            .supervision, .g3FrozenJobIsNotJudged, violates: [.truthfulSupervision], maxSeeds: 60),
+        Self.randomized(.supervision, .c16ReadyIsReported, violates: [.truthfulSupervision]),
+        Self.randomized(.supervision, .c17StartWaits, violates: [.dependenciesAreMet]),
+        Self.supervised(.c15FailingJobMoves, "a job fails on its preferred host", .jobFindsHost) {
+            $0.declare(1, on: 0, .init(.exits, on: [0]))
+        },
+        Self.supervised(.c15OtherHostsAreTried, "a job reaches its restart limit", .jobFindsHost) {
+            $0.declare(1, on: 0, .init(.exits, on: [0, 1])) {
+                $0.restart.limit = .init(count: 2, within: .seconds(60))
+            }
+        },
+        Self.supervised(.c17PresentDefinition, "a stopped migration changes", .dependenciesAreMet) {
+            $0.declare(1, on: 0, .init(exitCode: 0)) { $0.restart.condition = .never }
+            $0.simulation.request(.change($0.simulation.key(1), .stop), on: 0)
+            $0.declare(1, on: 1, .init(exitCode: 0)) { $0.restart.condition = .never }
+            let migration = $0.simulation.key(1)
+            $0.declare(2, on: 0) { $0.dependencies = [migration] }
+        },
+        Self.supervised(.c17DependentsAreWoken, "a dependency becomes ready", .liveness) {
+            let (database, client) = ($0.simulation.key(1), $0.simulation.key(2))
+            $0.declare(2, on: 0) { $0.dependencies = [database] }
+            $0.declare(1, on: 0, for: .zero)
+            $0.require("the dependent starts", within: .milliseconds(500)) {
+                $0.holder(of: client) != nil
+            }
+        },
+        Self.supervised(.c18DependentsGoFirst, "a host is drained", .liveness, Self.drain),
+        Self.supervised(.c18NextMoveWaits, "a host is drained", .liveness, Self.drain),
+    ]
+
+    private static func supervised(
+        _ mutant: Mutant, _ name: String, _ rule: Violation.Rule,
+        _ script: @escaping @Sendable (inout MutationScenario) -> Void
+    ) -> MutationTest {
+        Self.scenario(
+            mutant, name, violates: [rule],
+            configure: { ($0.keyCount, $0.hasSupervision, $0.isCalm) = (3, true, true) }, script)
+    }
+
+    @Sendable private static func drain(_ scenario: inout MutationScenario) {
+        let (database, client) = (scenario.simulation.key(1), scenario.simulation.key(2))
+        scenario.declare(1, on: 0)
+        scenario.declare(2, on: 0) {
+            $0.dependencies = [database]
+            $0.plan.ready = ReadinessCheck(waitsForNotification: true, after: .seconds(1))
+        }
+        let host = scenario.simulation.names[0]
+        scenario.simulation.request(.drain(host, HostRecord.Drain(until: nil)), on: 0)
+        scenario.require("the database leaves", within: .seconds(5)) {
+            $0.holder(of: database) != 0
+        }
+        scenario.require("its client is ready elsewhere") {
+            let holder = $0.chosen(client)?.holder
+            return holder?.isReady == true && holder?.session.host != host
+        }
+    }
+}
+
+extension MutationScenario {
+    /// Defines a job that prefers `host`, and lets the simulation run for `duration`.
+    fileprivate mutating func declare(
+        _ index: Int, on host: Int, _ behavior: SimulatedJobBehavior = .init(),
+        for duration: Duration = .seconds(3), _ change: (inout JobSpec) -> Void = { _ in }
+    ) {
+        var spec = Self.spec
+        spec.command = ["job", "\(index) on \(host)"]
+        spec.environment = behavior.environment
+        spec.placement.prefer = [Label(name: "host", value: self.simulation.names[host].text)]
+        change(&spec)
+        self.simulation.request(.change(self.simulation.key(index), .declare(spec)), on: 0)
+        self.simulation.run(for: duration)
+    }
+}

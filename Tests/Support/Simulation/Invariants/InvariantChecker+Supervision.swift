@@ -1,0 +1,119 @@
+import HoldfastCore
+import HoldfastGuardCore
+import HoldfastRecords
+
+/// The invariant checker's record of hooks, probes, readiness and dependencies.
+struct SupervisionCheckerState: Sendable {
+    var isEnabled = false
+    /// How long ago a dependency may have been met when its dependent is launched.
+    ///
+    /// Under faults there is no limit, because a host's cache can be arbitrarily old.
+    var dependencyAgeLimit: Duration?
+    /// The runs whose job has really become ready.
+    var readyRuns: Set<RunID> = []
+    /// The host of each run that has an executing hook or probe.
+    var taskHosts: [RunID: Int] = [:]
+    /// The command of each launch, which is unique for each job definition.
+    var commands: [RunID: [String]] = [:]
+    /// The keys whose newest chosen record is ready or has succeeded.
+    var metKeys: Set<String> = []
+    /// When each key was last removed from `metKeys`.
+    var metUntil: [String: VirtualTime] = [:]
+}
+
+/// Checks of hooks and probes (I26), readiness (I28) and dependencies (I29).
+extension InvariantChecker {
+    /// Records whether any hook or probe of a run is executing.
+    mutating func recordTasks(of name: RunID, on host: Int, areExecuting: Bool) {
+        self.supervision.taskHosts[name] = areExecuting ? host : nil
+        for execution in self.executing[name.key] ?? [] { self.checkTasks(during: execution) }
+    }
+
+    /// Checks that no hook or probe of the same key executes in another run.
+    mutating func checkTasks(during execution: Execution) {
+        let others = self.supervision.taskHosts.filter {
+            $0.key.key == execution.name.key && $0.key != execution.name
+        }
+        guard let (name, host) = others.min(by: { $0.key < $1.key }) else { return }
+        self.fail(
+            .hooksStayInRun,
+            "a hook or probe of \(name) executes on \(self.names[host]) while \(execution.name) "
+                + "executes on \(self.names[execution.host])")
+    }
+
+    mutating func checkReadiness(_ key: String, _ record: KeyRecord) {
+        guard self.supervision.isEnabled else { return }
+        let name = RunID(key: key, token: record.token)
+        if record.holder?.isReady == true, !self.supervision.readyRuns.contains(name) {
+            self.fail(.truthfulSupervision, "\(name) is recorded as ready, but never was")
+        }
+        // The commands tell the definitions apart without the record's own counters.
+        func isCurrent(_ token: Token) -> Bool {
+            record.job.map {
+                $0.spec.command == self.supervision.commands[RunID(key: key, token: token)]
+            }
+                ?? false
+        }
+        let hasSucceeded = record.lastOutcome.map { $0.status == .succeeded && isCurrent($0.token) }
+        if record.holder?.isReady == true && isCurrent(record.token) || hasSucceeded == true {
+            self.supervision.metKeys.insert(key)
+        } else if self.supervision.metKeys.remove(key) != nil {
+            self.supervision.metUntil[key] = self.now
+        }
+    }
+
+    mutating func checkDependencies(of name: RunID, _ spec: JobSpec) {
+        guard self.supervision.isEnabled else { return }
+        self.supervision.commands[name] = spec.command
+        for dependency in spec.dependencies
+        where !self.supervision.metKeys.contains(dependency.text) {
+            let age = self.supervision.metUntil[dependency.text].map { self.now - $0 }
+            if let age, age <= self.supervision.dependencyAgeLimit ?? age { continue }
+            self.fail(.dependenciesAreMet, "\(name) is launched, although \(dependency) is not met")
+        }
+    }
+}
+
+/// The check that a job that can run on some host eventually does (I27).
+extension Simulation {
+    /// Returns whether a job has an eligible host on which it has no defect.
+    private func hasGoodHost(_ record: KeyRecord?) -> Bool {
+        guard let spec = record?.job?.spec, let behavior = SimulatedJobBehavior(spec) else {
+            return true
+        }
+        return self.hosts.contains {
+            behavior.defect(on: $0.index) == nil && $0.satisfies(spec.placement)
+        }
+    }
+
+    /// Returns whether a job has a good host, and its dependencies are met and stay so.
+    func canConverge(_ key: Key) -> Bool {
+        guard self.settings.hasSupervision, let record = self.chosen(key) else { return true }
+        return self.hasGoodHost(record)
+            && record.unmetDependencies(record: self.chosen, isClosed: { _ in false }).isEmpty
+            && (record.job?.spec.dependencies ?? []).allSatisfy {
+                self.hasGoodHost(self.chosen($0)) && self.chosen($0)?.isScheduled == false
+            }
+    }
+
+    /// Requires that each job that can run is ready on a good host, or has finished its work.
+    mutating func requireGoodHosts() {
+        guard self.settings.hasSupervision else { return }
+        for key in self.keys where self.canConverge(key) {
+            guard let record = self.chosen(key), !record.isScheduled,
+                let behavior = SimulatedJobBehavior(record.job?.spec)
+            else { continue }
+            let isOnGoodHost = self.holder(of: key).map { behavior.defect(on: $0) == nil } ?? false
+            if record.shouldRun, !isOnGoodHost || record.holder?.isReady != true {
+                self.checker.fail(.jobFindsHost, "\(key) can run, but is not ready on a good host")
+            }
+            // Under faults, the good hosts may have been unavailable when the job was abandoned.
+            if record.idleReason == .gaveUp, self.settings.isCalm,
+                behavior.badHosts.count < HostFailures.requiredHostCount
+            {
+                self.checker.fail(
+                    .jobFindsHost, "\(key) was abandoned before a good host was tried")
+            }
+        }
+    }
+}
