@@ -48,7 +48,7 @@ extension EndToEndTests {
                         "holdfast move \(arguments)", status: 65, prints: reason)
                 }
                 try cluster.expectCommand("holdfast move wbe", status: 4)
-                try cluster.expectCommand("holdfast events", prints: "move to h2")
+                try cluster.expectCommand("holdfast events", prints: "move to h1 by")
                 try cluster.expectCommand("holdfast run a --attach -- /nope", status: 127)
             }
         }

@@ -133,8 +133,9 @@ extension Simulation {
             let record = try? KeyRecord(bytes: newest.value), !record.isEmpty
         else { return true }
         let cached = self.hosts[host].node?.cache.keys[key]
-        // A scheduled job's record changes constantly, so the newest one may still be in flight.
-        return record.isScheduled
+        // The record of a job that is scheduled or fails everywhere changes constantly, so the
+        // newest one may still be in flight.
+        return record.isScheduled || !self.canConverge(key)
             ? cached?.record.job == record.job : cached?.ballot == newest.ballot
     }
 }

@@ -41,6 +41,8 @@ extension Simulation {
         var spec = self.drawSpec()
         spec.start = .automatic
         spec.stop.grace = min(spec.stop.grace, .seconds(1))
+        // Without a delay, a job that fails everywhere would take most of the simulation's time.
+        spec.restart.delay = max(spec.restart.delay, .milliseconds(100))
         spec.restart.moveAfter = self.random.pick([1, 2, 3])
         spec.dependencies = self.keys[..<index].filter { _ in self.random.chance(0.35) }
         if self.random.chance(0.3) {
