@@ -62,7 +62,10 @@ struct DrillReport: Encodable {
     var passed = false
 
     var summary: String {
-        let isCanceled = self.steps.contains { $0.result == .canceled }
+        // An interrupt during the last step cancels no step, and leaves the job running.
+        let isCanceled =
+            self.failures.isEmpty
+            && (self.finalHost != nil || self.steps.contains { $0.result == .canceled })
         return "drill \(self.passed ? "passed" : isCanceled ? "canceled" : "failed"): "
             + "'\(self.key)' is " + (self.finalHost.map { "running on \($0)" } ?? "not running")
     }
