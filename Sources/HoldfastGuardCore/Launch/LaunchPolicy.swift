@@ -37,7 +37,7 @@ package struct LaunchPolicy: Hashable, Sendable {
         else { return nil }
         var restricted = spec
         restricted.programRules = self.programRules
-        // mutant g16RootIsReplaced: ()
+        // mutant g16RootIsReplaced: spec.allowsRoot
         restricted.allowsRoot = self.allowsRoot
         return restricted
     }
