@@ -134,6 +134,7 @@ let package = Package(
                 "HoldfastCore", "HoldfastGuardCore", "HoldfastRunCore", "CHoldfastLinux",
                 "CHoldfastRun", "CCap",
             ]),
+        module("HoldfastContainer", ["CHoldfastLinux", "CHoldfastRun"]),
         module(
             "HoldfastSpec",
             [
@@ -222,7 +223,7 @@ let package = Package(
             releaseLinkerFlags: ["-static-executable", "-Xlinker", "--gc-sections"]),
         // The runner is linked statically, so it starts fast and needs little memory for each job.
         program(
-            "holdfast-run", ["HoldfastRun"],
+            "holdfast-run", ["HoldfastRun", "HoldfastContainer"],
             releaseLinkerFlags: ["-static-executable", "-Xlinker", "--gc-sections"]),
         module(
             "HoldfastPrograms", ["HoldfastCLI", "holdfastd", "holdfast-guard", "holdfast-run"],

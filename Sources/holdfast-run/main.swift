@@ -1,3 +1,5 @@
+import HoldfastContainer
 import HoldfastRun
 
+ContainerProgram.runIfRequested()
 RunnerProgram.run()

@@ -93,6 +93,8 @@ public struct Job: Hashable, Sendable {
     public var capabilities: [String]?
     /// The sandboxing options.
     public var protections: Set<Protection> = []
+    /// The container in which ``command`` runs, which may then be empty for the image's default.
+    public var container: Container?
 
     /// Creates a job definition.
     ///
@@ -137,7 +139,8 @@ public struct Job: Hashable, Sendable {
             "prefer": Self.stringMap(self.preferredLabels),
         ])
         let fields: [String: JSON?] = [
-            "command": .array(self.command.map { .string($0) }),
+            "command": self.container == nil ? .array(self.command.map { .string($0) }) : nil,
+            "container": self.container?.json(command: self.command),
             "env": Self.stringMap(self.environment),
             "directory": self.directory.map { .string($0) },
             "user": self.user.map { .string($0) },

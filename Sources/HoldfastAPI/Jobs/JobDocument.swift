@@ -19,7 +19,7 @@ public struct JobDocument: Codable, Sendable {
     /// `number` is included because it can contain a command, and `http` because a path can
     /// contain a token.
     private static let sensitiveFields = [
-        "command", "shell", "env", "env_file", "number", "pre_start", "ready.command",
+        "command", "shell", "container", "env", "env_file", "number", "pre_start", "ready.command",
         "ready.http", "health.command", "health.http", "reload", "stop.command", "on_failure",
         "on_recovery",
     ]

@@ -82,6 +82,7 @@ package final class LaunchSpecBuilder {
         do throws(LaunchError) {
             let account = try UserAccount.resolve(user: spec.user, group: spec.group)
             try policy.check(account)
+            let spec = try spec.replacingContainer(account: account, policy: policy)
             let (environment, defaultCount) = Self.environment(name, spec, number, account, host)
             let executable = try Self.executable(spec)
             var order = LaunchSpec(

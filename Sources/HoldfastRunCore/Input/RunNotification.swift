@@ -16,6 +16,8 @@ package struct RunNotification: Hashable, Sendable {
     package var watchdog: Duration?
     /// `EXTEND_TIMEOUT_USEC=`.
     package var timeoutExtension: Duration?
+    /// `X_CONTAINER_ERROR=`, the reason why `holdfast-run container` could not start its container.
+    package var containerError: String?
 
     /// The maximum size of a message, as in systemd.
     package static let byteLimit = 4096
@@ -36,6 +38,8 @@ package struct RunNotification: Hashable, Sendable {
                 self.watchdog = Self.duration(microseconds: text)
             } else if let text = line.suffix(after: "EXTEND_TIMEOUT_USEC=") {
                 self.timeoutExtension = Self.duration(microseconds: text)
+            } else if let text = line.suffix(after: "X_CONTAINER_ERROR=") {
+                self.containerError = text
             }
         }
     }

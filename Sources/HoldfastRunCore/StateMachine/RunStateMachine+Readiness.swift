@@ -125,6 +125,9 @@ extension RunStateMachine {
             self.readiness.deadline = max(self.readiness.deadline, deadline)
             self.health.watchdogDeadline = self.health.watchdogDeadline.map { max($0, deadline) }
         }
+        if let reason = notification.containerError, self.phase == .starting {
+            self.fail(.setupFailed, RunFailure("cannot start the container", lastLine: reason))
+        }
         if notification.triggersWatchdog {
             self.fail(
                 .unhealthy, RunFailure("the job sent WATCHDOG=trigger", lastLine: self.statusText))

@@ -187,7 +187,7 @@ extension DaemonDelegatingCommand.Destination {
     package var hint: String {
         let remedy =
             switch self {
-            case .containerRuntime: "run the program directly, without a container"
+            case .containerRuntime: "run the image with the field 'container' in a jobs file"
             case .serviceManager, .scheduler: "run the program directly, in the foreground"
             case .remoteHost: "add that machine to the cluster and run the program there directly"
             }

@@ -9,6 +9,7 @@ package enum JobField: String, Hashable, Sendable, CaseIterable {
     case description
     case command
     case shell
+    case container
     case queue
     case env
     case envFile = "env_file"
@@ -51,6 +52,7 @@ package enum JobField: String, Hashable, Sendable, CaseIterable {
         case .description: .summary
         case .command: .command
         case .shell: .shell
+        case .container: .container
         case .queue: .queue
         case .env: .environment
         case .envFile: .environmentFiles

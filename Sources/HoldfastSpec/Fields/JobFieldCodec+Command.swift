@@ -24,7 +24,7 @@ extension JobFieldCodec {
                 job.fieldPositions[.command] = words[0].position
             },
             write: { spec, _ in
-                Self.shellScript(of: spec.command) == nil
+                spec.container == nil && Self.shellScript(of: spec.command) == nil
                     ? .list(spec.command.map { .string($0) }) : nil
             },
             expandsInstance: true, overrides: [.command, .shell])

@@ -82,12 +82,16 @@ struct JobParser {
     /// Errors about missing fields are reported at `position`, the position of the job's key.
     func finish(at position: SourcePosition, _ diagnostics: inout DiagnosticCollector) -> JobSpec? {
         let initialErrorCount = diagnostics.count
-        if self.commandPosition == nil, self.spec.queue == nil, self.isValid {
+        if self.commandPosition == nil, self.spec.queue == nil, self.spec.container == nil,
+            self.isValid
+        {
             diagnostics.report(position, "the job requires 'command' or 'shell'")
         }
         self.checkSizeLimits(at: position, &diagnostics)
         guard self.isValid else { return nil }
         var spec = self.spec
+        self.checkContainer(at: position, &diagnostics)
+        spec.moveCommandIntoContainer()
         self.finishProbes(of: &spec, &diagnostics)
         self.checkSocketPath(at: position, &diagnostics)
         guard diagnostics.count == initialErrorCount else { return nil }
@@ -184,6 +188,7 @@ extension JobSpec {
     var commandBytes: Int {
         var words = self.command + self.alertHooks.onFailure + self.alertHooks.onRecovery
         if case .run(let command) = self.number?.onRenumber { words += command.map(\.text) }
+        words += self.container?.command ?? []
         if case .command(let command) = self.reload { words += command }
         var plan = ByteWriter()
         if self.plan != RunPlan() { ByteCodec.plan.write(&plan, self.plan) }

@@ -27,7 +27,7 @@ struct DaemonWarningTests {
                     ":4:15: warning: job 'web': 'docker run' hands work to a container runtime. "
                         + "Holdfast cannot stop that work, so two copies can run at once.\n"))
             #expect(result.errorOutput.contains(":6:12: warning: job 'report': 'ssh' hands work"))
-            #expect(result.errorOutput.contains("hint: run the program directly"))
+            #expect(result.errorOutput.contains("hint: run the image with the field 'container'"))
             #expect(!result.errorOutput.contains("'plain'"))
         }
     }

@@ -11,7 +11,7 @@ import Testing
 
 @Suite("Launch spec builder")
 struct LaunchSpecBuilderTests {
-    private func prepare(
+    func prepare(
         _ spec: JobSpec, users: HostConfiguration.AllowedUsers = .agentUser,
         allow: HostConfiguration.JobRestrictions = .init(),
         access: HostConfiguration.AccessControl = .init()

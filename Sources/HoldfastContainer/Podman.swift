@@ -1,0 +1,108 @@
+import CHoldfastRun
+import Glibc
+
+/// An instance of Podman that belongs to one run, and shares only the user's image store.
+///
+/// Podman's database, locks, mounts and pause process are private. The shared ones do not survive
+/// SIGKILL: rootless Podman then refuses every command until `podman system migrate`.
+struct Podman {
+    let directory: String
+    private let environment: [String]
+
+    /// Creates the state directory and the configuration, which replaces every containers.conf.
+    init(directory: String, home: String) throws(ContainerError) {
+        guard mkdir(directory, 0o700) == 0 else {
+            throw ContainerError(cannot: "create \(directory)")
+        }
+        self.directory = directory
+        // Without a session bus, rootless Podman cannot move its processes to a systemd scope.
+        let noBus = "DBUS_SESSION_BUS_ADDRESS=unix:path=/dev/null"
+        self.environment = [
+            "PATH=\(Processes.path)", "HOME=\(home)", "XDG_RUNTIME_DIR=\(directory)",
+            "CONTAINERS_CONF=\(directory)/containers.conf", noBus,
+        ]
+        // No device filter applies, so the container must not have MKNOD.
+        let configuration = """
+            [containers]
+            default_capabilities = [
+              "CHOWN", "DAC_OVERRIDE", "FOWNER", "FSETID", "KILL", "NET_BIND_SERVICE", "SETFCAP",
+              "SETGID", "SETPCAP", "SETUID", "SYS_CHROOT",
+            ]
+            keyring = false
+            [engine]
+            cgroup_manager = "cgroupfs"
+            conmon_env_vars = ["PATH=\(Processes.path)", "\(noBus)"]
+            events_logger = "none"
+            lock_type = "file"
+            runtime = "crun"
+            static_dir = "\(directory)/libpod"
+            tmp_dir = "\(directory)/libpod/tmp"
+            volume_path = "\(directory)/volumes"
+
+            """
+        try Files.write(configuration, to: directory + "/containers.conf")
+    }
+
+    /// The file that holds the error output of the last command that was not attached.
+    private var errorFile: String { self.directory + "/errors" }
+
+    /// The last error message of a command that was not attached.
+    var lastError: String {
+        let line = Files.lines(self.errorFile).last ?? "Podman gave no reason"
+        return String(line.hasPrefix("Error: ") ? line.dropFirst("Error: ".count) : line)
+    }
+
+    /// Starts a Podman command, and returns its process ID.
+    ///
+    /// An attached command writes to the job's log.
+    func start(
+        _ arguments: [String], adding variables: [String] = [], isAttached: Bool = false
+    ) throws(ContainerError) -> pid_t {
+        // The first of two variables with the same name wins.
+        try Processes.start(
+            ["podman", "--log-level=error", "--runroot=\(self.directory)/containers"] + arguments,
+            environment: self.environment + variables, errorFile: isAttached ? nil : self.errorFile)
+    }
+
+    /// Runs a Podman command, and returns its exit status.
+    func run(_ arguments: [String]) throws(ContainerError) -> Int32 {
+        Processes.wait(for: try self.start(arguments))
+    }
+
+    /// Removes a container from the image store, and returns whether it is gone.
+    func remove(_ name: String) -> Bool {
+        (try? self.run(["rm", "--force", "--ignore", "--time=0", name])) == 0
+    }
+
+    /// Gives Podman a mount namespace that ends with the run, so that no mount outlives SIGKILL.
+    func prepareMounts() throws(ContainerError) {
+        // Rootless Podman creates the namespace itself.
+        if geteuid() == 0 {
+            let result = holdfast_run_unshare_mounts()
+            guard result == 0 else {
+                throw ContainerError(cannot: "create a mount namespace", -result)
+            }
+            mkdir("/run/netns", 0o755)
+            try self.mount(["-t", "tmpfs", "tmpfs", "/run/netns"])
+        }
+        // In systemd's hybrid layout, crun refuses to start if cgroup v2 has any controller, even
+        // if it is told to use no cgroups.
+        let controllers = "/sys/fs/cgroup/unified/cgroup.controllers"
+        if !Files.lines(controllers).isEmpty {
+            try self.mount(["--bind", "/dev/null", controllers])
+        }
+    }
+
+    private func mount(_ arguments: [String]) throws(ContainerError) {
+        let command = ["mount", "--no-mtab"] + arguments
+        let pid =
+            if geteuid() == 0 {
+                try Processes.start(command, environment: [], errorFile: self.errorFile)
+            } else {
+                try self.start(["unshare"] + command)
+            }
+        guard Processes.wait(for: pid) == 0 else {
+            throw ContainerError("cannot prepare Podman: \(self.lastError)")
+        }
+    }
+}
