@@ -35,6 +35,8 @@ final class TestHost {
     var machineSetup: String?
     /// The same as `machineSetup` for the guard, whose mounts the jobs inherit.
     var guardSetup: String?
+    /// The file systems of the host, or `nil` if it uses those of the machine.
+    var machine: TestMachine?
     var programs = (agent: TestPrograms.agent, guardProgram: TestPrograms.guardProgram)
 
     init(
@@ -140,10 +142,10 @@ final class TestHost {
         }
     }
 
-    /// Returns the command prefix that runs a command as `account` in this host's network
-    /// namespace.
+    /// Returns the command prefix that runs a command as `account` in this host's namespaces.
     func commandPrefix(for account: TestAccount?) -> [String] {
-        (self.namespace?.commandPrefix ?? []) + (account?.commandPrefix ?? [])
+        (self.machine?.commandPrefix ?? self.namespace?.commandPrefix ?? [])
+            + (account?.commandPrefix ?? [])
     }
 
     /// Returns the command prefix that runs a script in new mount and UTS namespaces.

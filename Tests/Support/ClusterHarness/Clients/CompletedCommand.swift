@@ -45,9 +45,7 @@ extension Cluster {
         let host = host ?? self.hosts[0]
         let preamble = "PATH=$(dirname \(TestPrograms.command)):$PATH; cd \(self.scratch.path)\n"
         return try .run(
-            program: (host.namespace?.commandPrefix ?? []) + [
-                "/bin/bash", "-c", preamble + script,
-            ],
+            program: host.commandPrefix(for: nil) + ["/bin/bash", "-c", preamble + script],
             socket: host.socket, self.scratch, timeout: timeout)
     }
 }
