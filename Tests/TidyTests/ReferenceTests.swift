@@ -77,7 +77,7 @@ struct ReferenceTests {
     private static let requiredFields = [
         "schedule": "cron: '@daily'", "missed": "run: all", "retries": "count: 1",
         "port": "listen: 8080", "socket": "path: a.sock", "number": "of: n",
-        "health": "tcp: 80", "http": "port: 80",
+        "health": "tcp: 80", "http": "port: 80", "container": "image: a",
     ]
 
     /// Checks that `section` lists exactly the fields that `read` accepts, and that each documented

@@ -192,8 +192,9 @@ struct TidyTests {
     @Test("Only the guard and the runner bypass swift-system and swift-subprocess")
     func systemLibraries() throws {
         for file in try SourceFile.all(in: "Sources")
-        where !["/HoldfastGuard/", "/HoldfastLinux/", "/HoldfastRun/"].contains(
-            where: file.path.contains)
+        where !["/HoldfastGuard/", "/HoldfastLinux/", "/HoldfastRun/", "/HoldfastContainer/"]
+            .contains(
+                where: file.path.contains)
         {
             for (number, _) in ["posix_spawn", "strerror", "fopen(", "Glibc.open("].flatMap(
                 file.code)
