@@ -43,13 +43,13 @@ extension EndToEndTests {
                 let token = try #require(try first.wait(for: .held).token)
                 let second = try LockConnection("both", request, at: host)
                 #expect(try second.wait(for: .queued).lock?.holders.count == 1)
-                let busy = try #require(throws: APIFailure.self) {
-                    try host.api.follow(
-                        EndpointRequest(
-                            .acquireLock, "both", body: Self.lockRequest(program, waits: false))
-                    ) { _ in }
+                let third = try LockConnection(
+                    "both", Self.lockRequest(program, waits: false), at: host)
+                let busy = try MonotonicClock.wait(15, every: 0.002, for: "the refusal") {
+                    third.readUpdates()
+                    return third.failure
                 }
-                #expect(busy.document.exit == 75)
+                #expect(busy.exit == 75)
                 MonotonicClock.sleep(0.2)
                 second.readUpdates()
                 #expect(second.documents.allSatisfy { $0.state == .queued })

@@ -15,6 +15,8 @@ final class LockConnection {
     private(set) var isClosedByAgent = false
     /// The lock updates that were received, oldest first.
     private(set) var documents: [LockDocument] = []
+    /// The error with which the agent ended the request, if it did.
+    private(set) var failure: ErrorDocument?
 
     init(_ key: String, _ lockRequest: AcquireLockRequest, at host: TestHost) throws {
         self.descriptor = socket(AF_UNIX, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
@@ -86,10 +88,17 @@ final class LockConnection {
         while let end = self.unparsedBytes.firstIndex(of: UInt8(ascii: "\n")) {
             let line = Array(self.unparsedBytes[..<end])
             self.unparsedBytes.removeFirst(end + 1)
-            guard line.first == UInt8(ascii: "{"),
-                let document = try? JSON.decode(LockDocument.self, from: line)
-            else { continue }
-            self.documents.append(document)
+            guard line.first == UInt8(ascii: "{") else { continue }
+            if let document = try? JSON.decode(LockDocument.self, from: line) {
+                self.documents.append(document)
+                self.failure = document.error
+            } else {
+                self.failure = try? JSON.decode(ErrorDocument.self, from: line)
+            }
+        }
+        // An error that precedes the stream is a whole response body, which may lack a newline.
+        if let failure = try? JSON.decode(ErrorDocument.self, from: self.unparsedBytes) {
+            self.failure = failure
         }
     }
 }
