@@ -63,17 +63,6 @@ package struct ProcStat: Hashable, Sendable {
         ProcFile.text(of: "/proc/\(processID)/comm").map { text in String(text.dropLast()) }
     }
 
-    /// Returns a variable from the initial environment of a process.
-    ///
-    /// It returns `nil` if the variable is not set, or if the process is gone or cannot be
-    /// inspected.
-    package static func environmentVariable(_ name: String, of processID: Int32) -> String? {
-        let entry = "\(name)="
-        return ProcFile.text(of: "/proc/\(processID)/environ")?
-            .split(separator: "\0").first { $0.utf8.starts(with: entry.utf8) }
-            .map { String($0.dropFirst(entry.count)) }
-    }
-
     /// Opens a pidfd for the process with exactly this PID and start time.
     ///
     /// - Throws: `SystemCallFailure`, with `ESRCH` if that process is gone.
