@@ -48,7 +48,7 @@ extension Schedule {
             // A past tick distinguishes a date that has passed from a date that does not exist.
             let last = self.previous(before: now).map {
                 "the schedule never fires again; its last tick was at "
-                    + "\(InstantParser.format($0, zone: self.zone))"
+                    + "\(TimestampFormat.format($0, zone: self.zone))"
             }
             return [
                 ScheduleLint(
@@ -101,7 +101,7 @@ extension Schedule {
         guard self.hasTick(at: first) else { return nil }
         return ScheduleLint(
             kind: .timeChange, offset: nil,
-            reason: "\(InstantParser.format(local)) occurs twice in \(self.zone.name.text); the "
+            reason: "\(TimestampFormat.format(local)) occurs twice in \(self.zone.name.text); the "
                 + "job runs at the first occurrence",
             suggestion: "dst: {repeat: first}, {repeat: last} or {repeat: both}")
     }
@@ -112,11 +112,12 @@ extension Schedule {
     private func gapLint(_ zoned: ZonedCalendarPattern, before period: TimeZonePeriod)
         -> ScheduleLint?
     {
-        let end = InstantParser.format(period.local(at: period.start)).suffix(8)
+        let end = TimestampFormat.format(period.local(at: period.start)).suffix(8)
         func lint(_ local: LocalTime, _ consequence: String) -> ScheduleLint {
             ScheduleLint(
                 kind: .timeChange, offset: nil,
-                reason: "\(InstantParser.format(local)) does not exist in \(self.zone.name.text), "
+                reason:
+                    "\(TimestampFormat.format(local)) does not exist in \(self.zone.name.text), "
                     + "where the clock jumps to \(end); \(consequence)",
                 suggestion: "dst: {gap: skip} or {gap: shift}")
         }

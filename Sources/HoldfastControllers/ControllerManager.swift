@@ -34,7 +34,7 @@ package struct ControllerManager: Sendable {
         self.runners = [
             ControllerRunner(QueueController()),
             ControllerRunner(AlertController(settings)),
-            ControllerRunner(TemporaryJobController(settings)),
+            ControllerRunner(TemporaryJobCleanupController(settings)),
             ControllerRunner(RunHistoryController(maxPendingKeys: settings.maxPendingHistories)),
             ControllerRunner(JobRevisionController()),
             ControllerRunner(InvitationController()),

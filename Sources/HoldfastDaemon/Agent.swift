@@ -42,7 +42,7 @@ package final class Agent: Sendable {
     private let portGroup = MultiThreadedEventLoopGroup(numberOfThreads: 1)
     /// The listeners for job ports, confined to the port loop.
     private let portListeners: NIOLoopBoundBox<JobPortListeners?>
-    private let lockClients = LockClientRegistry()
+    private let lockClients = LockClientConnections()
     private let threads = NIOThreadPool(numberOfThreads: 1)
     private let loop: any EventLoop
     /// The state that is confined to the lease loop.
@@ -73,7 +73,7 @@ package final class Agent: Sendable {
     package func start() throws {
         do {
             try self.open()
-        } catch let failure as StoreFailure {
+        } catch let failure as FatalStoreError {
             throw self.startupAdvice.explain(failure)
         }
     }
@@ -81,9 +81,9 @@ package final class Agent: Sendable {
     /// Opens the store.
     ///
     /// A data directory that has another host's name and belongs to no cluster is emptied first.
-    private func openStore(_ keys: HostKeyStore) throws(StoreFailure) -> AcceptorStore {
+    private func openStore(_ keys: HostKeyStore) throws(FatalStoreError) -> AcceptorStore {
         let directory = self.configuration.dataDirectory
-        func open() throws(StoreFailure) -> AcceptorStore {
+        func open() throws(FatalStoreError) -> AcceptorStore {
             try DecommissionMarker.wipeIfMarked(directory)
             return try AcceptorStore(
                 directory: directory, host: self.configuration.name,
@@ -196,9 +196,9 @@ package final class Agent: Sendable {
         do {
             try self.loop.flatSubmit(self.startNetwork).wait()
             return nil
-        } catch ListenFailure.addressInUse(let address) {
+        } catch PeerListenError.addressInUse(let address) {
             guard let warning = ListenAddressConflictDetector.warning(peerAddress: address) else {
-                throw ListenFailure.addressInUse(address)
+                throw PeerListenError.addressInUse(address)
             }
             return warning
         }
@@ -355,7 +355,7 @@ package final class Agent: Sendable {
                 self.startupAdvice.explain(failure, members: state.value?.driver.node.members ?? [])
             )
         }
-        let link = GuardChannel(
+        let link = GuardConnectionManager(
             path: configuration.guardSocket, lockClients: self.lockClients, logger: self.logger
         ) { report in
             loop.execute {
@@ -415,12 +415,12 @@ private final class LeaseLoopState {
     let driver: NodeDriver
     private let configuration: HostConfiguration
     private let network: PeerNetwork?
-    private let guardChannel: GuardChannel
+    private let guardChannel: GuardConnectionManager
     private let logger: Logger
 
     init(
         configuration: HostConfiguration, driver: NodeDriver, network: PeerNetwork?,
-        guardChannel: GuardChannel, logger: Logger
+        guardChannel: GuardConnectionManager, logger: Logger
     ) {
         self.configuration = configuration
         self.driver = driver
@@ -577,10 +577,11 @@ extension APILoopState {
     ) -> EventLoopFuture<Void> {
         let listener = Result {
             try TLSAPIListener(
-                certificate: TextFile.read(api.certificate), key: TextFile.read(api.key),
-                clientCA: TextFile.read(api.clientCA)
+                certificate: BoundedFileReader.read(api.certificate),
+                key: BoundedFileReader.read(api.key),
+                clientCA: BoundedFileReader.read(api.clientCA)
             ) { channel, name, address in
-                let peer = PeerCredentials(
+                let peer = APIClientIdentity(
                     name: name, address: address, role: api.roles[ByteEqualString(name)])
                 try self.server.admit(channel, of: peer)
             }

@@ -26,7 +26,7 @@ package enum AgentProcess {
         // Exceeding the file size limit then makes `write` fail instead of killing the process
         // (D2).
         signal(SIGXFSZ, SIG_IGN)
-        DescriptorLimit.raise()
+        DescriptorLimitRaiser.raise()
         Self.restrictUmask()
         let inherited = SystemdConnection.takeDescriptors().merging(Self.takeInheritedListeners()) {
             $1
@@ -42,7 +42,7 @@ package enum AgentProcess {
                 bytes: try ConfigurationFile.read(path), file: path,
                 machineName: LocalAddresses.hostName,
                 storedName: StoredHostName.find)
-            try ThreadLimit.check()
+            try ThreadLimitCheck.check()
             try Self.startKeeper(logger: logger)
             let agent = Agent(
                 configuration: configuration, file: path, listeners: listeners, systemd: systemd,
@@ -51,7 +51,7 @@ package enum AgentProcess {
             var number: Int32 = 0
             sigwait(&signals, &number)
             CrashHistory.clear(socket: configuration.socket)
-            DescriptorDisposalHelper.shared.stopReading()
+            DescriptorDisposalClient.shared.stopReading()
             // Let the log loop write the output that the keeper has already read.
             usleep(20_000)
             if number == SIGUSR1 { throw Self.reexec(keeping: listeners) }
@@ -72,7 +72,7 @@ package enum AgentProcess {
     private static func startKeeper(logger: Logger) throws(DataDirectoryAdvice.Failure) {
         // Reap the keeper of the program that ran before a re-exec.
         while waitpid(-1, nil, WNOHANG) > 0 {}
-        let keeper = DescriptorDisposalHelper.shared
+        let keeper = DescriptorDisposalClient.shared
         guard keeper.startError == 0 else {
             throw DataDirectoryAdvice.Failure(
                 summary: "cannot start the process hf-keeper",
@@ -89,7 +89,9 @@ package enum AgentProcess {
     /// Runs a data directory command instead of the agent.
     ///
     /// - Returns: The exit status.
-    package static func run(_ command: DataDirectoryCommand, configuration path: String) -> Int32 {
+    package static func run(_ command: OfflineDataDirectoryChange, configuration path: String)
+        -> Int32
+    {
         signal(SIGPIPE, SIG_IGN)
         Self.restrictUmask()
         do {
@@ -194,7 +196,7 @@ package enum AgentProcess {
 }
 
 /// Raises the limit on open files to the hard limit, because each running job needs one descriptor.
-enum DescriptorLimit {
+enum DescriptorLimitRaiser {
     static func raise() {
         var limit = rlimit()
         guard getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit) == 0 else { return }

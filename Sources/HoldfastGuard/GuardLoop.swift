@@ -62,7 +62,7 @@ final class GuardLoop {
     var kernelTimer: KillTimer
     var machine: GuardStateMachine
     /// The live runs and attachments, indexed by their slots in the state machine.
-    var children: [SupervisedChild?] = []
+    var children: [SupervisedProcessTree?] = []
     /// The read ends of the log pipes of live runs and unacknowledged exits.
     ///
     /// They stay open while no agent is connected, because writing to a pipe without a reader would

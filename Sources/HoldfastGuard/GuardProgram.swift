@@ -33,7 +33,7 @@ package enum GuardProgram {
 
     private static func serve(
         _ options: GuardOptions, _ arguments: [String]
-    ) throws(GuardFailure) {
+    ) throws(GuardStartupError) {
         CurrentProcess.reserveStandardStreams()
         try Self.requireNotPID1()
         if options.exitsWithParent { CurrentProcess.exitWithParent() }
@@ -91,10 +91,10 @@ package enum GuardProgram {
             Self.logReady(options, strategy, latencies)
         } catch let failure as SystemCallFailure {
             throw .system("cannot prepare to run jobs", failure)
-        } catch let failure as GuardFailure {
+        } catch let failure as GuardStartupError {
             throw failure
         } catch {
-            throw GuardFailure(
+            throw GuardStartupError(
                 "cannot start", why: "\(error)", next: "report this as a bug", .software)
         }
         SystemdNotify.notify("READY=1\nSTATUS=ready, containment: \(loop.strategy.containment)")
@@ -112,7 +112,7 @@ package enum GuardProgram {
 
     /// Kills the lock holders of previous guards and removes their cgroups (G8, G13).
     private static func killPreviousLockHolders(_ groups: LockCgroups) {
-        let limit = Clocks.read().advanced(by: StaleProcessWait.timeout)
+        let limit = Clocks.read().advanced(by: PreviousGuardProcessWait.timeout)
         while !groups.kill(of: nil), !Clocks.read().hasReached(limit) {
             CurrentProcess.sleep(milliseconds: 5)
         }
@@ -121,16 +121,16 @@ package enum GuardProgram {
     }
 
     /// Fails if the guard runs as PID 1, because the kernel timer cannot kill that process (G4).
-    private static func requireNotPID1() throws(GuardFailure) {
+    private static func requireNotPID1() throws(GuardStartupError) {
         guard CurrentProcess.processID == 1 else { return }
-        throw GuardFailure(
+        throw GuardStartupError(
             "cannot run as process 1",
             why: "the kernel cannot kill process 1 if it hangs past its deadline",
             next: "start the guard under an init process, for example with 'docker run --init'",
             .configuration)
     }
 
-    private static func listen(_ options: GuardOptions) throws(GuardFailure)
+    private static func listen(_ options: GuardOptions) throws(GuardStartupError)
         -> UnixSeqpacketListener
     {
         let path = options.socketPath
@@ -140,15 +140,15 @@ package enum GuardProgram {
             let summary = "cannot listen on \(path)"
             switch error {
             case .inUse:
-                throw GuardFailure(
+                throw GuardStartupError(
                     summary, why: "another guard is listening on this socket",
                     next: "use the running guard, or stop it with SIGTERM", .temporary)
             case .notASocket:
-                throw GuardFailure(
+                throw GuardStartupError(
                     summary, why: "the path exists and is not a socket",
                     next: "move the file away, or choose another --socket", .cannotCreate)
             case .system(let failure):
-                throw GuardFailure(
+                throw GuardStartupError(
                     summary, why: failure.why,
                     next: "choose a short path in a directory that the guard's user can write to",
                     .cannotCreate)

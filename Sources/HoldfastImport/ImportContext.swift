@@ -10,7 +10,7 @@ final class ImportContext {
     private static let outputLimit = Limits.specFileBytes / 16
 
     let options: JobImporter
-    var host: ImportHost { self.options.host }
+    var host: ImportHostFacts { self.options.host }
 
     private var jobs: [ImportedJob] = []
     private var comments: [ImportComment] = []
@@ -138,7 +138,7 @@ final class ImportContext {
         let comments = self.comments + self.jobs.flatMap(\.comments)
         let warningCount = comments.count(where: \.isWarning)
         return JobImporter.Conversion(
-            text: ImportWriter(self.jobs, header: self.comments).text,
+            text: ImportedJobsFormatter(self.jobs, header: self.comments).text,
             jobCount: self.jobs.filter { !$0.isDisabled }.reduce(0) {
                 $0 + max(1, $1.instances.count)
             },

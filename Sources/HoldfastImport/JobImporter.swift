@@ -46,9 +46,9 @@ package struct JobImporter: Sendable {
     package var isSystemCrontab = false
     /// The time zone of schedules that name none.
     package var timeZone: String?
-    let host: ImportHost
+    let host: ImportHostFacts
 
-    package init(_ format: Format, host: ImportHost) {
+    package init(_ format: Format, host: ImportHostFacts) {
         self.format = format
         self.host = host
         self.timeZone = host.timeZone

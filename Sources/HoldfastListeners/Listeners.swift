@@ -49,7 +49,7 @@ package final class Listeners: Sendable {
                 state.inherited[socket.address] == nil
             else {
                 store?.remove(name: name)
-                DescriptorDisposalHelper.shared.close(descriptor)
+                DescriptorDisposalClient.shared.close(descriptor)
                 continue
             }
             _ = fcntl(descriptor, F_SETFD, FD_CLOEXEC)
@@ -106,7 +106,7 @@ package final class Listeners: Sendable {
     ) -> EventLoopFuture<any Channel> {
         self.serve(bootstrap, role: .host, backlog: backlog, on: loop) {
             guard let address = try? SocketAddress(unixDomainSocketPath: path) else {
-                throw SocketPathFailure.tooLong
+                throw SocketBindError.tooLong
             }
             return [address]
         }
@@ -158,7 +158,7 @@ package final class Listeners: Sendable {
         for socket in stale {
             self.unregister(socket)
             if socket.acceptsDescriptors {
-                DescriptorDisposalHelper.shared.close(socket.descriptor)
+                DescriptorDisposalClient.shared.close(socket.descriptor)
             } else {
                 Glibc.close(socket.descriptor)
             }

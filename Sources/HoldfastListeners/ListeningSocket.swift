@@ -19,7 +19,7 @@ struct ListeningSocket: Sendable {
     ///   - role: The role, which becomes the prefix of the socket's name.
     ///   - replaced: This user's sockets whose addresses overlap `address`. They stay bound until
     ///     the new socket is bound, so the port is never free.
-    /// - Throws: `IOError` if a system call fails, or `SocketPathFailure` if the path is occupied.
+    /// - Throws: `IOError` if a system call fails, or `SocketBindError` if the path is occupied.
     init(
         binding address: SocketAddress, role: Listeners.Role, replacing replaced: [ListeningSocket]
     ) throws {
@@ -110,12 +110,12 @@ struct ListeningSocket: Sendable {
     private static func removeStaleFile(at path: String, _ address: SocketAddress) throws {
         var status = stat()
         guard lstat(path, &status) == 0 else { return }
-        guard status.st_mode & S_IFMT == S_IFSOCK else { throw SocketPathFailure.notSocket }
+        guard status.st_mode & S_IFMT == S_IFSOCK else { throw SocketBindError.notSocket }
         let probe = try Self.makeSocket(for: address)
         defer { close(probe) }
         let result = address.withSockAddr { connect(probe, $0, socklen_t($1)) }
         guard result != 0, errno == ECONNREFUSED || errno == ENOENT else {
-            throw SocketPathFailure.inUse
+            throw SocketBindError.inUse
         }
         guard unlink(path) == 0 || errno == ENOENT else {
             throw IOError(errnoCode: errno, reason: "unlink")
@@ -136,7 +136,7 @@ struct ListeningSocket: Sendable {
 }
 
 /// The reason why a Unix socket cannot be created at a path.
-enum SocketPathFailure: Error, CustomStringConvertible {
+enum SocketBindError: Error, CustomStringConvertible {
     case inUse
     case notSocket
     case tooLong

@@ -6,7 +6,7 @@ package import NIOCore
 /// The kernel closes such a descriptor inside the receiver's read(2) or close(2). That blocks if it
 /// is a locked pipe or a lingering socket. Since Linux 6.16, a socket can refuse descriptors. On
 /// older kernels, the agent peeks before each read and ends the connection if it finds descriptors.
-/// The ``DescriptorDisposalHelper`` then closes the socket.
+/// The ``DescriptorDisposalClient`` then closes the socket.
 package enum PassedDescriptorDefense {
     private static let passRights: CInt = 83  // SO_PASSRIGHTS
 
@@ -36,7 +36,7 @@ package enum PassedDescriptorDefense {
             // A read would otherwise drop an urgent byte, and close the descriptors sent with it.
             var isInline: CInt = 1
             setsockopt($0, SOL_SOCKET, SO_OOBINLINE, &isInline, 4)
-            let reference = DescriptorDisposalHelper.shared.keep(
+            let reference = DescriptorDisposalClient.shared.keep(
                 connection: $0, on: channel.eventLoop)
             let retained = NIOLoopBoundBox(Optional(reference), eventLoop: channel.eventLoop)
             channel.closeFuture.whenComplete { _ in retained.value = nil }
@@ -54,7 +54,7 @@ package enum PassedDescriptorDefense {
     ) throws {
         let pipeline = channel.pipeline.syncOperations
         guard let socket = try pipeline.withUnsafeTransportIfAvailable(of: CInt.self, { $0 }),
-            DescriptorDisposalHelper.reference(to: socket) != nil, let options = channel.syncOptions
+            DescriptorDisposalClient.reference(to: socket) != nil, let options = channel.syncOptions
         else { return }
         let base = try options.getOption(.recvAllocator)
         try options.setOption(
@@ -92,11 +92,11 @@ package enum PassedDescriptorDefense {
     final class AcceptHandler: ChannelInboundHandler {
         typealias InboundIn = any Channel
 
-        private var listener: DescriptorDisposalHelper.Reference?
+        private var listener: DescriptorDisposalClient.Reference?
 
         init(listener: ListeningSocket) {
             guard listener.acceptsDescriptors else { return }
-            self.listener = DescriptorDisposalHelper.shared.keep(listener: listener.descriptor)
+            self.listener = DescriptorDisposalClient.shared.keep(listener: listener.descriptor)
         }
 
         // SwiftNIO removes the handlers after it has closed the socket.

@@ -97,10 +97,10 @@ package struct Node: Sendable {
 
     // The voter's state.
     var acceptor: Acceptor
-    var sessionVoter: SessionVoter
+    var sessionVoter: VoterLeaseTracker
     var ttlTracker: TTLTracker
     /// The pre-votes on closing the sessions of unresponsive hosts (S3).
-    var closePreVotes = SessionExpiryPreVotes<HostName, ExpiredSession>()
+    var closePreVotes = SessionExpiryPreVotes<HostName, SessionExpiryCandidate>()
     /// The pre-votes on deleting values whose TTL may have elapsed (C5).
     var expiryPreVotes = SessionExpiryPreVotes<EntryID, Token>()
 
@@ -120,7 +120,7 @@ package struct Node: Sendable {
 
     // The local session and its workloads.
     var session: LocalSession
-    var quorumHistory = QuorumHistory()
+    var quorumHistory = QuorumStatusTracker()
     var quorumContact: QuorumReachability
     var runs: Runs
     var locks: Locks
@@ -132,7 +132,7 @@ package struct Node: Sendable {
 
     // Membership changes, reconfiguration and recovery.
     var admissions = AdmissionTracker()
-    var voterChange = VoterChange()
+    var voterChange = VoterChangeTracker()
     /// The progress of the transition to the next configuration.
     var reconfiguration: Reconfiguration
     /// The state of tombstone garbage collection.
@@ -150,7 +150,7 @@ package struct Node: Sendable {
     /// It does not apply while this host votes with them.
     var completenessMark: ReplicaFreshnessMark?
     var drainedHosts: DrainedHosts
-    var drainOrder = DrainOrder()
+    var drainOrder = DrainQueue()
     var dependencyReads = DependencyReads()
     /// The rebalance that this host is coordinating, if any.
     var rebalance: Rebalance?
@@ -202,7 +202,7 @@ package struct Node: Sendable {
         self.reconfiguration = Reconfiguration(host: settings.host)
         self.drainedHosts = DrainedHosts(host: settings.host)
         self.backups = BackupCoordinator(settings: settings)
-        self.sessionVoter = SessionVoter(
+        self.sessionVoter = VoterLeaseTracker(
             records: Self.sessions(of: self.acceptor), startedAt: now.clocks,
             // mutant m8LongestAtStart: settings.lease.leaseDuration
             leaseDuration: max(

@@ -56,7 +56,7 @@ package enum NodeEffect: Equatable, Sendable {
     /// An invariant is violated or the host cannot continue.
     ///
     /// Report the failure and exit (P13).
-    case halt(NodeFailure)
+    case halt(FatalNodeError)
     /// A rule of jobs, locks or schedules is broken.
     ///
     /// Log the violation and continue.
@@ -156,7 +156,7 @@ package struct ClusterEventLogEntry: Hashable, Sendable {
 }
 
 /// A fatal error that stops the agent.
-package enum NodeFailure: UserFacingError, Hashable {
+package enum FatalNodeError: UserFacingError, Hashable {
     /// Two different values were seen at one ballot, which violates the protocol (P13).
     case twoValuesAtOneBallot(RegisterID, Ballot)
     /// This machine is a clone of another virtual machine (M4).

@@ -14,7 +14,7 @@ extension Runner {
         case .listenerCheck:
             let failure = self.run.plan.listener.flatMap(self.listenerFailure)
             self.answers.append(
-                .taskFinished(task, failure ?? ListenerCheck.accessFailure(self.run.plan)))
+                .taskFinished(task, failure ?? ListenerOwnershipCheck.accessFailure(self.run.plan)))
         case .readinessProbe(let probe), .healthProbe(let probe):
             switch probe {
             case .command(let command): self.startHelper(command, for: task)
@@ -37,13 +37,13 @@ extension Runner {
 
     // MARK: - Sockets
 
-    private func listenerFailure(_ listener: RunnerPlan.Listener) -> RunFailure? {
-        ListenerCheck(membership: self.membership).failure(at: listener)
+    private func listenerFailure(_ listener: RunnerPlan.Listener) -> RunStepFailure? {
+        ListenerOwnershipCheck(membership: self.membership).failure(at: listener)
     }
 
     private func startProbe(_ task: RunTask, port: UInt16?, path: String?) {
         guard let target = port.map({ .port($0) }) ?? self.run.plan.listener else {
-            let failure = RunFailure(
+            let failure = RunStepFailure(
                 "the probe names no port, and the job has no 'port' or 'socket'")
             return self.answers.append(.taskFinished(task, failure))
         }
@@ -119,8 +119,8 @@ extension Runner {
         self.retire(helper, sparingGroup: sparesGroup)
         if failure == nil, status != .exited(code: 0) {
             let line = helper.lastLine
-            failure = RunFailure(
-                "the command " + RunFailure.describe(status),
+            failure = RunStepFailure(
+                "the command " + RunStepFailure.describe(status),
                 lastLine: self.run.environment.masked(line.bytes, isCut: line.isCut), status: status
             )
         }

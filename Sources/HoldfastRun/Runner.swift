@@ -11,8 +11,8 @@ import HoldfastRunCore
 final class Runner {
     var run: PreparedRun
     var machine: RunStateMachine
-    var log = JobLog()
-    let membership: RunMembership
+    var log = JobLogPipeWriter()
+    let membership: RunOwnershipCheck
     let epoll: Int32
     private let guardID = getppid()
     private let childSignals: Int32
@@ -36,11 +36,11 @@ final class Runner {
     /// The children that `pre_start` hooks left behind, which never stand for the job.
     private var bystanders: [Int32] = []
 
-    init(_ run: PreparedRun) throws(RunFailure) {
+    init(_ run: PreparedRun) throws(RunStepFailure) {
         self.run = run
         self.machine = RunStateMachine(
             run.plan, stopSignal: run.spec.stopSignal, processID: getpid())
-        self.membership = RunMembership(cgroup: run.cgroup)
+        self.membership = RunOwnershipCheck(cgroup: run.cgroup)
         self.epoll = try System.check(holdfast_epoll_create(), "wait for events")
         self.childSignals = try System.check(holdfast_run_child_signalfd(), "wait for processes")
         // An exec would pass this setting on to the job.
@@ -207,9 +207,9 @@ final class Runner {
     }
 
     private func startMain() {
-        do throws(RunFailure) {
+        do throws(RunStepFailure) {
             if !self.run.plan.job.preStart.isEmpty {
-                self.bystanders = RunMembership.children(of: getpid())
+                self.bystanders = RunOwnershipCheck.children(of: getpid())
             }
             try self.run.identity.assume(parent: self.guardID)
             let child = try RunnerChild(RunnableCommand(mainOf: self.run), for: nil, in: self.run)
@@ -287,7 +287,7 @@ final class Runner {
 
     /// The oldest child that is neither a helper nor was left behind by one.
     private var survivor: Int32? {
-        RunMembership.children(of: getpid()).first { child in
+        RunOwnershipCheck.children(of: getpid()).first { child in
             let group = getpgid(child)
             return !self.bystanders.contains(child)
                 && !self.dyingGroups.contains { $0 == child || $0 == group }

@@ -14,14 +14,14 @@ package enum RunnerProgram {
         _ = fcntl(RunnerRequest.channelDescriptor, F_SETFD, FD_CLOEXEC)
         // This must precede any call that could reuse the number of a closed descriptor.
         let hasCgroup = fcntl(RunnerRequest.cgroupDescriptor, F_SETFD, FD_CLOEXEC) == 0
-        do throws(RunFailure) {
+        do throws(RunStepFailure) {
             let (spec, plan) = try Self.readLaunch()
             let run = try PreparedRun(
                 spec, plan, cgroup: hasCgroup ? RunnerRequest.cgroupDescriptor : nil,
                 sharesProcessGroup: Self.hasArgument("--shared-group", at: 2))
             try Runner(run).supervise()
         } catch {
-            JobLog.write("cannot start the job: \(error.fullText)")
+            JobLogPipeWriter.write("cannot start the job: \(error.fullText)")
             let details = RunDetails(message: error.message, lastLine: error.lastLine)
             Self.send(.failed(.setupFailed, details))
             _exit(127)
@@ -34,7 +34,7 @@ package enum RunnerProgram {
         _ = Glibc.send(RunnerRequest.channelDescriptor, bytes, bytes.count, Int32(MSG_NOSIGNAL))
     }
 
-    private static func readLaunch() throws(RunFailure) -> (LaunchSpec, RunnerPlan) {
+    private static func readLaunch() throws(RunStepFailure) -> (LaunchSpec, RunnerPlan) {
         let fd = RunnerRequest.launchDescriptor
         defer { close(fd) }
         var bytes = [UInt8](repeating: 0, count: Int(holdfast_memfd_size(fd)))
@@ -42,7 +42,7 @@ package enum RunnerProgram {
             case .launch(let spec)? = try? GuardFrame.decodeRequest(bytes),
             let plan = try? RunnerPlan(bytes: spec.plan)
         else {
-            throw RunFailure(
+            throw RunStepFailure(
                 "holdfast-run cannot read its plan; install the same version of holdfastd, "
                     + "holdfast-guard and holdfast-run")
         }

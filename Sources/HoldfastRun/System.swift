@@ -13,16 +13,17 @@ enum System {
 
     /// Returns the result of a function that fails with -errno, or throws "cannot `action`".
     @discardableResult
-    static func check(_ result: Int32, _ action: @autoclosure () -> String) throws(RunFailure)
+    static func check(_ result: Int32, _ action: @autoclosure () -> String) throws(RunStepFailure)
         -> Int32
     {
         guard result < 0 else { return result }
-        throw RunFailure("cannot \(action()): \(Self.text(-result))")
+        throw RunStepFailure("cannot \(action()): \(Self.text(-result))")
     }
 
     /// Returns the result of a function that fails with -1 and `errno`, or throws "cannot `action`".
     @discardableResult
-    static func checkErrno(_ result: Int32, _ action: @autoclosure () -> String) throws(RunFailure)
+    static func checkErrno(_ result: Int32, _ action: @autoclosure () -> String)
+        throws(RunStepFailure)
         -> Int32
     {
         try Self.check(result < 0 ? -errno : result, action())

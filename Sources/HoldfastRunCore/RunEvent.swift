@@ -13,18 +13,18 @@ package enum RunEvent: Sendable {
     /// The answer to `RunEffect.startMain` if the command was executed.
     case executed(processID: Int32)
     /// The job's command cannot be executed.
-    case setupFailed(RunFailure)
+    case setupFailed(RunStepFailure)
     /// The answer to `RunEffect.start`, with `nil` if the task succeeded.
-    case taskFinished(RunTask, RunFailure?)
+    case taskFinished(RunTask, RunStepFailure?)
     /// A process of the job has exited.
     ///
     /// The status is `nil` if another process has reaped it. `survivor` is the oldest remaining
     /// child of the runner that belongs to the job.
     case processExited(Int32, RunExit.Status?, survivor: Int32?)
     /// The answer to `RunEffect.readPIDFile`: a live process of the run, or why there is none.
-    case pidFileRead(Result<Int32, RunFailure>)
+    case pidFileRead(Result<Int32, RunStepFailure>)
     /// A process of the run has sent a message, in which any `MAINPID` is also in the run.
-    case notified(RunNotification)
+    case notified(SdNotifyMessage)
 }
 
 /// An output of `RunStateMachine`.

@@ -185,7 +185,7 @@ package struct RunStateMachine: Sendable {
             ? "hook \(index + 1) of \(self.plan.job.preStart.count): " : ""
     }
 
-    private mutating func handleFinished(_ task: RunTask, _ failure: RunFailure?) {
+    private mutating func handleFinished(_ task: RunTask, _ failure: RunStepFailure?) {
         if task == self.check?.task {
             self.check = nil
             if self.phase == .ready { return self.recordHealthProbe(failure) }
@@ -242,10 +242,10 @@ package struct RunStateMachine: Sendable {
     private mutating func abandonReload(_ reason: String) {
         guard let reload = self.reload else { return }
         self.effects.append(.cancel(reload.running.task))
-        self.finishReload(RunFailure(reason))
+        self.finishReload(RunStepFailure(reason))
     }
 
-    private mutating func finishReload(_ failure: RunFailure?) {
+    private mutating func finishReload(_ failure: RunStepFailure?) {
         guard let request = self.reload?.request else { return }
         self.reload = nil
         if let failure { self.effects.append(.log("reload failed: \(failure.message)")) }
@@ -293,7 +293,7 @@ package struct RunStateMachine: Sendable {
     }
 
     /// Reports the run's first failure, unless the run is already being stopped.
-    mutating func fail(_ cause: RunExit.Cause, _ failure: RunFailure) {
+    mutating func fail(_ cause: RunExit.Cause, _ failure: RunStepFailure) {
         guard self.isSupervised else { return }
         self.hasFailed = true
         self.cancelCheck()

@@ -4,7 +4,7 @@ package import HoldfastPaxos
 /// The state machine that allocates sequence numbers on one host, together with the peers that it
 /// can reach.
 ///
-/// It detects reachable peers, selects a leader and decides when to form a view. `MembershipViewParticipant`
+/// It detects reachable peers, selects a leader and decides when to form a view. `SequenceViewParticipant`
 /// implements the protocol within a view.
 ///
 /// A view is formed like a Paxos ballot (Lamport, "Paxos Made Simple", 2001), but its quorum is all
@@ -31,8 +31,8 @@ package struct IDSequenceStateMachine: Sendable {
     private static let allocationsPerView: UInt64 = 1 << 20
 
     private let host: HostName
-    private var member: MembershipViewParticipant
-    private var failureDetector: MembershipViewFailureDetector
+    private var member: SequenceViewParticipant
+    private var failureDetector: SequenceViewFailureDetector
     private var nextHeartbeatNanoseconds: Int64
     /// Whether this host joined a cluster that already existed.
     private var hasJoined = false
@@ -46,7 +46,7 @@ package struct IDSequenceStateMachine: Sendable {
     private var splitLeadershipHeartbeats: UInt64 = 0
     /// The hosts that would have formed the view at the last check.
     private var lastFollowers: [HostName] = []
-    private var disk = DiskHealth()
+    private var disk = SequenceDiskHealth()
 
     /// Creates the state machine from its stored state.
     ///
@@ -57,9 +57,9 @@ package struct IDSequenceStateMachine: Sendable {
         var randomness = randomness
         let incarnation = randomness.next()
         self.host = host
-        self.member = MembershipViewParticipant(
+        self.member = SequenceViewParticipant(
             host: host, stored: stored, incarnation: incarnation, newDiskID: randomness.next())
-        self.failureDetector = MembershipViewFailureDetector(
+        self.failureDetector = SequenceViewFailureDetector(
             host: host, incarnation: incarnation, initialHeartbeatCount: randomness.next() >> 2)
         self.nextHeartbeatNanoseconds = now.clocks.monotonicNanoseconds
     }
@@ -170,7 +170,7 @@ package struct IDSequenceStateMachine: Sendable {
     private mutating func broadcastHeartbeat(_ effects: inout [IDSequenceEffect]) {
         let leaderState = self.member.leaderState
         self.lastHeartbeatNumber += 1
-        let heartbeat = MembershipViewHeartbeat(
+        let heartbeat = SequenceViewHeartbeat(
             incarnation: self.failureDetector.incarnation, number: self.lastHeartbeatNumber,
             heartbeatCount: self.failureDetector.heartbeatCount,
             membersHash: self.failureDetector.membersHash, echoes: self.failureDetector.echoes,
@@ -229,7 +229,7 @@ package struct IDSequenceStateMachine: Sendable {
         // mutant n9WaitsForOthers: false
         let shouldWait =
             self.failureDetector.hasPeerWithOtherLeader
-            && self.splitLeadershipHeartbeats <= MembershipViewFailureDetector.timeoutHeartbeats
+            && self.splitLeadershipHeartbeats <= SequenceViewFailureDetector.timeoutHeartbeats
         guard !shouldWait else { return }
         invariant(!self.disk.hasFailed, "N10: a host with a failed disk forms no view")
         invariant(
@@ -245,7 +245,7 @@ package struct IDSequenceStateMachine: Sendable {
 
     /// Returns whether the view is unusable, because its formation is stuck or a member has
     /// restarted or joined another view.
-    private func isBroken(_ leaderState: MembershipViewLeaderState) -> Bool {
+    private func isBroken(_ leaderState: SequenceViewLeaderState) -> Bool {
         guard self.member.view?.ballot == leaderState.view.ballot else { return true }
         // A host that crashed between persisting and sending its promise never sends that promise.
         let isStuck =

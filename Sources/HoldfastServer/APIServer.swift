@@ -16,7 +16,7 @@ package final class APIServer {
     package let limits: APILimits
     package let access: APIAuthorizationPolicy
     /// The number of client faults of each kind since the server was created.
-    package private(set) var faultCounts: [ClientFault: UInt64] = [:]
+    package private(set) var faultCounts: [ClientIncidentKind: UInt64] = [:]
     /// The number of open connections.
     package var connectionCount: Int { self.connections.count }
 
@@ -34,8 +34,8 @@ package final class APIServer {
     /// Whether key-value writes and sequence allocations are audited.
     package var auditsValues = false
 
-    private let onFault: (ClientFaultReport) -> Void
-    private var faultThrottle = ClientFaultThrottle()
+    private let onFault: (ClientIncidentReport) -> Void
+    private var faultThrottle = ClientIncidentLogThrottle()
     private var connections: [ObjectIdentifier: any Channel] = [:]
     private var listener: (channel: any Channel, owner: Listeners)?
     private(set) var quotas: UserQuotas
@@ -50,7 +50,7 @@ package final class APIServer {
     package init(
         path: String, access: APIAuthorizationPolicy, limits: APILimits = APILimits(),
         router: Router, on loop: any EventLoop,
-        onFault: @escaping (ClientFaultReport) -> Void = { _ in }
+        onFault: @escaping (ClientIncidentReport) -> Void = { _ in }
     ) {
         loop.preconditionInEventLoop()
         self.path = path
@@ -117,12 +117,12 @@ package final class APIServer {
         return .andAllComplete(closings, on: self.loop)
     }
 
-    func record(_ fault: ClientFault, by peer: PeerCredentials) {
+    func record(_ fault: ClientIncidentKind, by peer: APIClientIdentity) {
         self.faultCounts[fault, default: 0] += 1
         if let report = self.faultThrottle.add(fault, by: peer.userID) { self.emit(report) }
     }
 
-    private func emit(_ report: ClientFaultReport) {
+    private func emit(_ report: ClientIncidentReport) {
         self.onFault(report)
         self.loop.assumeIsolated().scheduleTask(in: TimeAmount(self.limits.faultReportInterval)) {
             if let followUp = self.faultThrottle.flush(after: report) { self.emit(followUp) }
@@ -135,7 +135,7 @@ package final class APIServer {
     ///
     /// - Throws: `APIFailure` with status 503 if the user's quota or the total quota is exhausted.
     func reserve(
-        _ count: Int, _ resource: UserQuotas.Resource, for peer: PeerCredentials
+        _ count: Int, _ resource: UserQuotas.Resource, for peer: APIClientIdentity
     ) throws(APIFailure) {
         guard let violation = self.quotas.reserve(count, resource, for: peer.userID) else { return }
         throw self.quotas.failure(violation, of: resource, for: peer.userID)
@@ -143,11 +143,11 @@ package final class APIServer {
 
     /// Reserves `count` units of a resource even if that exceeds the quota, for usage that can no
     /// longer be rejected.
-    func forceReserve(_ count: Int, _ resource: UserQuotas.Resource, for peer: PeerCredentials) {
+    func forceReserve(_ count: Int, _ resource: UserQuotas.Resource, for peer: APIClientIdentity) {
         self.quotas.forceReserve(count, resource, for: peer.userID)
     }
 
-    func release(_ count: Int, _ resource: UserQuotas.Resource, from peer: PeerCredentials) {
+    func release(_ count: Int, _ resource: UserQuotas.Resource, from peer: APIClientIdentity) {
         self.quotas.release(count, resource, from: peer.userID)
         if resource == .connections, self.quotas.usage(of: resource, by: peer.userID) == 0 {
             self.idleConnections[peer.userID] = nil
@@ -186,7 +186,7 @@ package final class APIServer {
 
     /// Reserves a slot for a new connection, and evicts an idle connection if the quota is
     /// exhausted.
-    private func reserveConnectionSlot(for peer: PeerCredentials) throws(APIFailure) {
+    private func reserveConnectionSlot(for peer: APIClientIdentity) throws(APIFailure) {
         guard let violation = self.quotas.exceededLimit(of: .connections, for: peer.userID) else {
             return try self.reserve(1, .connections, for: peer)
         }
@@ -207,7 +207,7 @@ package final class APIServer {
         let pipeline = channel.pipeline.syncOperations
         let peer = try pipeline.withUnsafeTransportIfAvailable(of: CInt.self) { descriptor in
             _ = fcntl(descriptor, F_SETFD, FD_CLOEXEC)
-            let peer = PeerCredentials.of(socket: descriptor)
+            let peer = APIClientIdentity.of(socket: descriptor)
             guard let peer else { return peer }
             do throws(APIFailure) {
                 try self.reserveConnectionSlot(for: peer)
@@ -224,7 +224,7 @@ package final class APIServer {
     /// Serves the API on a connection that the caller has accepted and authenticated.
     ///
     /// - Throws: ``APIFailure`` if the connection quota is exhausted.
-    package func admit(_ channel: any Channel, of peer: PeerCredentials) throws {
+    package func admit(_ channel: any Channel, of peer: APIClientIdentity) throws {
         try self.reserveConnectionSlot(for: peer)
         try self.serve(channel, peer)
     }
@@ -238,7 +238,7 @@ package final class APIServer {
     }
 
     private func serve(
-        _ channel: any Channel, _ peer: PeerCredentials, page: StatusPage? = nil
+        _ channel: any Channel, _ peer: APIClientIdentity, page: StatusPage? = nil
     ) throws {
         let connection = APIConnection(server: self, peer: peer, page: page)
         let identity = ObjectIdentifier(channel)

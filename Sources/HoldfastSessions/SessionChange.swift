@@ -6,9 +6,9 @@ package enum SessionChange: Hashable, Sendable {
     ///
     /// Only the host itself does this, and only after the close of its previous session is known to
     /// be chosen (S1).
-    case open(epoch: Epoch, nonce: Nonce, SessionDetails)
+    case open(epoch: Epoch, nonce: Nonce, SessionHostMetadata)
     /// Updates the host's metadata in its open session.
-    case updateDetails(epoch: Epoch, nonce: Nonce, SessionDetails)
+    case updateDetails(epoch: Epoch, nonce: Nonce, SessionHostMetadata)
     case close(epoch: Epoch, nonce: Nonce, SessionCloseReason)
 
     package enum Result: Hashable, Sendable {

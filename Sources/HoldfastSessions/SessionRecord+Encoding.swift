@@ -44,7 +44,7 @@ extension SessionRecord {
                     value: try r.text(limit: Limits.textBytes))
             }
             phase = .open(
-                SessionDetails(
+                SessionHostMetadata(
                     labels: labels, address: try input.text(limit: Limits.textBytes),
                     leaseDuration: try input.leaseDuration(),
                     release: try input.text(limit: Limits.textBytes)))

@@ -3,7 +3,7 @@ package import HoldfastCore
 /// The replicated record of a host's latest session, which is either open or closed.
 package struct SessionRecord: Hashable, Sendable {
     package enum Phase: Hashable, Sendable {
-        case open(SessionDetails)
+        case open(SessionHostMetadata)
         case closed(SessionCloseReason)
     }
 
@@ -26,7 +26,7 @@ package struct SessionRecord: Hashable, Sendable {
         }
     }
 
-    package var details: SessionDetails? {
+    package var details: SessionHostMetadata? {
         switch self.phase {
         case .open(let details): details
         case .closed: nil
@@ -41,7 +41,7 @@ package struct SessionRecord: Hashable, Sendable {
 }
 
 /// The metadata that a host publishes about itself in its open session.
-package struct SessionDetails: Hashable, Sendable {
+package struct SessionHostMetadata: Hashable, Sendable {
     /// The host's labels, in sorted order.
     package var labels: [SessionLabel]
     /// The address at which the host's agent listens, for display.

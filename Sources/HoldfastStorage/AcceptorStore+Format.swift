@@ -7,7 +7,7 @@ extension AcceptorStore {
     /// Returns `true` if the database is a formatted store, or `false` if it is empty.
     ///
     /// Throws if it has other contents or an unsupported format version.
-    static func isFormatted(_ database: SQLiteConnection) throws(StoreFailure) -> Bool {
+    static func isFormatted(_ database: SQLiteConnection) throws(FatalStoreError) -> Bool {
         let application = try database.queryInteger("PRAGMA application_id")
         let version = try database.queryInteger("PRAGMA user_version")
         if application == Self.applicationID {
@@ -28,7 +28,7 @@ extension AcceptorStore {
     static func format(
         _ database: SQLiteConnection, in directory: DataDirectory, host: HostName,
         acceptor: AcceptorID
-    ) throws(StoreFailure) {
+    ) throws(FatalStoreError) {
         try database.run("BEGIN IMMEDIATE")
         try database.run(
             """

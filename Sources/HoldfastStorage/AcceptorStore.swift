@@ -40,7 +40,7 @@ package final class AcceptorStore {
     ///
     /// Each commit updates it in the same transaction (D4).
     package private(set) var commitNumber: UInt64
-    private var failure: StoreFailure?
+    private var failure: FatalStoreError?
     /// Whether the next commit adopts this copied data directory as the original (M4).
     private var isAdopting: Bool
     /// Whether rows were deleted, so that the file may have free pages to release.
@@ -73,12 +73,12 @@ package final class AcceptorStore {
     ///     (R9).
     ///   - freshIdentity: A unique 128-bit acceptor ID. It is evaluated only if the directory has
     ///     no ID yet.
-    /// - Throws: `StoreFailure` if the directory cannot be used. Its contents are unchanged unless
-    ///   it was being formatted.
+    /// - Throws: `FatalStoreError` if the directory cannot be used. Its contents are unchanged
+    ///   unless it was being formatted.
     package init(
         directory path: String, host: HostName, adopting: Bool = false,
-        freshIdentity: @autoclosure () throws(StoreFailure) -> AcceptorID
-    ) throws(StoreFailure) {
+        freshIdentity: @autoclosure () throws(FatalStoreError) -> AcceptorID
+    ) throws(FatalStoreError) {
         let directory = try DataDirectory(path)
         let hadLog = directory.logSize > 0
         // SQLite would treat a truncated file as empty and delete the write-ahead log.
@@ -132,9 +132,10 @@ package final class AcceptorStore {
 
     /// Loads the acceptor's entire state and verifies the checksum of every row.
     ///
-    /// - Throws: `.corrupt` if a check fails, or another `StoreFailure` if the file cannot be read.
-    package func load() throws(StoreFailure) -> DurableAcceptorState {
-        try self.withStickyFailure { () throws(StoreFailure) in
+    /// - Throws: `.corrupt` if a check fails, or another `FatalStoreError` if the file cannot be
+    ///   read.
+    package func load() throws(FatalStoreError) -> DurableAcceptorState {
+        try self.withStickyFailure { () throws(FatalStoreError) in
             let checkResult = try self.database.queryText("PRAGMA quick_check(1)")
             guard checkResult == "ok" else {
                 throw .corrupt(path: self.database.path, detail: checkResult)
@@ -169,12 +170,12 @@ package final class AcceptorStore {
     /// - Parameters:
     ///   - writes: The writes, in the order in which to apply them.
     ///   - commitNumber: The number of this commit, which must exceed all earlier ones (D4).
-    /// - Throws: `StoreFailure` if the commit fails. The state on disk is then unknown, and the
+    /// - Throws: `FatalStoreError` if the commit fails. The state on disk is then unknown, and the
     ///   failure is permanent (D2).
     package func commit(
         _ writes: [DurableAcceptorWrite], commitNumber: UInt64
-    ) throws(StoreFailure) {
-        try self.withStickyFailure { () throws(StoreFailure) in
+    ) throws(FatalStoreError) {
+        try self.withStickyFailure { () throws(FatalStoreError) in
             guard !writes.isEmpty else { return }
             try self.checkpointIfDue()
             var ceiling = self.ceiling
@@ -226,7 +227,7 @@ package final class AcceptorStore {
         }
     }
 
-    private func adoptCopy() throws(StoreFailure) {
+    private func adoptCopy() throws(FatalStoreError) {
         try MetadataTable.save(
             .file, FileIdentity(of: self.database.path).bytes, with: self.saveMetadata)
         let delete = try self.database.prepare("DELETE FROM facts WHERE name = ?1")
@@ -240,8 +241,8 @@ package final class AcceptorStore {
     ///
     /// A checkpoint takes a few milliseconds, so calling this between commits keeps it off the
     /// commit path. Otherwise the next commit runs it.
-    package func checkpointIfDue() throws(StoreFailure) {
-        try self.withStickyFailure { () throws(StoreFailure) in
+    package func checkpointIfDue() throws(FatalStoreError) {
+        try self.withStickyFailure { () throws(FatalStoreError) in
             try self.database.checkpoint(atPages: Self.checkpointPages)
         }
     }
@@ -249,9 +250,9 @@ package final class AcceptorStore {
     /// Releases a batch of free database pages to the file system.
     ///
     /// - Returns: Whether this function should be called again to release more.
-    package func shrink() throws(StoreFailure) -> Bool {
+    package func shrink() throws(FatalStoreError) -> Bool {
         guard self.needsVacuum else { return false }
-        try self.withStickyFailure { () throws(StoreFailure) in
+        try self.withStickyFailure { () throws(FatalStoreError) in
             let count = try self.countFreePages.step() ? self.countFreePages.integer(0) : 0
             self.countFreePages.reset()
             guard count > Self.retainedFreePages else {
@@ -266,7 +267,7 @@ package final class AcceptorStore {
         return self.needsVacuum
     }
 
-    private func save(_ register: RegisterID, _ accepted: Accepted) throws(StoreFailure) {
+    private func save(_ register: RegisterID, _ accepted: Accepted) throws(FatalStoreError) {
         let checksum = RowChecksum.ofRegister(
             bucket: register.bucket, key: register.key, accepted: accepted)
         try self.saveRegister.bind(1, register.bucket)
@@ -278,7 +279,7 @@ package final class AcceptorStore {
         try self.saveRegister.run()
     }
 
-    private func loadRegisters() throws(StoreFailure) -> [RegisterID: Accepted] {
+    private func loadRegisters() throws(FatalStoreError) -> [RegisterID: Accepted] {
         let rows = try self.database.prepare(
             "SELECT bucket, key, counter, incarnation, value, checksum FROM registers")
         var registers: [RegisterID: Accepted] = [:]
@@ -306,8 +307,8 @@ package final class AcceptorStore {
     ///
     /// After a failure, rethrows it without running `body`.
     private func withStickyFailure<Result>(
-        _ body: () throws(StoreFailure) -> Result
-    ) throws(StoreFailure) -> Result {
+        _ body: () throws(FatalStoreError) -> Result
+    ) throws(FatalStoreError) -> Result {
         if let failure = self.failure { throw failure }
         do {
             return try body()

@@ -31,13 +31,14 @@ package final class KeyValueTable {
     private let commit: SQLiteStatement
     private let save: SQLiteStatement
     private let delete: SQLiteStatement
-    private var failure: StoreFailure?
+    private var failure: FatalStoreError?
 
     /// Opens the database file, or creates it if it does not exist.
     ///
     /// - Parameter path: The path of the file, in a directory that this process has locked.
-    /// - Throws: `StoreFailure` if the file is inaccessible, is corrupt or has an unknown format.
-    package init(path: String) throws(StoreFailure) {
+    /// - Throws: `FatalStoreError` if the file is inaccessible, is corrupt or has an unknown
+    ///   format.
+    package init(path: String) throws(FatalStoreError) {
         let hadLog = DataDirectory.size(of: path + "-wal") > 0
         let size = DataDirectory.size(of: path)
         // SQLite would treat a truncated file as empty and delete the write-ahead log.
@@ -66,7 +67,7 @@ package final class KeyValueTable {
         self.delete = try database.prepare("DELETE FROM rows WHERE key = ?1")
     }
 
-    private static func isFormatted(_ database: SQLiteConnection) throws(StoreFailure) -> Bool {
+    private static func isFormatted(_ database: SQLiteConnection) throws(FatalStoreError) -> Bool {
         let application = try database.queryInteger("PRAGMA application_id")
         let version = try database.queryInteger("PRAGMA user_version")
         if application == Self.applicationID {
@@ -82,7 +83,7 @@ package final class KeyValueTable {
         return false
     }
 
-    private static func format(_ database: SQLiteConnection) throws(StoreFailure) {
+    private static func format(_ database: SQLiteConnection) throws(FatalStoreError) {
         try database.run("BEGIN IMMEDIATE")
         try database.run(
             """
@@ -100,9 +101,10 @@ package final class KeyValueTable {
 
     /// Loads all rows in key order and verifies their checksums.
     ///
-    /// - Throws: `.corrupt` if a check fails, or another `StoreFailure` if the file cannot be read.
-    package func load() throws(StoreFailure) -> [Row] {
-        try self.withStickyFailure { () throws(StoreFailure) in
+    /// - Throws: `.corrupt` if a check fails, or another `FatalStoreError` if the file cannot be
+    ///   read.
+    package func load() throws(FatalStoreError) -> [Row] {
+        try self.withStickyFailure { () throws(FatalStoreError) in
             let checkResult = try self.database.queryText("PRAGMA quick_check(1)")
             guard checkResult == "ok" else {
                 throw .corrupt(path: self.database.path, detail: checkResult)
@@ -126,11 +128,11 @@ package final class KeyValueTable {
     /// - Parameter rows: The rows, in the order in which to write them. A key may occur more than
     ///   once.
     /// - Throws: `.diskFull` if the disk is full, in which case nothing was written and a later
-    ///   commit may succeed. Any other `StoreFailure` is permanent.
-    package func commit(_ rows: [Row]) throws(StoreFailure) {
-        try self.withStickyFailure { () throws(StoreFailure) in
+    ///   commit may succeed. Any other `FatalStoreError` is permanent.
+    package func commit(_ rows: [Row]) throws(FatalStoreError) {
+        try self.withStickyFailure { () throws(FatalStoreError) in
             try self.database.checkpoint(atPages: Self.checkpointPages)
-            do throws(StoreFailure) {
+            do throws(FatalStoreError) {
                 try self.begin.run()
                 for row in rows { try self.write(row) }
                 try self.commit.run()
@@ -145,7 +147,7 @@ package final class KeyValueTable {
         }
     }
 
-    private func write(_ row: Row) throws(StoreFailure) {
+    private func write(_ row: Row) throws(FatalStoreError) {
         guard let value = row.value else {
             try self.delete.bind(1, row.key)
             return try self.delete.run()
@@ -157,8 +159,8 @@ package final class KeyValueTable {
     }
 
     private func withStickyFailure<Result>(
-        _ body: () throws(StoreFailure) -> Result
-    ) throws(StoreFailure) -> Result {
+        _ body: () throws(FatalStoreError) -> Result
+    ) throws(FatalStoreError) -> Result {
         if let failure = self.failure { throw failure }
         do {
             return try body()

@@ -193,8 +193,8 @@ package final class PeerNetwork {
 
     /// Starts listening, and then dials all known peers.
     ///
-    /// - Returns: A future that fails with `ListenFailure` if this host cannot listen. The call can
-    ///   then be retried.
+    /// - Returns: A future that fails with `PeerListenError` if this host cannot listen. The call
+    ///   can then be retried.
     package func start() -> EventLoopFuture<Void> {
         self.loop.preconditionInEventLoop()
         let this = NIOLoopBound(self, eventLoop: self.loop)
@@ -218,7 +218,7 @@ package final class PeerNetwork {
         )
         .assumeIsolated()
         .flatMapErrorThrowing { error in
-            throw ListenFailure(error, listeningAt: self.listenAddress)
+            throw PeerListenError(error, listeningAt: self.listenAddress)
         }
         .flatMapThrowing { try self.didStartListening($0) }
         .nonisolated()
@@ -290,7 +290,7 @@ package final class PeerNetwork {
         self.peers[host]?.link.droppedFrameCount ?? 0
     }
 
-    private func didStartListening(_ channel: any Channel) throws(ListenFailure) {
+    private func didStartListening(_ channel: any Channel) throws(PeerListenError) {
         guard !self.isStopped else {
             self.listeners.close(channel)
             throw .stopped(self.listenAddress)

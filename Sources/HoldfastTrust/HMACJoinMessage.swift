@@ -33,7 +33,7 @@ package struct HMACJoinMessage: Equatable, Sendable {
     ///   - joiner: The key fingerprint of the joining host.
     ///   - member: The key fingerprint of the member that the joining host is connected to.
     package init(
-        _ content: [UInt8], invitationID: UInt64, verifier: InvitationVerifier,
+        _ content: [UInt8], invitationID: UInt64, verifier: InvitationSecretHash,
         by sender: SenderRole,
         joiner: Identifier128, member: Identifier128
     ) {
@@ -44,7 +44,7 @@ package struct HMACJoinMessage: Equatable, Sendable {
     }
 
     package func isAuthentic(
-        by verifier: InvitationVerifier, _ sender: SenderRole, joiner: Identifier128,
+        by verifier: InvitationSecretHash, _ sender: SenderRole, joiner: Identifier128,
         member: Identifier128
     ) -> Bool {
         let input = Self.macInput(self.content, self.invitationID, sender, joiner, member)
@@ -93,7 +93,7 @@ package struct HMACJoinMessage: Equatable, Sendable {
 /// The hash of an invitation's secret.
 ///
 /// The cluster stores it to authenticate joining hosts without storing the secret.
-package struct InvitationVerifier: Hashable, Sendable {
+package struct InvitationSecretHash: Hashable, Sendable {
     package let bytes: [UInt8]
 
     package init(bytes: [UInt8]) { self.bytes = bytes }

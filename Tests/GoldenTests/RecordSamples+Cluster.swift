@@ -8,7 +8,7 @@ import HoldfastSessions
 /// Samples of session, host and cluster membership records.
 extension RecordSamples {
     func sessions() throws -> [EncodedSample] {
-        let details = SessionDetails(
+        let details = SessionHostMetadata(
             labels: [SessionLabel(name: "zone", value: "eu")], address: "10.0.0.1:7411",
             leaseDuration: .seconds(6), release: "1.2.3")
         let phases: [(String, SessionRecord.Phase)] = [

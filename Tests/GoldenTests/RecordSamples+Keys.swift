@@ -23,7 +23,7 @@ extension RecordSamples {
             self.keyRecord("moving") { $0.destination = self.otherHost },
             self.keyRecord("failed-on-a-host") {
                 $0.definitionToken = 4
-                $0.hostFailures = HostFailures([
+                $0.hostFailures = JobFailuresByHost([
                     .init(
                         host: self.otherHost, count: 3, isAvoided: true, wasTried: false,
                         lastFailedAt: self.time(9))
@@ -145,7 +145,7 @@ extension RecordSamples {
         return rules.map { name, rule in self.job("rule-\(name)") { $0.schedule = rule } } + [
             self.schedule("state-minimal") { _ in },
             self.schedule("state") {
-                var run = TickRun(tick: self.time(2), isManual: true)
+                var run = UnfinishedTick(tick: self.time(2), isManual: true)
                 (run.attempt, run.losses, run.token, run.startedAt) = (4, 2, 8, self.time(3))
                 (run.isReplaced, run.wasQueued) = (true, true)
                 run.lastResult = self.tickRunResult(.exited(code: 1))
@@ -153,7 +153,7 @@ extension RecordSamples {
                 $0.decidedThrough = self.time(4)
                 $0.queue = [self.time(5), self.time(6)]
                 $0.held = UnacknowledgedLostTick(
-                    run: TickRun(tick: self.time(7)), result: self.tickRunResult(.lost))
+                    run: UnfinishedTick(tick: self.time(7)), result: self.tickRunResult(.lost))
                 $0.pause = SchedulePause(
                     since: self.time(8), until: self.time(9), note: "maintenance")
                 $0.trimmedThrough = self.time(1)

@@ -91,7 +91,7 @@ struct ReferenceTableTests {
     private static var overview: DashboardSnapshot {
         var timer = ScheduledJobDocument(key: "report", state: .scheduled, schedule: "@daily")
         (timer.next, timer.outcome) = ("2026-07-01T12:00:00.000Z", .ran)
-        var hostMetrics = HostMetrics()
+        var hostMetrics = AgentMetrics()
         (hostMetrics.events, hostMetrics.queueLengths) = (["started": 1], ["disk": 0])
         let status = StatusDocument(
             cluster: "prod", clusterID: nil, host: "h1", version: "1",

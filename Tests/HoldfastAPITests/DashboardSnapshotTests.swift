@@ -7,7 +7,7 @@ struct DashboardSnapshotTests {
     private static func snapshot(hasQuorum: Bool = true, _ keys: [KeyDocument] = [])
         -> DashboardSnapshot
     {
-        var metrics = HostMetrics()
+        var metrics = AgentMetrics()
         metrics.events["ended"] = 7
         for seconds in [1.0, 2, 1000] { metrics.recordTickLateness(seconds: seconds) }
         return DashboardSnapshot(

@@ -49,7 +49,7 @@ enum Fixture {
 
 /// Parses an RFC 3339 timestamp.
 func instant(_ text: String) throws -> WallTime {
-    try InstantParser.parse(text, zone: .utc, date: .start)
+    try TimestampFormat.parse(text, zone: .utc, date: .start)
 }
 
 extension Schedule {
@@ -58,7 +58,7 @@ extension Schedule {
         var cursor = try instant(start)
         var result: [String] = []
         while result.count < count, let tick = self.next(after: cursor) {
-            result.append(InstantParser.format(tick, zone: self.zone))
+            result.append(TimestampFormat.format(tick, zone: self.zone))
             cursor = tick
         }
         return result

@@ -5,7 +5,7 @@ import Testing
 @Suite("Formatting and parsing relative times")
 struct RelativeTimeFormatterTests {
     private static func instant(_ text: String) throws -> WallTime {
-        try InstantParser.parse(text, zone: .utc, date: .start)
+        try TimestampFormat.parse(text, zone: .utc, date: .start)
     }
 
     /// Returns a formatter whose current time is 10:00 on July 1, 2026, at UTC+2.

@@ -147,7 +147,7 @@ struct ScheduleTests {
         let now = try instant("2099-03-01T00:00:00Z")
         let never = text.contains("#") ? "2112" : nil
         #expect(
-            schedule.next(after: now).map { InstantParser.format($0, zone: .utc).prefix(4) }
+            schedule.next(after: now).map { TimestampFormat.format($0, zone: .utc).prefix(4) }
                 == never.map { $0[...] })
     }
 
@@ -296,7 +296,7 @@ struct ScheduleTests {
         var back: [String] = []
         var cursor = try instant("2026-10-26T01:15:00Z")
         while back.count < 5, let tick = schedule.previous(before: cursor) {
-            back.append(InstantParser.format(tick, zone: schedule.zone))
+            back.append(TimestampFormat.format(tick, zone: schedule.zone))
             cursor = tick
         }
         #expect(back.reversed() == ticks)
@@ -312,7 +312,7 @@ struct ScheduleTests {
         #expect(
             schedule.previous(before: try instant("2030-01-01T00:00:00Z"))
                 == (try instant("2026-06-03T00:00:00Z")))
-        schedule.until = try InstantParser.parse("2026-06-02", zone: .utc, date: .end)
+        schedule.until = try TimestampFormat.parse("2026-06-02", zone: .utc, date: .end)
         #expect(
             try schedule.next(9, after: "2026-06-01T00:00:00Z") == ["2026-06-02T00:00:00Z"])
     }

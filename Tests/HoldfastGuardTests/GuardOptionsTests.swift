@@ -67,7 +67,7 @@ struct GuardOptionsTests {
     func invalidCommandLineIsExplained(
         _ arguments: [String], _ message: String, _ status: ExitStatusCode
     ) throws {
-        let failure = try #require(throws: GuardFailure.self) {
+        let failure = try #require(throws: GuardStartupError.self) {
             try GuardOptions.parse(arguments)
         }
         #expect(failure.description.contains(message))

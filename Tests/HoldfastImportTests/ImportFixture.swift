@@ -35,7 +35,7 @@ struct ImportFixture {
             guard others[name] == nil else { continue }
             inputs.append(JobImporter.Input(path: name == "-" ? nil : path, bytes: bytes))
         }
-        var host = ImportHost.current
+        var host = ImportHostFacts.current
         (host.userName, host.timeZone) = ("alice", "Europe/Berlin")
         host.owner = { _ in "alice" }
         host.home = { ["alice": "/usr", "root": "/", "nobody": "/nonexistent"][$0] }

@@ -82,7 +82,7 @@ struct KeyAlertTests {
         #expect(Self.scheduled([bad, good]).isHealthy(at: Self.now))
         // The alert remains while a newer tick is running, because that tick may also fail.
         let retried = Self.scheduled([bad]) {
-            $0.schedule?.run = TickRun(tick: Fixture.time(970_000), isManual: false)
+            $0.schedule?.run = UnfinishedTick(tick: Fixture.time(970_000), isManual: false)
         }
         #expect(retried.alert(at: Self.now)?.kind == .failed)
     }

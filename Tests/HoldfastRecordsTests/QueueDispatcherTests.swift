@@ -15,7 +15,7 @@ struct QueueDispatcherTests {
             var slots: [Key: KeyRecord] = [:]
         }
 
-        let names: [TaskName]
+        let names: [QueuedTaskID]
         var entries: [EntryID: EntryRecord] = [:]
         /// The fencing tokens of each task's runs, keyed by the command, which is unique to each
         /// added task.
@@ -39,7 +39,7 @@ struct QueueDispatcherTests {
             spec.queue = policy
             self.queue = JobDefinition(
                 spec: spec, generation: 1, isWanted: true, isTransient: false)
-            self.names = try ["a", "b", "c"].compactMap { TaskName(try Key($0), in: name) }
+            self.names = try ["a", "b", "c"].compactMap { QueuedTaskID(try Key($0), in: name) }
             self.keys = [1, 2].compactMap { TaskAttempt.key(of: $0, in: name) }
             self.session = SessionID(host: try HostName("h1"), epoch: 1)
             self.hosts = Array(repeating: Host(dispatcher: QueueDispatcher(name)), count: 3)
@@ -94,7 +94,7 @@ struct QueueDispatcherTests {
             }
         }
 
-        private func write(_ task: QueuedTask?, _ name: TaskName) {
+        private func write(_ task: QueuedTask?, _ name: QueuedTaskID) {
             if let task, task.phase == .done {
                 #expect(self.succeeded.contains(task.command[0]), "done, and never run")
             }
@@ -146,7 +146,7 @@ struct QueueDispatcherTests {
             self.runs[command, default: []].append(token)
         }
 
-        private func addOrDropTask(_ name: TaskName) {
+        private func addOrDropTask(_ name: QueuedTaskID) {
             guard var task = self.entries[name.entry]?.task, task.phase != .done else {
                 return self.write(
                     QueuedTask(command: ["\(self.random.next())"], added: self.now), name)

@@ -95,7 +95,7 @@ struct RecoveryTests {
         record.job = JobDefinition(spec: spec, generation: 1, isWanted: true, isTransient: false)
         record.schedule = ScheduleState(since: Self.time(-125))
         record.schedule?.decidedThrough = Self.time(-110)
-        record.schedule?.run = TickRun(tick: Self.time(-120))
+        record.schedule?.run = UnfinishedTick(tick: Self.time(-120))
         record.schedule?.queue = [Self.time(-110)]
         record = try KeyRecord(bytes: Self.recovered(record.bytes, in: .key(key)))
         #expect(!record.shouldRun)
@@ -122,7 +122,7 @@ struct RecoveryTests {
 
     @Test("A held task keeps its start time when it is released")
     func heldTask() throws {
-        let name = try #require(TaskName(try Key("t"), in: try Key("pay")))
+        let name = try #require(QueuedTaskID(try Key("t"), in: try Key("pay")))
         var entry = EntryRecord()
         entry.token = 7
         entry.value = QueuedTask(command: ["pay"], added: Self.now, delay: .seconds(3600)).bytes

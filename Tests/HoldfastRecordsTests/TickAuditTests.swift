@@ -52,7 +52,7 @@ struct TickAuditTests {
         let audit = try Self.audit(
             [Self.ended(1, token: 5), Self.missed(2, 4, 3), Self.ended(5, token: 6, lost: true)],
             decided: 6
-        ) { $0.run = TickRun(tick: Self.time(6)) }
+        ) { $0.run = UnfinishedTick(tick: Self.time(6)) }
         #expect(audit.findings.isEmpty, "\(audit.findings)")
         #expect(audit.schedules == 1 && audit.ticks == 5 && audit.runs == 2)
         #expect(audit.uncomputed == 0)
@@ -86,7 +86,7 @@ struct TickAuditTests {
                 "tick 1970-01-01T00:00:01Z has two outcomes"
             ])
         let stillRunning = try Self.audit([Self.ended(1, token: 1)], decided: 1) {
-            $0.run = TickRun(tick: Self.time(1))
+            $0.run = UnfinishedTick(tick: Self.time(1))
         }
         #expect(Self.texts(stillRunning) == ["tick 1970-01-01T00:00:01Z has two outcomes"])
     }

@@ -27,7 +27,7 @@ struct RunStateMachineTests {
         }
 
         mutating func notify(_ text: String) {
-            self.send(.notified(RunNotification(Array(text.utf8))))
+            self.send(.notified(SdNotifyMessage(Array(text.utf8))))
         }
 
         /// Lets time pass with punctual wake-ups.
@@ -68,7 +68,7 @@ struct RunStateMachineTests {
         var slow = run
         #expect(run.send(.taskFinished(.preStart(1), nil)).last == .execute)
 
-        failing.send(.taskFinished(.preStart(1), RunFailure("no", status: .exited(code: 3))))
+        failing.send(.taskFinished(.preStart(1), RunStepFailure("no", status: .exited(code: 3))))
         #expect(failing.failure?.cause == .preStartFailed)
         #expect(failing.failure?.details.message == "hook 2 of 2: no")
         #expect(failing.effects.suffix(2) == [.report(.exited(.exited(code: 3))), .exit])
@@ -91,7 +91,7 @@ struct RunStateMachineTests {
         run.wait(.milliseconds(1999))
         #expect(!run.effects.contains(.start(.listenerCheck)))
         run.wait(.milliseconds(1))
-        run.send(.taskFinished(.listenerCheck, RunFailure("deaf")))
+        run.send(.taskFinished(.listenerCheck, RunStepFailure("deaf")))
         #expect(run.machine.nextWakeUp == run.now + .milliseconds(10))
         run.wait(.milliseconds(10))
         #expect(run.statuses.map(\.isReady) == [false])
@@ -128,7 +128,7 @@ struct RunStateMachineTests {
         func miss(_ count: Int) {
             for _ in 0..<count {
                 run.wait(.seconds(10))
-                run.send(.taskFinished(Self.probe, RunFailure("refused", lastLine: "last")))
+                run.send(.taskFinished(Self.probe, RunStepFailure("refused", lastLine: "last")))
             }
         }
         miss(2)
@@ -190,12 +190,12 @@ struct RunStateMachineTests {
         run.send(.pidFileRead(.success(11)))
         #expect(run.statuses.last == RunStatus(processID: 11, isReady: true))
         run.send(.processExited(11, .exited(code: 0), survivor: 12))
-        run.send(.pidFileRead(.failure(RunFailure("missing"))))
+        run.send(.pidFileRead(.failure(RunStepFailure("missing"))))
         run.wait(.seconds(1))
         run.send(.pidFileRead(.success(12)))
         #expect(run.statuses.last?.processID == 12 && run.failure == nil)
         run.send(.processExited(12, .signaled(9, dumpedCore: false), survivor: 13))
-        #expect(run.send(.pidFileRead(.failure(RunFailure("stale")))).last == .exit)
+        #expect(run.send(.pidFileRead(.failure(RunStepFailure("stale")))).last == .exit)
         #expect(run.failure?.cause == .daemonExited)
     }
 
@@ -208,7 +208,8 @@ struct RunStateMachineTests {
         #expect(run.send(.request(.stop(isFenced: false))).last == .start(.stop(["stop"])))
         var failing = run
         #expect(
-            failing.send(.taskFinished(.stop(["stop"]), RunFailure("no"))).suffix(2) == signals[...]
+            failing.send(.taskFinished(.stop(["stop"]), RunStepFailure("no"))).suffix(2)
+                == signals[...]
         )
         #expect(!run.send(.processExited(10, .exited(code: 0), survivor: nil)).contains(.exit))
         #expect(run.send(.taskFinished(.stop(["stop"]), nil)) == [.exit])

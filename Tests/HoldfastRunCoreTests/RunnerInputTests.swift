@@ -38,7 +38,7 @@ struct RunnerInputTests {
                 "A=plain  text", "B=one\\n\ntwo", "C=a\"b$c\\def", "D=xy ", "F=$A # kept", "G=",
             ])
         #expect(contents.ignoredLines == [9, 10, 11])
-        #expect(throws: RunFailure("has a value on line 2 that is not UTF-8 text")) {
+        #expect(throws: RunStepFailure("has a value on line 2 that is not UTF-8 text")) {
             try EnvironmentFileContents(Array("A=1\r\nSECRET=a\0b".utf8))
         }
     }
@@ -62,7 +62,7 @@ struct RunnerInputTests {
         var environment = RunEnvironment([], defaultCount: 0)
         let contents = try EnvironmentFileContents(Array("A=hunter22\nB=1".utf8))
         environment.files = [.init(contents, isTrusted: false)]
-        var line = LastLine()
+        var line = LastLineBuffer()
         line.append(Array("first\n1 bad hun".utf8))
         line.append(Array("ter22\u{1B}!\r\n\n".utf8))
         #expect(environment.masked(line.bytes) == "1 bad *** !")
@@ -99,13 +99,13 @@ struct RunnerInputTests {
     func damagedInput() throws {
         var random = SeededRandom(seed: 1)
         let message = Array("MAINPID=7\nEXTEND_TIMEOUT_USEC=18446744073709551615\nSTATUS=x".utf8)
-        #expect(RunNotification(message).mainProcessID == 7)
+        #expect(SdNotifyMessage(message).mainProcessID == 7)
         for _ in 0..<500 {
             if let plan = try? RunnerPlan(bytes: Self.plan.bytes.mutated(using: &random)) {
                 #expect(try RunnerPlan(bytes: plan.bytes) == plan)
             }
             _ = try? EnvironmentFileContents(Array(Self.file.utf8).mutated(using: &random))
-            _ = RunNotification(message.mutated(using: &random))
+            _ = SdNotifyMessage(message.mutated(using: &random))
         }
     }
 }

@@ -232,7 +232,7 @@ struct IDSequenceStateMachineTests {
         cluster.partitions = [0, 0]
         cluster.sentMessages = []
         while cluster.nodes[0]?.openView?.hosts.count != 2 { cluster.advance(10) }
-        let installMessages = cluster.sentMessages?.map(MembershipViewParticipant.describe).filter {
+        let installMessages = cluster.sentMessages?.map(SequenceViewParticipant.describe).filter {
             $0.hasPrefix("install ")
         }
         #expect((1...4).contains(installMessages?.count ?? 0))

@@ -6,10 +6,10 @@ import Testing
 struct SessionChangeTests {
     private static let nonce = Nonce(high: 1, low: 1)
     private static let other = Nonce(high: 2, low: 2)
-    private static let details = SessionDetails(
+    private static let details = SessionHostMetadata(
         labels: [], address: "x", leaseDuration: .seconds(6))
 
-    private static let newDetails = SessionDetails(
+    private static let newDetails = SessionHostMetadata(
         labels: [], address: "y", leaseDuration: .seconds(6))
 
     private static func open(_ epoch: Epoch, _ nonce: Nonce = nonce) -> SessionRecord {

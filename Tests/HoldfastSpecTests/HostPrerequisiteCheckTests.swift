@@ -72,7 +72,7 @@ struct HostPrerequisiteCheckTests {
         #expect(problems.last?.description.hasSuffix("was not found in \(root)/bin") == true)
         func find(_ program: String, _ path: String? = nil) -> String? {
             let environment = path.map { [EnvironmentVariable(name: "PATH", value: $0)] } ?? []
-            return CommandLookup(
+            return ProgramPathResolver(
                 JobSpec(command: [program], environment: environment, directory: root)
             ).find(program)
         }
@@ -84,10 +84,10 @@ struct HostPrerequisiteCheckTests {
         #expect(find("..", "/bin") == nil)
         #expect(find("bin", root) == nil)
         // The message omits the PATH, because all users can read errors but not the environment.
-        let absence = CommandLookup(
+        let absence = ProgramPathResolver(
             JobSpec(command: ["x"], environment: [EnvironmentVariable(name: "PATH", value: "/own")])
         ).notFoundReason
         #expect(absence == "was not found in the PATH set in the job's 'env'")
-        #expect(CommandLookup(JobSpec(command: ["x"])).notFoundReason.contains("/usr/bin:"))
+        #expect(ProgramPathResolver(JobSpec(command: ["x"])).notFoundReason.contains("/usr/bin:"))
     }
 }

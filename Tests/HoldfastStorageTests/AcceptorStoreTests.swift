@@ -140,7 +140,7 @@ extension StorageTests {
             let writer = try StoreWriterProcess([self.fixture.dataDirectory, "--count", "0"])
             defer { writer.kill() }
             #expect(writer.readLine() == "ready")
-            let failure = #expect(throws: StoreFailure.self) { try self.fixture.open() }
+            let failure = #expect(throws: FatalStoreError.self) { try self.fixture.open() }
             #expect(
                 failure == .inUse(directory: self.fixture.dataDirectory, process: writer.processID))
             #expect(failure?.why == "it is in use by process \(writer.processID)")
@@ -152,7 +152,9 @@ extension StorageTests {
         @Test("The data directory of another host is rejected and left unchanged")
         func otherHost() throws {
             try self.fixture.open().commit([.ceiling(3)])
-            let failure = #expect(throws: StoreFailure.self) { try self.fixture.open(host: "h2") }
+            let failure = #expect(throws: FatalStoreError.self) {
+                try self.fixture.open(host: "h2")
+            }
             #expect(failure?.exitStatus == .configuration)
             #expect(failure?.why == "it belongs to host h1, but this host is h2")
             #expect(try self.fixture.load().ceiling == 3)
@@ -165,7 +167,7 @@ extension StorageTests {
             let aside = self.fixture.path + "/aside"
             try manager.moveItem(atPath: self.fixture.dataDirectory, toPath: aside)
             try manager.copyItem(atPath: aside, toPath: self.fixture.dataDirectory)
-            #expect(throws: StoreFailure.copied(directory: self.fixture.dataDirectory)) {
+            #expect(throws: FatalStoreError.copied(directory: self.fixture.dataDirectory)) {
                 try self.fixture.open()
             }
             try manager.removeItem(atPath: self.fixture.dataDirectory)
@@ -187,7 +189,7 @@ extension StorageTests {
         func unknownFormat() throws {
             _ = try self.fixture.load()
             try self.execute("PRAGMA user_version = 99")
-            let failure = #expect(throws: StoreFailure.self) { try self.fixture.open() }
+            let failure = #expect(throws: FatalStoreError.self) { try self.fixture.open() }
             #expect(failure == .unknownFormat(path: self.fixture.databasePath, found: 99))
             #expect(failure?.exitStatus == .badData)
         }
@@ -198,7 +200,7 @@ extension StorageTests {
                 atPath: self.fixture.dataDirectory, withIntermediateDirectories: false)
             try self.execute("CREATE TABLE theirs (x)")
             let before = try Data(contentsOf: URL(filePath: self.fixture.databasePath))
-            #expect(throws: StoreFailure.notAStore(path: self.fixture.databasePath)) {
+            #expect(throws: FatalStoreError.notAStore(path: self.fixture.databasePath)) {
                 try self.fixture.open()
             }
             #expect(try Data(contentsOf: URL(filePath: self.fixture.databasePath)) == before)
@@ -210,7 +212,7 @@ extension StorageTests {
                 atPath: self.fixture.dataDirectory, withIntermediateDirectories: false)
             let text = Data(String(repeating: "hello\n", count: 1000).utf8)
             try text.write(to: URL(filePath: self.fixture.databasePath))
-            #expect(throws: StoreFailure.notAStore(path: self.fixture.databasePath)) {
+            #expect(throws: FatalStoreError.notAStore(path: self.fixture.databasePath)) {
                 try self.fixture.open()
             }
         }

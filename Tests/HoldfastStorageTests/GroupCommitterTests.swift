@@ -16,7 +16,7 @@ extension StorageTests {
         /// Records the ticket ranges and failures that a group committer reports, in order.
         private final class CommitRecorder: Sendable {
             let ranges = Mutex<[ClosedRange<UInt64>]>([])
-            let failures = Mutex<[StoreFailure]>([])
+            let failures = Mutex<[FatalStoreError]>([])
 
             func committer(on fixture: StoreFixture) throws -> GroupCommitter {
                 try GroupCommitter(

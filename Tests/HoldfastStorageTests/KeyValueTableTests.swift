@@ -43,7 +43,7 @@ extension StorageTests {
                 try store.commit([self.row(1, [1])])
                 let long = [UInt8](repeating: 1, count: 300_000)
                 for _ in 0..<3 {
-                    let failure = #expect(throws: StoreFailure.self) {
+                    let failure = #expect(throws: FatalStoreError.self) {
                         try store.commit([self.row(2, [2]), self.row(3, long)])
                     }
                     guard case .diskFull = failure else {
@@ -83,7 +83,7 @@ extension StorageTests {
         }
 
         private func expectCorruption() {
-            let failure = #expect(throws: StoreFailure.self) {
+            let failure = #expect(throws: FatalStoreError.self) {
                 try KeyValueTable(path: self.path).load()
             }
             guard case .corrupt(self.path, _) = failure else {

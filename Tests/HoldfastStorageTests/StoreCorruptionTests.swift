@@ -45,7 +45,7 @@ extension StorageTests {
             #expect(sqlite3_changes(handle) == 1)
             holdfast_sqlite_leave_log_on_close(handle)
             sqlite3_close(handle)
-            let failure = #expect(throws: StoreFailure.self) { try self.fixture.load() }
+            let failure = #expect(throws: FatalStoreError.self) { try self.fixture.load() }
             guard case .corrupt(self.fixture.databasePath, _) = failure else {
                 Issue.record("\(String(describing: failure))")
                 return
@@ -72,7 +72,7 @@ extension StorageTests {
                 do {
                     let state = try self.fixture.load()
                     #expect(state == expected, "seed \(seed), byte \(position)")
-                } catch let failure as StoreFailure {
+                } catch let failure as FatalStoreError {
                     detectedCount += 1
                     #expect(failure.exitStatus != .success)
                 }
@@ -89,7 +89,7 @@ extension StorageTests {
         func truncatedFile(size: Int) throws {
             _ = try self.fillMainFile()
             #expect(truncate(self.fixture.databasePath, size) == 0)
-            #expect(throws: StoreFailure.self) { try self.fixture.load() }
+            #expect(throws: FatalStoreError.self) { try self.fixture.load() }
         }
 
         @Test("A store without its write-ahead log is rejected on every attempt to open it")
@@ -97,7 +97,7 @@ extension StorageTests {
             try self.fixture.open().commit([.ceiling(3)])
             try FileManager.default.removeItem(atPath: self.fixture.walPath)
             for _ in 0..<2 {
-                #expect(throws: StoreFailure.logMissing(directory: self.fixture.dataDirectory)) {
+                #expect(throws: FatalStoreError.logMissing(directory: self.fixture.dataDirectory)) {
                     try self.fixture.open()
                 }
             }
@@ -108,7 +108,7 @@ extension StorageTests {
             try self.fixture.open().commit([.ceiling(3)])
             try FileManager.default.moveItem(
                 atPath: self.fixture.databasePath, toPath: self.fixture.databasePath + ".aside")
-            #expect(throws: StoreFailure.self) { try self.fixture.open() }
+            #expect(throws: FatalStoreError.self) { try self.fixture.open() }
             try FileManager.default.moveItem(
                 atPath: self.fixture.databasePath + ".aside", toPath: self.fixture.databasePath)
             #expect(try self.fixture.load().ceiling == 3)
@@ -135,7 +135,7 @@ extension StorageTests {
             try FileManager.default.copyItem(atPath: original, toPath: self.fixture.dataDirectory)
             #expect(StoreSummary(directory: self.fixture.dataDirectory)?.host == "h1")
             _ = try self.fixture.open(adopting: true).load()
-            #expect(throws: StoreFailure.copied(directory: self.fixture.dataDirectory)) {
+            #expect(throws: FatalStoreError.copied(directory: self.fixture.dataDirectory)) {
                 try self.fixture.load()
             }
             try self.fixture.open(adopting: true).commit([.ceiling(30)])

@@ -62,9 +62,9 @@ extension StorageTests {
             try #require(self.fixture.mountTmpfs(size: "1m"))
             defer { self.fixture.unmountTmpfs() }
             let store = try self.fixture.open()
-            var failure: StoreFailure?
+            var failure: FatalStoreError?
             for counter in 1...UInt64(40) where failure == nil {
-                do throws(StoreFailure) {
+                do throws(FatalStoreError) {
                     try store.commit([
                         .accepted("k\(counter)", counter, Array(repeating: 1, count: 50_000))
                     ])
@@ -74,13 +74,13 @@ extension StorageTests {
             }
             #expect(failure == .diskFull(path: self.fixture.databasePath))
             // D2: A failure is permanent, even for operations that need no disk space.
-            #expect(throws: StoreFailure.diskFull(path: self.fixture.databasePath)) {
+            #expect(throws: FatalStoreError.diskFull(path: self.fixture.databasePath)) {
                 try store.commit([])
             }
-            #expect(throws: StoreFailure.diskFull(path: self.fixture.databasePath)) {
+            #expect(throws: FatalStoreError.diskFull(path: self.fixture.databasePath)) {
                 try store.load()
             }
-            let second = #expect(throws: StoreFailure.self) {
+            let second = #expect(throws: FatalStoreError.self) {
                 try AcceptorStore(
                     directory: self.fixture.path + "/second", host: HostName("h1"),
                     freshIdentity: StoreFixture.identity)
@@ -132,7 +132,7 @@ extension StorageTests {
                 (self.fixture.path + "/a/b", .cannotCreate), ("", .cannotCreate),
                 (String(repeating: "x", count: 5000), .cannotCreate),
             ] {
-                let failure = #expect(throws: StoreFailure.self) {
+                let failure = #expect(throws: FatalStoreError.self) {
                     try AcceptorStore(
                         directory: path, host: HostName("h1"), freshIdentity: StoreFixture.identity)
                 }

@@ -55,7 +55,7 @@ extension DurableAcceptorWrite {
 
 extension AcceptorStore {
     /// Commits `writes` with the next commit number.
-    func commit(_ writes: [DurableAcceptorWrite]) throws(StoreFailure) {
+    func commit(_ writes: [DurableAcceptorWrite]) throws(FatalStoreError) {
         try self.commit(writes, commitNumber: self.commitNumber + 1)
     }
 }

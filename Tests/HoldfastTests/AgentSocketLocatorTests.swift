@@ -65,7 +65,7 @@ struct AgentSocketLocatorTests {
             unlink(pointer)
             rmdir(directory)
         }
-        #expect(DevClusterRegistry.clusters(pointers: [pointer]).isEmpty)
+        #expect(DevClusterDiscovery.clusters(pointers: [pointer]).isEmpty)
         for (text, first) in [
             ("/tmp/x\n", "/tmp/x/h1/holdfast.sock"), ("tmp\n", nil), ("", nil), ("/cut", nil),
         ] as [(String, String?)] {
@@ -73,13 +73,13 @@ struct AgentSocketLocatorTests {
             _ = write(file, text, text.utf8.count)
             close(file)
             #expect(
-                DevClusterRegistry.clusters(pointers: ["/nobody/current", pointer]).first?.first
+                DevClusterDiscovery.clusters(pointers: ["/nobody/current", pointer]).first?.first
                     == first)
         }
         let file = open(pointer, O_WRONLY | O_CREAT | O_TRUNC, 0o600)
         _ = write(file, "/tmp/x\n", 7)
         close(file)
         chmod(directory, 0o777)
-        #expect(DevClusterRegistry.clusters(pointers: [pointer]).isEmpty)
+        #expect(DevClusterDiscovery.clusters(pointers: [pointer]).isEmpty)
     }
 }

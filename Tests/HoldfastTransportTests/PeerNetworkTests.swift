@@ -342,7 +342,7 @@ extension TransportTests {
                 let listen = try PeerAddress(text)
                 let local = try HostName("a")
                 let security = try TestHostKey.key.tlsContext(of: "a")
-                let failure = await #expect(throws: ListenFailure.self) {
+                let failure = await #expect(throws: PeerListenError.self) {
                     try await loop.flatSubmit {
                         PeerNetwork(
                             localHost: local, incarnation: 1, directoryID: PeerTestHost.directory,

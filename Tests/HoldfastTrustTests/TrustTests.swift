@@ -70,12 +70,12 @@ struct TrustTests {
 
     @Test("A message is authentic only for its content, its two endpoints and its direction")
     func messageAuthentication() throws {
-        let verifier = InvitationVerifier(of: Self.invitation())
+        let verifier = InvitationSecretHash(of: Self.invitation())
         let message = HMACJoinMessage(
             [1, 2, 3], invitationID: 9, verifier: verifier, by: .joiner, joiner: Self.joiner,
             member: Self.member)
         func isValid(
-            _ message: HMACJoinMessage, by verifier: InvitationVerifier,
+            _ message: HMACJoinMessage, by verifier: InvitationSecretHash,
             _ sender: HMACJoinMessage.SenderRole = .joiner,
             joiner: Identifier128 = Self.joiner,
             member: Identifier128 = Self.member
@@ -83,7 +83,7 @@ struct TrustTests {
         let read = try HMACJoinMessage(bytes: message.bytes)
         #expect(read == message && HMACJoinMessage.hasFormatPrefix(message.bytes))
         #expect(isValid(read, by: verifier))
-        #expect(!isValid(read, by: InvitationVerifier(of: Self.invitation(6))))
+        #expect(!isValid(read, by: InvitationSecretHash(of: Self.invitation(6))))
         #expect(!isValid(read, by: verifier, .member))
         // A man in the middle presents different keys.
         let other = Identifier128(high: 3, low: 3)
@@ -113,7 +113,7 @@ struct TrustTests {
         let key = Identifier128(high: 0, low: 1)
         let message = HMACJoinMessage(
             Array(repeating: 1, count: Limits.joinResponseBytes), invitationID: 1,
-            verifier: InvitationVerifier(of: Self.invitation()), by: .member, joiner: key,
+            verifier: InvitationSecretHash(of: Self.invitation()), by: .member, joiner: key,
             member: key)
         #expect(try HMACJoinMessage(bytes: message.bytes) == message)
     }

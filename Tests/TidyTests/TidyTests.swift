@@ -149,7 +149,8 @@ struct TidyTests {
     /// The API runs on a separate loop (`APILoopNodeClient`), because users control how long it takes to
     /// decode, validate, sort and format their requests.
     static let leaseFiles = [
-        "NodeDriver", "PeerEventHandler", "GuardChannel", "Mailbox", "LeaseLoopStallMonitor",
+        "NodeDriver", "PeerEventHandler", "GuardConnectionManager", "Mailbox",
+        "LeaseLoopStallMonitor",
     ]
 
     @Test("Code on the lease loop does not use API modules or types", arguments: leaseFiles)

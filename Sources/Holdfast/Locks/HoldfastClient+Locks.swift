@@ -61,7 +61,7 @@ extension HoldfastClient {
                     "this process runs under a 'holdfast lock' command that holds the lock")
             }
         }
-        return try await LockKeepAlive(grant: grant).run(body)
+        return try await HeldLockMonitor(grant: grant).run(body)
     }
 
     /// Kills the processes that hold a lock with the fencing token `token`, on any host.

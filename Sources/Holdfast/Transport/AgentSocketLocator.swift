@@ -35,7 +35,7 @@ package struct AgentSocketLocator: Sendable {
         var locator = AgentSocketLocator(
             explicitPath: explicitPath,
             environmentPath: getenv("HOLDFAST_SOCKET").map { String(cString: $0) },
-            devClusters: DevClusterRegistry.clusters())
+            devClusters: DevClusterDiscovery.clusters())
         locator.userServicePath = getenv("XDG_RUNTIME_DIR").map {
             String(cString: $0) + "/holdfast/holdfast.sock"
         }

@@ -89,7 +89,7 @@ package final class HTTPExchange: Sendable {
                         try pipeline.addHandler(remote.makeTLSHandler())
                     } else {
                         try pipeline.addHandler(
-                            ClientSocketNameHandler(lockingFor: request.lockHolder))
+                            AbstractSocketBindHandler(lockingFor: request.lockHolder))
                     }
                     try pipeline.addHTTPClientHandlers(leftOverBytesStrategy: .dropBytes)
                     try pipeline.addHandler(handler.value)

@@ -49,6 +49,6 @@ package enum Timestamp {
         guard text.hasSuffix("Z") || text.suffix(6).first.map("+-".contains) == true else {
             return nil
         }
-        return try? InstantParser.parse(text, zone: .utc, date: .start)
+        return try? TimestampFormat.parse(text, zone: .utc, date: .start)
     }
 }

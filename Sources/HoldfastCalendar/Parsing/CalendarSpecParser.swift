@@ -44,7 +44,7 @@ package enum CalendarSpecParser {
         if words.count == 1, let expansion = Self.shorthands[first.text.lowercased()] {
             words = try TextCursor.words(of: expansion)[...]
         }
-        var builder = CalendarSpecBuilder()
+        var builder = CalendarPatternBuilder()
         for word in words { try builder.add(word, isOnlyWord: words.count == 1) }
         var result = builder.build()
         result.zone = zone
@@ -71,7 +71,7 @@ package enum CalendarSpecParser {
 }
 
 /// Builds a calendar pattern from the words of a systemd calendar expression.
-private struct CalendarSpecBuilder {
+private struct CalendarPatternBuilder {
     private var weekdays: [CalendarDayRule.DayOfWeek] = [.weekdays(UInt8BitSet(0...6))]
     private var years: [Int]?
     private var months = UInt8BitSet(1...12)

@@ -27,7 +27,7 @@ package struct RelativeTimeFormatter: Sendable {
     package func format(_ instant: WallTime, isAligned: Bool = false) -> String {
         let (time, today) = (self.local(instant), self.local(self.now))
         let isShort = time.secondOfDay % 60 == 0 && !isAligned
-        let clock = InstantParser.format(time).suffix(8).dropLast(isShort ? 3 : 0)
+        let clock = TimestampFormat.format(time).suffix(8).dropLast(isShort ? 3 : 0)
         let distance = time.daysSinceEpoch - today.daysSinceEpoch
         guard abs(distance) > 1 else {
             return "\(clock) \(Self.relativeDayNames[Int(distance) + 1])"
@@ -37,7 +37,7 @@ package struct RelativeTimeFormatter: Sendable {
     }
 
     /// Parses a time in the output format of this type, optionally with the day first, or a
-    /// timestamp that `InstantParser` accepts.
+    /// timestamp that `TimestampFormat` accepts.
     ///
     /// A time without a day means its most recent occurrence. A day without a time means the start
     /// of that day. A duration such as `8h` means that long ago.
@@ -63,11 +63,11 @@ package struct RelativeTimeFormatter: Sendable {
     }
 
     private func parseTimestamp(_ text: String) -> WallTime? {
-        try? InstantParser.parse(text, zone: self.zone, date: .start)
+        try? TimestampFormat.parse(text, zone: self.zone, date: .start)
     }
 
-    /// Converts words such as `yesterday` or `1 jul` to a `YYYY-MM-DD` date, which `InstantParser`
-    /// then validates.
+    /// Converts words such as `yesterday` or `1 jul` to a `YYYY-MM-DD` date, which
+    /// `TimestampFormat` then validates.
     private func isoDate(_ words: [String]) -> String? {
         let today = self.local(self.now)
         guard words.count > 1 else {
@@ -75,7 +75,7 @@ package struct RelativeTimeFormatter: Sendable {
                 return words[0]
             }
             let day = CivilDate(daysSinceEpoch: today.daysSinceEpoch + Int64(index) - 1)
-            return String(InstantParser.format(LocalTime(day)).dropLast(9))
+            return String(TimestampFormat.format(LocalTime(day)).dropLast(9))
         }
         guard words.count <= 3, let day = UInt8(words[0]),
             let month = Self.months.firstIndex(where: { $0.lowercased() == words[1] })

@@ -47,7 +47,7 @@ extension HoldfastClient {
             why = "timed out after \(limit.components.seconds)s"
             if isMutating { why += ", but the agent may still carry out the request" }
         case .connectionLost where self.remote != nil:
-            if let refusal = ClientCertificates.handshakeFailure(why, at: self.address) {
+            if let refusal = ClientTLSSetup.handshakeFailure(why, at: self.address) {
                 return refusal
             }
         case .connectionLost, .truncated, .responseTooLarge, .cancelled: break

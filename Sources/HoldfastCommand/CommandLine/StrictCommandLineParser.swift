@@ -111,7 +111,7 @@ struct StrictCommandLineParser {
     /// Returns the first usage error that ArgumentParser would miss or describe poorly, if there is
     /// one.
     private func findUsageError() -> CommandFailure? {
-        guard var command = try? CommandOutline.load(only: self.words.first) else { return nil }
+        guard var command = try? CommandHelpDump.load(only: self.words.first) else { return nil }
         var path: [String] = []
         var seen: Set<String> = []
         var positionals: [String] = []
@@ -179,7 +179,7 @@ struct StrictCommandLineParser {
     }
 
     private func unknownOptionError(
-        _ word: String, _ path: [String], _ command: CommandOutline,
+        _ word: String, _ path: [String], _ command: CommandHelpDump,
         after positionals: [String], before rest: ArraySlice<String>
     ) -> CommandFailure {
         let (name, option) = (path.joined(separator: " "), Self.optionName(word))
@@ -215,7 +215,7 @@ struct StrictCommandLineParser {
     }
 
     private static func misplacedHelpError(
-        _ word: String, after first: String, _ path: [String], _ command: CommandOutline
+        _ word: String, after first: String, _ path: [String], _ command: CommandHelpDump
     ) -> CommandFailure {
         let other = Self.dashHint(word, path, command, hasKey: true).map { ", or \($0)" } ?? ""
         return .usage(
@@ -229,7 +229,7 @@ struct StrictCommandLineParser {
     ///
     /// Returns `nil` if the command has no way to accept such an argument.
     private static func dashHint(
-        _ word: String, _ path: [String], _ command: CommandOutline, hasKey: Bool
+        _ word: String, _ path: [String], _ command: CommandHelpDump, hasKey: Bool
     ) -> String? {
         let (name, word) = (path.joined(separator: " "), TerminalSanitizer.shellQuote(word))
         if command.takesCommand, hasKey { return Self.commandHint }
@@ -250,7 +250,7 @@ struct StrictCommandLineParser {
     private func withKeyFirst() -> [String]? {
         guard let terminator = self.words.firstIndex(of: "--"),
             let name = self.words.first, terminator + 1 < self.words.endIndex,
-            (try? CommandOutline.load(only: self.words.first))?.subcommand(name)?.takesCommand
+            (try? CommandHelpDump.load(only: self.words.first))?.subcommand(name)?.takesCommand
                 == true
         else { return nil }
         let key = self.words[terminator + 1]

@@ -30,8 +30,8 @@ struct ConnectionOptions: ParsableArguments {
     /// Returns a client for the agent, which is on another machine if `$HOLDFAST_ADDRESS` is set.
     func client() throws(CommandFailure) -> HoldfastClient {
         guard let text = try self.remoteAddress() else { return try self.unixSocketClient() }
-        if text.hasPrefix(ClientCertificates.scheme) {
-            return try ClientCertificates.client(at: text)
+        if text.hasPrefix(ClientTLSSetup.scheme) {
+            return try ClientTLSSetup.client(at: text)
         }
         guard let address = SSHAddress(text) else {
             throw CommandFailure(

@@ -31,7 +31,7 @@ struct DiffCommand: ParsableCommand {
         help: "The jobs file, or '-' for standard input.", completion: .file(extensions: ["yaml"]))
     var file: String
 
-    @OptionGroup var environment: EnvironmentOptions
+    @OptionGroup var environment: ShowEnvOption
     @OptionGroup var connection: ConnectionOptions
 
     func run() throws {

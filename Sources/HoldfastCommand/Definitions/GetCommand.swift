@@ -51,7 +51,7 @@ struct GetCommand: ParsableCommand {
     @Flag(help: "Read from this host's cache. Works without a quorum.")
     var stale = false
 
-    @OptionGroup var environment: EnvironmentOptions
+    @OptionGroup var environment: ShowEnvOption
     @OptionGroup var connection: ConnectionOptions
 
     func validate() throws {

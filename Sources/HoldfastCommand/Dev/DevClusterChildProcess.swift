@@ -49,12 +49,12 @@ struct DevClusterChildProcess {
     /// - Throws: The reason why the process cannot be spawned.
     mutating func start(at now: Double) throws(Errno) -> ChildProcess {
         self.rotateLog()
-        self.logSizeAtStart = DevClusterLogInspector.size(self.program.logPath)
+        self.logSizeAtStart = DevProcessExitDiagnoser.size(self.program.logPath)
         self.startCount += 1
         do {
             let log = try FileDescriptor.openFile(
                 self.program.logPath, .writeOnly, [.create, .append],
-                permissions: DevClusterLogInspector.permissions)
+                permissions: DevProcessExitDiagnoser.permissions)
             defer { try? log.close() }
             // With a process group for each child, Ctrl-C reaches only the supervisor.
             let process = try ChildProcess(
@@ -85,9 +85,9 @@ struct DevClusterChildProcess {
     /// The last line that the process logged since it was started, or the reason why its log cannot
     /// be written.
     var lastOutput: String? {
-        DevClusterLogInspector.size(self.program.logPath) > self.logSizeAtStart
-            ? DevClusterLogInspector.lastLine(self.program.logPath)
-            : DevClusterLogInspector.writeFailure(self.program.logPath)
+        DevProcessExitDiagnoser.size(self.program.logPath) > self.logSizeAtStart
+            ? DevProcessExitDiagnoser.lastLine(self.program.logPath)
+            : DevProcessExitDiagnoser.writeFailure(self.program.logPath)
     }
 
     /// Cancels the next restart if the process is not running.

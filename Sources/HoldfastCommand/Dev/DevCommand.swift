@@ -72,7 +72,7 @@ struct DevCommand: ParsableCommand {
         var supervisor = DevSupervisor(programs.programs(for: directory.hosts)) { host, text in
             console.log(host, text)
         }
-        let registration = DevClusterRegistry.register(directory.path)
+        let registration = DevClusterDiscovery.register(directory.path)
         self.printBanner(directory, programs, isRegistered: registration != nil, console)
         DevEventFollower.follow(directory.hosts.map(\.configuration.socket), console.log)
         DevBootstrap(
@@ -85,7 +85,7 @@ struct DevCommand: ParsableCommand {
 
         let failure = supervisor.run()
 
-        if let registration { DevClusterRegistry.unregister(registration, directory.path) }
+        if let registration { DevClusterDiscovery.unregister(registration, directory.path) }
         directory.close()
         console.log("", "all hosts stopped")
         if let failure { throw failure }

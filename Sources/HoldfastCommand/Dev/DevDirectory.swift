@@ -192,7 +192,7 @@ struct DevDirectory {
             let name = "h\(index + 1)"
             let directory = "\(self.path)/\(name)"
             try Self.createHostDirectories(directory)
-            let text = DevConfiguration.text(name, port: port, leaseDuration: leaseDuration)
+            let text = DevHostConfigGenerator.text(name, port: port, leaseDuration: leaseDuration)
             try Self.writeAtomically(text, to: directory + "/holdfast.yaml")
             guard let configuration = try self.readConfiguration(name) else {
                 throw self.mismatch("\(name)/holdfast.yaml is missing", "none")

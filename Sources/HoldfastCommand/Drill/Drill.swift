@@ -34,7 +34,7 @@ final class Drill {
 
     private var key: String { self.plan.key }
     private var quotedKey: String { TerminalSanitizer.shellQuote(self.plan.key) }
-    private var isInterrupted: Bool { InterruptHandler.exitStatus != nil }
+    private var isInterrupted: Bool { TerminationSignalRecorder.exitStatus != nil }
     private var isCanceled: Bool { self.isInterrupted && !self.isRestoring }
 
     /// Creates a drill that passes each completed step to `onStep`.

@@ -92,7 +92,7 @@ struct DrillCommand: ParsableCommand {
         }
         try self.confirm()
 
-        InterruptHandler.install()
+        TerminationSignalRecorder.install()
         var table = plan.table
         let drill = Drill(
             plan, client: client, prerequisites: prerequisites.missing,
@@ -109,7 +109,7 @@ struct DrillCommand: ParsableCommand {
             Output.wrappedLine(TerminalSanitizer.sanitize(report.summary))
         }
         for failure in report.failures { Output.report(failure) }
-        if let status = InterruptHandler.exitStatus { throw ExitCode(status) }
+        if let status = TerminationSignalRecorder.exitStatus { throw ExitCode(status) }
         guard report.passed else { throw ExitCode(ExitStatusCode.negative.rawValue) }
     }
 

@@ -34,7 +34,7 @@ struct ShowCommand: ParsableCommand {
     @Argument(help: "The name of a job, queue or lock.", completion: .keys, transform: Key.argument)
     var key: Key
 
-    @OptionGroup var environment: EnvironmentOptions
+    @OptionGroup var environment: ShowEnvOption
     @OptionGroup var connection: ConnectionOptions
 
     func run() throws {

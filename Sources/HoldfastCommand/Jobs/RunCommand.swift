@@ -128,7 +128,7 @@ struct RunCommand: ParsableCommand {
     /// Runs the job with `--attach`, prints its output, and returns the exit status for this
     /// process.
     private func runAttached(_ job: JobDocument, _ client: HoldfastClient) throws -> Int32 {
-        InterruptHandler.install()
+        TerminationSignalRecorder.install()
         var pendingInputBytes: CInt = 0
         if isatty(STDIN_FILENO) == 0, ioctl(STDIN_FILENO, UInt(FIONREAD), &pendingInputBytes) == 0,
             pendingInputBytes > 0
@@ -143,7 +143,8 @@ struct RunCommand: ParsableCommand {
             let task = ForegroundRun(
                 self.key, client, startsWithin: self.waitOptions.timeout ?? .zero)
             let outcome = try task.run(job) { Output.write($0) }
-            let willRetry = outcome.wasLost && retries > 0 && InterruptHandler.exitStatus == nil
+            let willRetry =
+                outcome.wasLost && retries > 0 && TerminationSignalRecorder.exitStatus == nil
             if outcome.wasLost || outcome.exitReason != .exited || outcome.cause != nil {
                 let next =
                     willRetry
@@ -156,7 +157,7 @@ struct RunCommand: ParsableCommand {
             let isTruncated =
                 outcome.shellExitStatus == 0 && (task.hasGap || !task.isOutputComplete)
             guard willRetry else {
-                return InterruptHandler.exitStatus
+                return TerminationSignalRecorder.exitStatus
                     ?? (isTruncated ? ExitStatusCode.inputOutput.rawValue : outcome.shellExitStatus)
             }
             retries -= 1

@@ -24,7 +24,7 @@ struct BucketOptions: ParsableArguments {
 }
 
 /// The options that control how a `kv` command behaves while the cluster has no quorum.
-struct QuorumOptions: ParsableArguments {
+struct KVNoQuorumOptions: ParsableArguments {
     enum Policy: String, ExpressibleByArgument, CaseIterable {
         case retry, fail
         case returnOutcome = "return"
@@ -133,7 +133,7 @@ struct EntryReadOptions: ParsableArguments {
     var stale = false
 
     @OptionGroup var bucket: BucketOptions
-    @OptionGroup var quorum: QuorumOptions
+    @OptionGroup var quorum: KVNoQuorumOptions
     @OptionGroup var connection: ConnectionOptions
 
     /// Reads the entry from the agent.

@@ -35,7 +35,7 @@ struct KVDeleteCommand: ParsableCommand {
     var json = false
 
     @OptionGroup var bucket: BucketOptions
-    @OptionGroup var quorum: QuorumOptions
+    @OptionGroup var quorum: KVNoQuorumOptions
     @OptionGroup var connection: ConnectionOptions
 
     func run() throws {

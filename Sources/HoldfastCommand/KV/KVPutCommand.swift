@@ -93,7 +93,7 @@ struct KVPutCommand: ParsableCommand {
     var json = false
 
     @OptionGroup var bucket: BucketOptions
-    @OptionGroup var quorum: QuorumOptions
+    @OptionGroup var quorum: KVNoQuorumOptions
     @OptionGroup var connection: ConnectionOptions
 
     func validate() throws {

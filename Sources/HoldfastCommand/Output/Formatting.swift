@@ -137,7 +137,7 @@ package enum Formatting {
         else {
             return text
         }
-        let problem = CommandLookup(spec).interpreterProblem(inScript: spec.command[0])
+        let problem = ProgramPathResolver(spec).interpreterProblem(inScript: spec.command[0])
         return
             "\(text) (\(TerminalSanitizer.shellQuote(spec.command[0]))\(problem.map { " " + $0 } ?? ""))"
     }

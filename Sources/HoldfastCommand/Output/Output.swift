@@ -86,14 +86,14 @@ enum Output {
     /// Writes bytes to standard output without escaping them.
     ///
     /// If the reader has closed the pipe, the process terminates with SIGPIPE. On any other write
-    /// error, such as a full disk, the process prints an error and exits. If `InterruptHandler` is
-    /// installed, the exit is left to the running command.
+    /// error, such as a full disk, the process prints an error and exits. If
+    /// `TerminationSignalRecorder` is installed, the exit is left to the running command.
     static func write(_ bytes: [UInt8]) {
         self.written.store(true, ordering: .relaxed)
         let isClosed = self.isStandardOutputClosed.load(ordering: .relaxed)
         let errorNumber = isClosed ? EBADF : Self.write(bytes, to: STDOUT_FILENO)
-        guard errorNumber != 0, InterruptHandler.exitStatus == nil else { return }
-        if errorNumber == EPIPE, InterruptHandler.requestExit(128 + SIGPIPE) { return }
+        guard errorNumber != 0, TerminationSignalRecorder.exitStatus == nil else { return }
+        if errorNumber == EPIPE, TerminationSignalRecorder.requestExit(128 + SIGPIPE) { return }
         if errorNumber == EPIPE { Self.exitWithSIGPIPE() }
         Self.report(
             CommandFailure(
@@ -102,7 +102,7 @@ enum Output {
                     ? "standard output is closed"
                     : Errno(rawValue: errorNumber).fragment,
                 next: "redirect the output elsewhere and try again", exitStatus: .inputOutput))
-        if InterruptHandler.requestExit(ExitStatusCode.inputOutput.rawValue) { return }
+        if TerminationSignalRecorder.requestExit(ExitStatusCode.inputOutput.rawValue) { return }
         exit(ExitStatusCode.inputOutput.rawValue)
     }
 

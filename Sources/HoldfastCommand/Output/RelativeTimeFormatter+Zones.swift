@@ -19,7 +19,7 @@ extension RelativeTimeFormatter {
         let name = getenv("TZ").map { String(String(cString: $0).drop { $0 == ":" }) }
         let path = name.map { $0.hasPrefix("/") ? $0 : "\(TimeZoneDatabase.system.path)/\($0)" }
         if let zone = try? TimeZoneFileParser.parse(
-            TextFile.read(path ?? "/etc/localtime"), name: .utc)
+            BoundedFileReader.read(path ?? "/etc/localtime"), name: .utc)
         {
             return zone
         }

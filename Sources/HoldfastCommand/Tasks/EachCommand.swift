@@ -89,7 +89,7 @@ struct EachCommand: ParsableCommand {
                     ($0.name == "host" ? host.host : host.labels[$0.name]) == $0.value
                 }
         }
-        InterruptHandler.install()
+        TerminationSignalRecorder.install()
         let name = ReservedKeyPrefixes.each + String(UInt64.random(in: 0..<1 << 48), radix: 36)
         let slots = (1...self.jobs).flatMap { slot in hosts.map { ($0.host, slot) } }
         let running = Atomic(0)
@@ -104,7 +104,7 @@ struct EachCommand: ParsableCommand {
         }
         while running.load(ordering: .acquiring) > 0 { usleep(5000) }
         let (failed, notRun) = dispatcher.finish()
-        if let status = InterruptHandler.exitStatus { return status }
+        if let status = TerminationSignalRecorder.exitStatus { return status }
         guard notRun == 0 else {
             throw CommandFailure(
                 summary: "\(Formatting.count(notRun, "line")) did not run",

@@ -44,7 +44,7 @@ final class EachInputLineDispatcher: Sendable {
     ///
     /// Blocks while another worker may still return a line to the queue.
     func nextLine() -> Int? {
-        while InterruptHandler.exitStatus == nil {
+        while TerminationSignalRecorder.exitStatus == nil {
             let (index, isDone) = self.state.withLock { state in
                 let index = state.pending.popLast()
                 if index != nil { state.runningCount += 1 }

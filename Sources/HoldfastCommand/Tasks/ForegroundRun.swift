@@ -106,12 +106,15 @@ final class ForegroundRun: Sendable {
                 self.streamOutput(token, on: host, hasEnded: false, output)
             }
             let hasStarted = document.token != nil || self.outputState.withLock(\.hasStarted)
-            if document.state == .stopped || InterruptHandler.exitStatus != nil && !isStartedHere {
+            if document.state == .stopped
+                || TerminationSignalRecorder.exitStatus != nil && !isStartedHere
+            {
                 throw self.notAwaitedError(document)
             }
             let elapsed = start.duration(to: .now)
             if document.desiredState == .running,
-                InterruptHandler.exitStatus != nil || !hasStarted && elapsed > self.startTimeout
+                TerminationSignalRecorder.exitStatus != nil
+                    || !hasStarted && elapsed > self.startTimeout
             {
                 _ = try self.withRetries {
                     try self.client.send(EndpointRequest(.stopJob, self.key.text))

@@ -18,7 +18,7 @@ extension ClusterCache {
             return alert
         }
         guard let index = self.tasks[key], let id = index.newestFailedOrHeld,
-            let name = TaskName(id, in: key)
+            let name = QueuedTaskID(id, in: key)
         else { return nil }
         return self.entries[name.entry]?.record.task?.alert(
             id, others: index.failedCount + index.heldCount - 1)

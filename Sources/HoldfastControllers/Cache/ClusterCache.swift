@@ -99,7 +99,7 @@ package struct ClusterCache: Sendable {
     }
 
     private mutating func updateTaskIndex(_ entry: EntryID, _ record: EntryRecord?) {
-        guard let name = TaskName(entry) else { return }
+        guard let name = QueuedTaskID(entry) else { return }
         let before = self.entries[entry]?.record.task
         self.tasks[name.queue, default: TaskIndex()].update(name.id, before: before, record?.task)
         if self.tasks[name.queue]?.isEmpty == true { self.tasks[name.queue] = nil }

@@ -7,12 +7,12 @@ struct InvitationController: EntryCompareAndSwapController {
     /// How long an expired invitation is kept, so that a late host gets a precise error.
     private static let retention = Duration.seconds(86_400)
 
-    var pending = PendingControllerOperation()
+    var pending = PendingCASOperation()
 
     func plan(
         _ batch: [ControllerOperation], over record: EntryRecord?, on host: HostName,
         at now: WallTime
-    ) -> PendingControllerOperation.Plan {
+    ) -> PendingCASOperation.Plan {
         var invitation = InvitationRecord(record)
         // The remaining validity of the invitation, or `nil` while it is unchanged.
         var validity: Duration?
@@ -37,7 +37,7 @@ struct InvitationController: EntryCompareAndSwapController {
             return .done
         }
         guard let invitation, let validity else {
-            return PendingControllerOperation.Plan(results: results)
+            return PendingCASOperation.Plan(results: results)
         }
         // Clamp the time to live, because the clock of a single host may be wrong by decades.
         let timeToLive = min(validity + Self.retention, DurationFormat.maximum)
@@ -46,6 +46,6 @@ struct InvitationController: EntryCompareAndSwapController {
         let put = EntryPut(
             value: invitation.bytes, bindings: EntryLifetimeBindings(timeToLive: timeToLive),
             condition: condition, at: now)
-        return PendingControllerOperation.Plan(put: put, results: results)
+        return PendingCASOperation.Plan(put: put, results: results)
     }
 }

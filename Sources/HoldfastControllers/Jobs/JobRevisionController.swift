@@ -9,7 +9,7 @@ struct JobRevisionController: EntryCompareAndSwapController {
     private static let maxDeletionsPerMinute = 500
     private static let retention = Duration.seconds(30 * 86_400)
 
-    var pending = PendingControllerOperation()
+    var pending = PendingCASOperation()
     /// The start of the current one-minute window, and the number of jobs deleted in it.
     private var deletions: (since: ClockReading, count: Int)?
 
@@ -34,7 +34,7 @@ struct JobRevisionController: EntryCompareAndSwapController {
     func plan(
         _ batch: [ControllerOperation], over record: EntryRecord?, on host: HostName,
         at now: WallTime
-    ) -> PendingControllerOperation.Plan {
+    ) -> PendingCASOperation.Plan {
         var (revisions, results) = (JobRevision.list(in: record), [ControllerOperationResult]())
         for case .saveRevision(_, let newest, _) in batch {
             // A deleted job that was restored has the same definition as its newest revision.
@@ -53,6 +53,6 @@ struct JobRevisionController: EntryCompareAndSwapController {
             value: JobRevision.bytes(of: revisions),
             bindings: EntryLifetimeBindings(timeToLive: Self.retention),
             condition: condition, at: now)
-        return PendingControllerOperation.Plan(put: put, results: results)
+        return PendingCASOperation.Plan(put: put, results: results)
     }
 }

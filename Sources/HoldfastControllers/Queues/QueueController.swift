@@ -156,7 +156,8 @@ package struct QueueController: Controller {
 extension NodeRequest {
     /// Returns the request that writes a task, or deletes it if `task` is `nil`.
     package static func write(
-        _ task: QueuedTask?, _ name: TaskName, if condition: EntryCondition, keep: Duration? = nil,
+        _ task: QueuedTask?, _ name: QueuedTaskID, if condition: EntryCondition,
+        keep: Duration? = nil,
         at now: WallTime
     ) -> Self {
         .write(task?.bytes, to: name.entry, if: condition, keep: keep, at: now)

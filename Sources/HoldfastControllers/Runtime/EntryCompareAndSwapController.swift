@@ -13,7 +13,7 @@ protocol EntryCompareAndSwapController: Controller where Tag == EntryID {
     /// Whether a write with an unknown outcome is resolved with `isApplied` instead of failing.
     static var resolvesUnknownOutcomes: Bool { get }
 
-    var pending: PendingControllerOperation { get set }
+    var pending: PendingCASOperation { get set }
 
     /// Returns the result of work that needs no quorum, or `nil` for any other work.
     mutating func localResult(
@@ -25,7 +25,7 @@ protocol EntryCompareAndSwapController: Controller where Tag == EntryID {
     mutating func plan(
         _ batch: [ControllerOperation], over record: EntryRecord?, on host: HostName,
         at now: WallTime
-    ) -> PendingControllerOperation.Plan
+    ) -> PendingCASOperation.Plan
 
     /// Returns whether `record` proves that `put` took effect.
     ///
@@ -48,7 +48,7 @@ extension EntryCompareAndSwapController {
     mutating func accept(_ work: ControllerOperation, id: ControllerOperationID) -> Bool {
         guard let entry = work.entry, entry.bucket == Self.bucket else { return false }
         self.pending.submitted.append(
-            PendingControllerOperation.Item(id: id, entry: entry, work: work))
+            PendingCASOperation.Item(id: id, entry: entry, work: work))
         return true
     }
 
@@ -76,7 +76,7 @@ extension EntryCompareAndSwapController {
         }
         for entry in changed where self.pending.batches[entry] == nil {
             guard let items = self.pending.waiting.removeValue(forKey: entry) else { continue }
-            var batch = PendingControllerOperation.Batch(items: items)
+            var batch = PendingCASOperation.Batch(items: items)
             batch.plan = self.plan(
                 items.map(\.work), over: cache.entries[entry]?.record, on: cache.host, at: now.wall)
             // No write will verify the cached record, so a quorum read must.
@@ -87,10 +87,10 @@ extension EntryCompareAndSwapController {
 
     /// Returns the next step of a batch, given the response to its latest request.
     private mutating func step(
-        after response: NodeResponse, _ batch: inout PendingControllerOperation.Batch,
+        after response: NodeResponse, _ batch: inout PendingCASOperation.Batch,
         on host: HostName,
         at now: WallTime
-    ) -> PendingControllerOperation.Step {
+    ) -> PendingCASOperation.Step {
         guard case .entry(let found, let refusal) = response, refusal != .tooLarge else {
             if batch.isWriting, response == .unknown, Self.resolvesUnknownOutcomes {
                 batch.isOutcomeUnknown = true
@@ -110,7 +110,7 @@ extension EntryCompareAndSwapController {
     }
 
     private mutating func perform(
-        _ step: PendingControllerOperation.Step, _ batch: PendingControllerOperation.Batch,
+        _ step: PendingCASOperation.Step, _ batch: PendingCASOperation.Batch,
         _ entry: EntryID
     ) -> [ControllerRequest<Tag>] {
         var (batch, results) = (batch, batch.plan.results)

@@ -10,7 +10,7 @@ struct AgreedSequenceController: EntryCompareAndSwapController {
     static let maxAttempts = 200
     static let resolvesUnknownOutcomes = true
 
-    var pending = PendingControllerOperation()
+    var pending = PendingCASOperation()
     private var randomness: SeededRandom
 
     init(randomness: SeededRandom) { self.randomness = randomness }
@@ -28,9 +28,9 @@ struct AgreedSequenceController: EntryCompareAndSwapController {
     mutating func plan(
         _ batch: [ControllerOperation], over record: EntryRecord?, on host: HostName,
         at now: WallTime
-    ) -> PendingControllerOperation.Plan {
-        func reject(_ result: ControllerOperationResult) -> PendingControllerOperation.Plan {
-            PendingControllerOperation.Plan(results: batch.map { _ in result })
+    ) -> PendingCASOperation.Plan {
+        func reject(_ result: ControllerOperationResult) -> PendingCASOperation.Plan {
+            PendingCASOperation.Plan(results: batch.map { _ in result })
         }
         guard record?.value != EntryRecord.freeSequenceMarker else {
             return reject(.sequenceIsFree)
@@ -65,7 +65,7 @@ struct AgreedSequenceController: EntryCompareAndSwapController {
         // A recovery raises the fence above 0, which rejects this write (R8).
         let put = EntryPut(
             value: numbers.value, condition: condition, fence: 0, resetsFence: resumes, at: now)
-        return PendingControllerOperation.Plan(put: put, results: results)
+        return PendingCASOperation.Plan(put: put, results: results)
     }
 
     func isApplied(_ put: EntryPut, in record: EntryRecord?, on host: HostName) -> Bool {

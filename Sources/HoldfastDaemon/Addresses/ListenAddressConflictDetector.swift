@@ -14,7 +14,7 @@ enum ListenAddressConflictDetector {
     private static let retryInterval = TimeAmount.milliseconds(250)
 
     static func isCause(of error: any Error) -> Bool {
-        if case .addressInUse? = error as? ListenFailure { return true }
+        if case .addressInUse? = error as? PeerListenError { return true }
         return (error as? IOError)?.errnoCode == EADDRINUSE
     }
 

@@ -94,7 +94,7 @@ final class ControllerDriver {
         switch effect {
         case .send(let id, let request): self.node.request(request) { self.receive($0, for: id) }
         case .runAlertHook(let id, let key, let message):
-            AlertHookJob(node: self.node, jobs: self.jobs).build(message, as: key) { job in
+            AlertHookJobBuilder(node: self.node, jobs: self.jobs).build(message, as: key) { job in
                 self.node.request(.change(key, .run(job))) { response in
                     if !response.confirmsRun { self.warnAboutUnsent(message) }
                     self.receive(response, for: id)

@@ -34,7 +34,7 @@ final class HostSequenceNumberController {
     ///
     /// It is kept outside the data directory, because a host that lost its sequence state has no
     /// other record of a change.
-    private var delivered: RunValueStore
+    private var delivered: PerRunNumberStore
     /// The keys whose process is being checked or notified.
     private var keysInFlight: Set<Key> = []
 
@@ -47,7 +47,7 @@ final class HostSequenceNumberController {
         directory: String, logger: Logger
     ) {
         self.relay = relay
-        self.delivered = RunValueStore(directory: directory + "/.numbers")
+        self.delivered = PerRunNumberStore(directory: directory + "/.numbers")
         self.node = node
         self.sequences = sequences
         self.logger = logger
@@ -79,7 +79,7 @@ final class HostSequenceNumberController {
             self.node.launch(
                 launch,
                 result.map(\.number).mapError {
-                    LaunchError(
+                    LaunchPreparationError(
                         reason: "cannot get a number from sequence '\(number.sequence)': \($0.why)",
                         isTransient: $0.status == 503)
                 })

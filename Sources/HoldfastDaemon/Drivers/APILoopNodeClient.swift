@@ -35,7 +35,7 @@ package final class APILoopNodeClient {
     ///
     /// Another thread measures it every few seconds, because a disk may hang.
     var diskSpace: HostDiagnosis.DiskSpace?
-    private var counters = HostMetrics()
+    private var counters = AgentMetrics()
     private let commands: Mailbox<NodeCommand>
     private var isWakeUpScheduled = false
     let logger: Logger
@@ -65,14 +65,15 @@ package final class APILoopNodeClient {
     var onNumberNeeded: ((PendingLaunch, HostSequenceNumberSetting) -> Void)?
 
     /// Called with the request of an unauthenticated peer and a callback that sends the response.
-    var onUnauthenticatedRequest: ((UnauthenticatedRequest, @escaping ([UInt8]) -> Void) -> Void)?
+    var onUnauthenticatedRequest:
+        ((UnauthenticatedPeerRequest, @escaping ([UInt8]) -> Void) -> Void)?
     /// Called whenever the connections to and from a peer change.
     var onRoute: ((HostName, PeerConnectionState?) -> Void)?
     /// The manager of this host's and its peers' addresses, or `nil` if this host does not listen
     /// for peers.
     var addresses: AdvertisedAddressManager?
     /// The connections of lock clients, shared with the guard channel.
-    var lockClients: LockClientRegistry?
+    var lockClients: LockClientConnections?
     /// Called after the member list has changed.
     var onMembers: (() -> Void)?
     /// Called when `releaseSession` has stopped all processes and released the session.
@@ -136,7 +137,7 @@ package final class APILoopNodeClient {
     }
 
     /// Continues a launch with the host number that it was waiting for, or fails it.
-    func launch(_ launch: PendingLaunch, _ number: Result<UInt64, LaunchError>) {
+    func launch(_ launch: PendingLaunch, _ number: Result<UInt64, LaunchPreparationError>) {
         self.commands.post(.launch(launch, number))
     }
 
@@ -216,7 +217,7 @@ package final class APILoopNodeClient {
     /// This host's counters and queue lengths.
     ///
     /// The disk metrics date from the last refresh that requested warnings.
-    var metrics: HostMetrics {
+    var metrics: AgentMetrics {
         var metrics = self.counters
         let records = self.cache.keys.values.lazy.map(\.record)
         metrics.queueLengths["requests"] = self.responseHandlers.count
@@ -358,7 +359,7 @@ package final class APILoopNodeClient {
 
     /// Records an event if a change shows that a task has just failed or been put on hold.
     private func recordTaskFailure(_ entry: EntryID, before: EntryRecord?, _ now: EntryRecord) {
-        guard let name = TaskName(entry), before?.task?.assignment != nil,
+        guard let name = QueuedTaskID(entry), before?.task?.assignment != nil,
             let alert = now.task?.alertWithHint(name)
         else { return }
         let event = ClusterEventLogEntry(

@@ -24,7 +24,7 @@ package enum NodeCommand: Sendable {
     /// Their size is returned to the budget when the command reaches the lease loop.
     case relay([UInt8], to: HostName, QueuedBytesLimit)
     /// Continues a launch with the host number that it was waiting for, or fails it.
-    case launch(PendingLaunch, Result<UInt64, LaunchError>)
+    case launch(PendingLaunch, Result<UInt64, LaunchPreparationError>)
     /// Continues a launch whose port has been assigned.
     case resumeLaunch(PendingLaunch)
     /// Sends the response to the unauthenticated request with this ID.
@@ -84,7 +84,7 @@ package enum NodeNotification: Sendable {
     /// An unauthenticated peer sent a request.
     ///
     /// The ID must be passed back in `NodeCommand.reply`.
-    case unauthenticatedRequest(UInt64, UnauthenticatedRequest)
+    case unauthenticatedRequest(UInt64, UnauthenticatedPeerRequest)
     case sessionReleased
     /// The guard's result for the `NodeCommand.control` with this request number.
     case controlled(request: UInt64, RunControl.Result)

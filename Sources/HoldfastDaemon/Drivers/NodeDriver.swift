@@ -156,8 +156,9 @@ package final class NodeDriver {
     /// Forwards the request of an unauthenticated peer to the API loop.
     ///
     /// Must be called on the lease loop.
-    package func handle(request: UnauthenticatedRequest, _ completion: @escaping ([UInt8]) -> Void)
-    {
+    package func handle(
+        request: UnauthenticatedPeerRequest, _ completion: @escaping ([UInt8]) -> Void
+    ) {
         self.lastJoinRequestID += 1
         self.joinReplies[self.lastJoinRequestID] = completion
         self.notifications.post(.unauthenticatedRequest(self.lastJoinRequestID, request))
@@ -522,10 +523,11 @@ package final class NodeDriver {
 
     /// Rejects a launch spec that the guard cannot decode, because sending it would break the
     /// connection.
-    private func checkGuardSupport(_ spec: LaunchSpec) -> Result<LaunchSpec, LaunchError> {
+    private func checkGuardSupport(_ spec: LaunchSpec) -> Result<LaunchSpec, LaunchPreparationError>
+    {
         guard self.guardChannel?.supports(spec) ?? true else {
             return .failure(
-                LaunchError(
+                LaunchPreparationError(
                     reason: "the guard on this host is too old for this job. Upgrade "
                         + "holdfast-guard and send it SIGHUP ('systemctl reload holdfast'), "
                         + "which keeps jobs running"))

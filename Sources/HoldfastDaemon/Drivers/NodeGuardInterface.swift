@@ -2,7 +2,7 @@ package import HoldfastGuardCore
 
 /// The node driver's side of the connection to the guard.
 ///
-/// ``GuardChannel`` implements it and documents the methods. Tests use a guard in their own process.
+/// ``GuardConnectionManager`` implements it and documents the methods. Tests use a guard in their own process.
 package protocol NodeGuardInterface: Sendable {
     var privilegeDescription: String? { get }
     var processID: Int32? { get }

@@ -6,7 +6,7 @@ import Logging
 import NIOCore
 
 /// A request from a host that is not authenticated as a peer, such as a join request.
-package struct UnauthenticatedRequest: Sendable {
+package struct UnauthenticatedPeerRequest: Sendable {
     package var bytes: [UInt8]
     /// The remote address of the connection, if known.
     package var address: PeerAddress?
@@ -29,7 +29,8 @@ final class PeerEventHandler: PeerNetworkDelegate {
     /// Called with a peer whose connection has closed.
     var onDown: ((HostName) -> Void)?
     /// Called with the request of an unauthenticated host and a callback that sends the response.
-    var onUnauthenticatedRequest: ((UnauthenticatedRequest, @escaping ([UInt8]) -> Void) -> Void)?
+    var onUnauthenticatedRequest:
+        ((UnauthenticatedPeerRequest, @escaping ([UInt8]) -> Void) -> Void)?
     /// Whether a peer has reported that this host was removed from the cluster.
     private(set) var isRemoved = false
     /// The peers that expect a key that this host cannot prove (M17).
@@ -92,7 +93,7 @@ final class PeerEventHandler: PeerNetworkDelegate {
         _ completion: @escaping ([UInt8]) -> Void
     ) {
         self.onUnauthenticatedRequest?(
-            UnauthenticatedRequest(bytes: request, address: address, key: key), completion)
+            UnauthenticatedPeerRequest(bytes: request, address: address, key: key), completion)
     }
 
     func helloWasRejected(_ status: PeerHelloStatus, by host: HostName) {

@@ -185,7 +185,7 @@ final class EntryService {
     /// Writes a value, after resolving the process, host and key that the client binds it to.
     func put(
         _ entry: EntryID, _ put: EntryPut, boundTo targets: BindingTargets,
-        by client: PeerCredentials, within timeout: Duration?,
+        by client: APIClientIdentity, within timeout: Duration?,
         _ completion: @escaping ReplyHandler<EntryWriteOutcome>
     ) {
         self.resolveBindings(targets, entry, client) { result in
@@ -262,7 +262,7 @@ final class EntryService {
     ///
     /// The write fails if one of them does not exist.
     private func resolveBindings(
-        _ targets: BindingTargets, _ entry: EntryID, _ client: PeerCredentials,
+        _ targets: BindingTargets, _ entry: EntryID, _ client: APIClientIdentity,
         _ completion: @escaping (Result<EntryLifetimeBindings, APIFailure>) -> Void
     ) {
         guard let processID = targets.processID else {
@@ -334,7 +334,7 @@ final class EntryService {
 
     private func boundProcess(
         _ processID: Int32, _ found: (sharesNumbers: Bool, procStat: ProcStat?)?,
-        _ entry: EntryID, _ client: PeerCredentials
+        _ entry: EntryID, _ client: APIClientIdentity
     ) throws(APIFailure) -> EntryBoundProcess {
         guard let found else {
             throw Self.bindingError(

@@ -15,7 +15,7 @@ extension LockService {
     ///
     /// It reads `/proc` and the user database, so it must not run on the API loop.
     static func validate(
-        _ key: Key, _ input: AcquireLockRequest, _ peer: PeerCredentials
+        _ key: Key, _ input: AcquireLockRequest, _ peer: APIClientIdentity
     ) throws(APIFailure) -> LockRequest {
         let summary = "cannot lock '\(key)' for process \(input.pid)"
         guard !key.text.hasPrefix(TaskAttempt.prefix) else {
@@ -98,7 +98,7 @@ extension LockService {
     ///
     /// Throws if the client may not lock on its behalf.
     private static func process(
-        of processID: Int32, isNamed: Bool, _ summary: String, _ peer: PeerCredentials
+        of processID: Int32, isNamed: Bool, _ summary: String, _ peer: APIClientIdentity
     ) throws(APIFailure) -> ProcStat {
         guard ProcStat.isInSamePIDNamespace(peer.processID) else {
             throw APIFailure(

@@ -27,7 +27,7 @@ final class LockService {
         /// Whether the client has been sent any part of the response stream.
         var isOpen = false
         /// The registration that makes the client's connection available to the guard.
-        var registration: LockClientRegistry.Registration?
+        var registration: LockClientConnections.Registration?
         /// The ID of the holding, once the client has acquired the lock.
         var holdingID: String?
         /// The reply handlers of other requests that asked to release this lock.
@@ -58,7 +58,7 @@ final class LockService {
     /// If the client disconnects, it leaves the queue. With the scope `connection`, it also
     /// releases the lock.
     func lock(
-        _ key: Key, _ input: AcquireLockRequest, by peer: PeerCredentials,
+        _ key: Key, _ input: AcquireLockRequest, by peer: APIClientIdentity,
         _ subscriber: @escaping Subscriber<LockDocument>
     ) -> Cancellation {
         self.lastLockID += 1

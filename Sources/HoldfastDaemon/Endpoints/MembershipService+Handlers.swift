@@ -27,7 +27,7 @@ extension MembershipService {
                 pregenerated: pregenerated, request.auditedSteps(action.joined()))
         }
         router.handle(.join) { request in
-            let join = JoinRequest(
+            let join = JoinParameters(
                 address: request[.memberAddress], invitation: request[.invitation],
                 replaces: request[.replacedHost])
             guard join.address != nil || join.invitation != nil else {

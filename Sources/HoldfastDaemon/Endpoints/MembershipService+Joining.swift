@@ -48,7 +48,7 @@ extension MembershipService {
             let until = WallTime(
                 milliseconds: now.milliseconds + validity.wholeNanoseconds / 1_000_000)
             let record = InvitationRecord(
-                verifier: InvitationVerifier(of: invitation).bytes, maxUses: uses,
+                verifier: InvitationSecretHash(of: invitation).bytes, maxUses: uses,
                 expiresAt: until,
                 host: host, replaces: replaces)
             self.invitations.add(invitation, record, lasting: validity) { failure in
@@ -64,7 +64,7 @@ extension MembershipService {
     }
 
     func join(
-        _ request: JoinRequest, _ completion: @escaping ReplyHandler<MembershipDocument>
+        _ request: JoinParameters, _ completion: @escaping ReplyHandler<MembershipDocument>
     ) {
         guard let localAddress = self.node.addresses?.advertised,
             let security = self.hostInfo.security
@@ -92,7 +92,7 @@ extension MembershipService {
     }
 
     private func join(
-        _ request: JoinRequest, at addresses: [PeerAddress], with security: PeerTLSContext,
+        _ request: JoinParameters, at addresses: [PeerAddress], with security: PeerTLSContext,
         _ completion: @escaping ReplyHandler<MembershipDocument>
     ) {
         func fail(_ why: String, next: String, _ exit: ExitStatusCode) {
@@ -175,7 +175,7 @@ extension MembershipService {
             guard let invitation else { return request.bytes }
             return HMACJoinMessage(
                 request.bytes, invitationID: invitation.number,
-                verifier: InvitationVerifier(of: invitation), by: .joiner, joiner: localIdentity,
+                verifier: InvitationSecretHash(of: invitation), by: .joiner, joiner: localIdentity,
                 member: key
             ).bytes
         }.assumeIsolated().whenComplete { result in
@@ -253,7 +253,7 @@ extension MembershipService {
             }
             guard let authenticated = try? HMACJoinMessage(bytes: received.bytes),
                 authenticated.isAuthentic(
-                    by: InvitationVerifier(of: invitation), .member, joiner: localIdentity,
+                    by: InvitationSecretHash(of: invitation), .member, joiner: localIdentity,
                     member: received.key.fingerprint)
             else {
                 return .failure(
@@ -339,7 +339,7 @@ extension MembershipService {
     // MARK: Requests from unauthenticated peers
 
     func handleJoinRequest(
-        _ request: UnauthenticatedRequest, _ completion: @escaping ([UInt8]) -> Void
+        _ request: UnauthenticatedPeerRequest, _ completion: @escaping ([UInt8]) -> Void
     ) {
         // Until a second host has joined, the advertised address is unverified.
         let isAlone = self.cache.hosts.count == 1
@@ -367,7 +367,7 @@ extension MembershipService {
             if case .failed = lookup { return completion(Self.noQuorumResponse.bytes) }
             guard case .found(let record) = lookup,
                 authenticated.isAuthentic(
-                    by: InvitationVerifier(bytes: record.verifier), .joiner, joiner: key,
+                    by: InvitationSecretHash(bytes: record.verifier), .joiner, joiner: key,
                     member: localIdentity)
             else {
                 recordOutcome(Self.unknownInvitationResponse)
@@ -381,7 +381,7 @@ extension MembershipService {
                     HMACJoinMessage(
                         self.withWorkingAddresses(reply).bytes,
                         invitationID: authenticated.invitationID,
-                        verifier: InvitationVerifier(bytes: record.verifier),
+                        verifier: InvitationSecretHash(bytes: record.verifier),
                         by: .member, joiner: key, member: localIdentity
                     ).bytes)
             }
@@ -555,7 +555,7 @@ extension MembershipService {
                     self.node.setWarnings([], about: "discovery")
                     let addresses = (try? result.get()) ?? []
                     for address in addresses where address != self.node.addresses?.advertised {
-                        self.join(JoinRequest(address: address)) { _ in }
+                        self.join(JoinParameters(address: address)) { _ in }
                     }
                 }
             }

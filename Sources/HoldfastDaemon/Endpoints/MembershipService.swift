@@ -15,7 +15,7 @@ import NIOCore
 final class MembershipService {
     let context: APIServiceContext
     let restart: AgentReexec
-    let invitations: InvitationStore
+    let invitations: InvitationControllerClient
     var node: APILoopNodeClient { self.context.node }
     var hostInfo: HostInfo { self.context.hostInfo }
     var cache: ClusterCache { self.node.cache }
@@ -34,7 +34,7 @@ final class MembershipService {
     init(_ context: APIServiceContext, restart: AgentReexec) {
         self.context = context
         self.restart = restart
-        self.invitations = InvitationStore(context: context)
+        self.invitations = InvitationControllerClient(context: context)
         self.node.onUnauthenticatedRequest = { [weak self] request, completion in
             self?.handleJoinRequest(request, completion)
         }
@@ -291,14 +291,15 @@ final class MembershipService {
         let isStranded =
             !status.quorum.isAvailable && self.cache.health.knowsPeerLiveness
             && !status.recoverySources.contains(where: \.canRecover)
-            && RecoveryAdvice.hint(status) != nil
+            && QuorumLossAdvice.hint(status) != nil
         guard cluster != configuration.name || !others.isEmpty && !isStranded else { return nil }
         return APIFailure(
             status: 409, summary: "cannot destroy cluster \(cluster)",
             why: cluster != configuration.name
                 ? "this host is in cluster \(configuration.name)"
                 : "the cluster has other members: \(others.joined(separator: ", "))",
-            next: RecoveryAdvice.hint(status) ?? "run 'holdfast leave' on the other members first",
+            next: QuorumLossAdvice.hint(status)
+                ?? "run 'holdfast leave' on the other members first",
             exit: .configuration)
     }
 
@@ -444,7 +445,8 @@ final class MembershipService {
         var failure = MembershipFormatter.failure(
             refusal, summary, in: self.clusterName, self.cache.hosts)
         // Without a quorum, no host can join or be replaced.
-        if case .losesMajority = refusal, let hint = RecoveryAdvice.hint(self.cache.health.status) {
+        if case .losesMajority = refusal, let hint = QuorumLossAdvice.hint(self.cache.health.status)
+        {
             failure.document.hint = hint
         }
         return failure
@@ -461,7 +463,7 @@ final class MembershipService {
                 completion(.failure(self.failure(refusal, summary)))
             case .membership(.noQuorum):
                 let quorum = self.cache.health.status.quorum
-                let hint = RecoveryAdvice.hint(self.cache.health.status)
+                let hint = QuorumLossAdvice.hint(self.cache.health.status)
                 completion(
                     .failure(
                         .noQuorum(

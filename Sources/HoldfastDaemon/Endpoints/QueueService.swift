@@ -53,14 +53,14 @@ final class QueueService {
             }
             let entryRange = KeyPageBounds(
                 prefix: "\(queue.text)/\(range.prefix)",
-                after: range.after.flatMap { TaskName($0, in: queue)?.entry.key },
+                after: range.after.flatMap { QueuedTaskID($0, in: queue)?.entry.key },
                 limit: range.limit)
             let entries = self.node.sortedEntries().dropSortedPrefix {
                 $0.bucket < .tasks || $0.bucket == .tasks && entryRange.starts(after: $0.key)
             }
             var (list, bytes) = (TaskList(), 0)
             for entry in entries {
-                guard let name = TaskName(entry), entryRange.contains(entry.key) else { break }
+                guard let name = QueuedTaskID(entry), entryRange.contains(entry.key) else { break }
                 let record = self.node.cache.entries[entry]?.record
                 if let task = record?.task, states.isEmpty || states.contains(task.state) {
                     list.tasks.append(self.describe(name, task))
@@ -75,7 +75,7 @@ final class QueueService {
         }
     }
 
-    private func describe(_ name: TaskName, _ task: QueuedTask) -> TaskDocument {
+    private func describe(_ name: QueuedTaskID, _ task: QueuedTask) -> TaskDocument {
         var document = TaskDocument(
             id: name.id.text, state: task.state, command: task.command,
             added: Timestamp.format(task.added))
@@ -193,7 +193,7 @@ final class QueueService {
     /// Returns the name of a new task.
     ///
     /// If `key` is `nil`, it generates an ID that sorts by creation time.
-    private func name(_ key: String?, in queue: Key) throws(APIFailure) -> TaskName {
+    private func name(_ key: String?, in queue: Key) throws(APIFailure) -> QueuedTaskID {
         if let why = QueuePolicy.validationError(forName: queue) {
             throw Self.invalidTaskError(queue, why)
         }
@@ -201,10 +201,10 @@ final class QueueService {
         let text =
             key ?? String(self.lastIDMicroseconds, radix: 36)
             + String(Int.random(in: 60_466_176..<2_176_782_336), radix: 36)
-        guard let id = try? Key(text), let name = TaskName(id, in: queue) else {
+        guard let id = try? Key(text), let name = QueuedTaskID(id, in: queue) else {
             throw Self.invalidTaskError(
                 queue,
-                "a task key must be 1 to \(TaskName.idBytes) bytes long and cannot "
+                "a task key must be 1 to \(QueuedTaskID.idBytes) bytes long and cannot "
                     + "contain control characters")
         }
         return name
@@ -272,7 +272,7 @@ final class QueueService {
                 + "'retention' period",
             next: "see 'holdfast queue ls \(TerminalSanitizer.shellQuote(queue.text))'",
             exit: .unknownKey)
-        guard let name = TaskName(id, in: queue) else { return completion(.failure(notFound)) }
+        guard let name = QueuedTaskID(id, in: queue) else { return completion(.failure(notFound)) }
         // Retry the compare-and-swap a few times, because the dispatcher may change the task first.
         func handle(_ response: NodeResponse, tries: Int) {
             guard case .entry(let entry, _) = response, tries > 0 else {
@@ -298,11 +298,12 @@ final class QueueService {
         self.node.request(.readEntry(name.entry, within: nil)) { handle($0, tries: 20) }
     }
 
-    private static func command(showing name: TaskName) -> String {
+    private static func command(showing name: QueuedTaskID) -> String {
         "holdfast queue show \(TerminalSanitizer.shellQuote(name.queue.text)) \(TerminalSanitizer.shellQuote(name.id.text))"
     }
 
-    private static func refusal(_ verb: String, _ name: TaskName, _ task: QueuedTask) -> APIFailure
+    private static func refusal(_ verb: String, _ name: QueuedTaskID, _ task: QueuedTask)
+        -> APIFailure
     {
         APIFailure(
             status: 409, summary: "cannot \(verb) the task '\(name.id)'",
@@ -312,7 +313,9 @@ final class QueueService {
             next: "see '\(Self.command(showing: name))'; nothing was changed", exit: .negative)
     }
 
-    private func failure(_ verb: String, _ name: TaskName, _ response: NodeResponse) -> APIFailure {
+    private func failure(_ verb: String, _ name: QueuedTaskID, _ response: NodeResponse)
+        -> APIFailure
+    {
         self.context.failure(
             "cannot \(verb) the task '\(name.id)'", response, checkWith: Self.command(showing: name)
         )
@@ -323,7 +326,7 @@ extension QueuedTask {
     /// Returns the alert for a failed or held task.
     ///
     /// The alert for a held task includes the command that releases it.
-    func alertWithHint(_ name: TaskName, others: Int = 0) -> KeyAlert? {
+    func alertWithHint(_ name: QueuedTaskID, others: Int = 0) -> KeyAlert? {
         var alert = self.alert(name.id, others: others)
         if self.phase == .held {
             let command = TaskDocument.retryCommand(name.id.text, in: name.queue.text)

@@ -60,7 +60,7 @@ final class ScheduleService {
                 if let time = RelativeTimeFormatter(zone: zone, now: builder.now).parse(instant) {
                     return .success(builder.explain(time))
                 }
-                let time = try InstantParser.parse(instant, zone: zone, date: .start)
+                let time = try TimestampFormat.parse(instant, zone: zone, date: .start)
                 return .success(builder.explain(time))
             } catch {
                 return .failure(Self.invalidTimeError(instant, error))
@@ -143,7 +143,7 @@ final class ScheduleService {
             return .success(WallTime(milliseconds: now.milliseconds - agoMilliseconds))
         }
         do throws(ScheduleSyntaxError) {
-            return .success(try InstantParser.parse(text, zone: zone, date: .start))
+            return .success(try TimestampFormat.parse(text, zone: zone, date: .start))
         } catch {
             return .failure(error)
         }

@@ -48,8 +48,8 @@ package struct HostJobLaunchPolicy: Sendable {
 
     /// Checks that jobs may run with this account's user and groups.
     ///
-    /// - Throws: `LaunchError` if the policy forbids the account or a lookup fails.
-    func check(_ account: UserAccount) throws(LaunchError) {
+    /// - Throws: `LaunchPreparationError` if the policy forbids the account or a lookup fails.
+    func check(_ account: UserAccount) throws(LaunchPreparationError) {
         let isListed =
             switch self.users {
             case .any: true
@@ -73,7 +73,7 @@ package struct HostJobLaunchPolicy: Sendable {
         else {
             return nil
         }
-        do throws(LaunchError) {
+        do throws(LaunchPreparationError) {
             try self.checkPrivileges(of: account)
             return nil
         } catch {
@@ -114,11 +114,11 @@ package struct HostJobLaunchPolicy: Sendable {
         return UInt64(limit.rlim_max)
     }
 
-    private static func refusal(_ why: String) -> LaunchError {
-        LaunchError(reason: "\(Self.accountRefusalPrefix): \(why)")
+    private static func refusal(_ why: String) -> LaunchPreparationError {
+        LaunchPreparationError(reason: "\(Self.accountRefusalPrefix): \(why)")
     }
 
-    private func checkPrivileges(of account: UserAccount) throws(LaunchError) {
+    private func checkPrivileges(of account: UserAccount) throws(LaunchPreparationError) {
         let user = "user '\(account.name)'"
         let isAgent = account.userID == self.agentUserID
         guard self.allowsAgentUser || !isAgent else {
@@ -151,10 +151,10 @@ package struct HostJobLaunchPolicy: Sendable {
     /// Throws if a failed lookup leaves the result undetermined.
     private static func contains(
         _ account: UserAccount, in names: some Sequence<String>
-    ) throws(LaunchError) -> Bool {
-        var failure: LaunchError?
+    ) throws(LaunchPreparationError) -> Bool {
+        var failure: LaunchPreparationError?
         for name in names {
-            do throws(LaunchError) {
+            do throws(LaunchPreparationError) {
                 if try UserAccount.resolve(user: name, group: nil).userID == account.userID {
                     return true
                 }

@@ -10,13 +10,14 @@ extension JobSpec {
     /// The new job's command is `holdfast-run container`, which has only the rights of `account`.
     /// It reports by sd_notify(3) when the container has started.
     ///
-    /// - Throws: `LaunchError` if the host restricts programs, because an image can contain any.
+    /// - Throws: `LaunchPreparationError` if the host restricts programs, because an image can
+    ///   contain any.
     func replacingContainer(
         account: UserAccount, policy: HostJobLaunchPolicy
-    ) throws(LaunchError) -> JobSpec {
+    ) throws(LaunchPreparationError) -> JobSpec {
         guard let container = self.container else { return self }
         guard policy.programRules.isEmpty else {
-            throw LaunchError(
+            throw LaunchPreparationError(
                 reason: "containers are not allowed on this host: its configuration has "
                     + "'allow.directories' or 'allow.shell: false', and an image can contain "
                     + "any program")
@@ -50,7 +51,8 @@ extension JobSpec {
     /// The variables that describe the host, and would hide those of the image.
     private static func hostVariables(of account: UserAccount) -> [EnvironmentVariable] {
         [
-            ("PATH", CommandLookup.defaultPath), ("HOME", account.home), ("USER", account.name),
+            ("PATH", ProgramPathResolver.defaultPath), ("HOME", account.home),
+            ("USER", account.name),
             ("LOGNAME", account.name), ("SHELL", "/bin/sh"),
         ].map { EnvironmentVariable(name: $0.0, value: $0.1) }
     }
@@ -88,11 +90,12 @@ extension JobSpec {
     }
 
     /// Returns the path of `holdfast-run`, which is installed beside the agent.
-    private static func runnerPath() throws(LaunchError) -> String {
+    private static func runnerPath() throws(LaunchPreparationError) -> String {
         var buffer = [UInt8](repeating: 0, count: Int(PATH_MAX))
         let count = readlink("/proc/self/exe", &buffer, buffer.count)
         guard count > 0, let slash = buffer[..<count].lastIndex(of: UInt8(ascii: "/")) else {
-            throw LaunchError(reason: "cannot find holdfast-run: /proc/self/exe is not readable")
+            throw LaunchPreparationError(
+                reason: "cannot find holdfast-run: /proc/self/exe is not readable")
         }
         return String(decoding: buffer[...slash], as: UTF8.self) + "holdfast-run"
     }

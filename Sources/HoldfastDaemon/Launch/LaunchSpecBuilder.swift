@@ -9,7 +9,7 @@ package import NIOCore
 package import NIOPosix
 
 /// The error for a job launch that cannot be prepared on this host.
-package struct LaunchError: Error, Hashable {
+package struct LaunchPreparationError: Error, Hashable {
     /// The error message.
     ///
     /// Every user can read it, so it never quotes the job's command or environment.
@@ -49,7 +49,7 @@ package final class LaunchSpecBuilder {
     /// `completion` is called on the event loop, possibly before this method returns.
     package func prepare(
         _ name: RunID, epoch: Epoch, _ spec: JobSpec, number: UInt64? = nil,
-        _ completion: @escaping (Result<LaunchSpec, LaunchError>) -> Void
+        _ completion: @escaping (Result<LaunchSpec, LaunchPreparationError>) -> Void
     ) {
         let (host, policy) = (self.host, self.policy)
         var resolved = spec
@@ -70,7 +70,8 @@ package final class LaunchSpecBuilder {
         }.assumeIsolated().whenComplete { result in
             switch result {
             case .success(let launch): completion(launch)
-            case .failure: completion(.failure(LaunchError(reason: "the agent is shutting down")))
+            case .failure:
+                completion(.failure(LaunchPreparationError(reason: "the agent is shutting down")))
             }
         }
     }
@@ -78,8 +79,8 @@ package final class LaunchSpecBuilder {
     private static func launchSpec(
         _ name: RunID, _ epoch: Epoch, _ spec: JobSpec, _ number: UInt64?, _ host: HostName,
         _ policy: HostJobLaunchPolicy
-    ) -> Result<LaunchSpec, LaunchError> {
-        do throws(LaunchError) {
+    ) -> Result<LaunchSpec, LaunchPreparationError> {
+        do throws(LaunchPreparationError) {
             let account = try UserAccount.resolve(user: spec.user, group: spec.group)
             try policy.check(account)
             let spec = try spec.replacingContainer(account: account, policy: policy)
@@ -107,10 +108,10 @@ package final class LaunchSpecBuilder {
                 plan.defaultVariableCount = UInt8(defaultCount)
                 order.plan = plan.bytes
             }
-            order.stdinEntryIndex = environment.firstIndex { $0.name == AlertJob.textVariable }
+            order.stdinEntryIndex = environment.firstIndex { $0.name == AlertJobRules.textVariable }
                 .flatMap { UInt16(exactly: $0) }
             guard order.environment.allSatisfy(order.programRules.permits) else {
-                throw LaunchError(
+                throw LaunchPreparationError(
                     reason:
                         "\(HostJobLaunchPolicy.environmentRefusalPrefix): 'allow' in the host configuration "
                         + "forbids variables that load other code, such as LD_PRELOAD, "
@@ -129,23 +130,23 @@ package final class LaunchSpecBuilder {
     ///
     /// A job within its limits can exceed them here, because Holdfast adds variables and the
     /// executable's path.
-    private static func check(_ launch: LaunchSpec) throws(LaunchError) {
+    private static func check(_ launch: LaunchSpec) throws(LaunchPreparationError) {
         do {
             _ = try GuardFrame.encode(.launch(launch))
         } catch {
-            throw LaunchError(
+            throw LaunchPreparationError(
                 reason: "cannot pass the job's command to the guard: \(error.description)")
         }
     }
 
     /// Explains why the runner would refuse a plan on a host that does not allow root.
-    private static func checkNeedsNoRoot(_ plan: RunPlan) throws(LaunchError) {
+    private static func checkNeedsNoRoot(_ plan: RunPlan) throws(LaunchPreparationError) {
         let feature =
             plan.preStart.contains(where: \.runsAsRoot)
             ? "a 'pre_start' hook with 'user: root'"
             : plan.capabilities?.isEmpty == false ? "'capabilities'" : nil
         guard let feature else { return }
-        throw LaunchError(
+        throw LaunchPreparationError(
             reason: "\(feature) is allowed only where jobs may run as root; see 'users' and "
                 + "'allow.root' in the host configuration")
     }
@@ -168,7 +169,7 @@ package final class LaunchSpecBuilder {
         _ host: HostName
     ) -> (variables: [EnvironmentVariable], defaultCount: Int) {
         var variables = [
-            EnvironmentVariable(name: "PATH", value: CommandLookup.defaultPath),
+            EnvironmentVariable(name: "PATH", value: ProgramPathResolver.defaultPath),
             EnvironmentVariable(name: "HOME", value: account.home),
             EnvironmentVariable(name: "USER", value: account.name),
             EnvironmentVariable(name: "LOGNAME", value: account.name),
@@ -193,14 +194,14 @@ package final class LaunchSpecBuilder {
         return (variables, defaultCount)
     }
 
-    private static func executable(_ spec: JobSpec) throws(LaunchError) -> String {
+    private static func executable(_ spec: JobSpec) throws(LaunchPreparationError) -> String {
         // The runner looks the program up later, because a hook may provide it or a file set PATH.
         if !spec.plan.preStart.isEmpty || !spec.plan.environmentFiles.isEmpty {
             return spec.command[0]
         }
-        let lookup = CommandLookup(spec)
+        let lookup = ProgramPathResolver(spec)
         guard let executable = lookup.find(spec.command[0]) else {
-            throw LaunchError(reason: "its program \(lookup.notFoundReason)")
+            throw LaunchPreparationError(reason: "its program \(lookup.notFoundReason)")
         }
         return executable
     }

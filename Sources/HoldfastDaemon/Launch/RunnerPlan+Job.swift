@@ -9,15 +9,15 @@ extension RunnerPlan {
     /// - Parameters:
     ///   - spec: The job, whose last `PORT` variable is the port that was assigned to the run.
     ///   - account: The job's user.
-    /// - Throws: `LaunchError` if the job has a `port` but none was assigned.
-    init(_ spec: JobSpec, _ account: UserAccount) throws(LaunchError) {
+    /// - Throws: `LaunchPreparationError` if the job has a `port` but none was assigned.
+    init(_ spec: JobSpec, _ account: UserAccount) throws(LaunchPreparationError) {
         let portTimeout = spec.port.map(\.connectTimeout).flatMap { $0 > .zero ? $0 : nil }
         self.init(spec.plan, defaultTimeout: portTimeout ?? ReadinessCheck.defaultTimeout)
         switch spec.port?.endpoint {
         case .port(_, let target):
             let assigned = spec.environment.last { $0.name == "PORT" }.flatMap { UInt16($0.value) }
             guard let port = target ?? assigned else {
-                throw LaunchError(reason: "no port was assigned to the run")
+                throw LaunchPreparationError(reason: "no port was assigned to the run")
             }
             self.listener = .port(port)
         case .socket(let path):

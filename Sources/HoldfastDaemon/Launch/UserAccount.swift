@@ -41,9 +41,10 @@ struct UserAccount: Sendable {
     ///   - user: A user name or numeric ID. `nil` selects the user of this process.
     ///   - group: A group name or numeric ID. `nil` selects the user's primary group.
     /// - Returns: The account, including its supplementary groups.
-    /// - Throws: `LaunchError` if the user or group does not exist on this host, or the lookup
-    ///   fails.
-    static func resolve(user: String?, group: String?) throws(LaunchError) -> UserAccount {
+    /// - Throws: `LaunchPreparationError` if the user or group does not exist on this host, or the
+    ///   lookup fails.
+    static func resolve(user: String?, group: String?) throws(LaunchPreparationError) -> UserAccount
+    {
         var account = Self.current()
         if let user { account = try Self.named(user) }
         if let group {
@@ -56,7 +57,7 @@ struct UserAccount: Sendable {
     }
 
     /// Looks up an account by numeric user ID, without first trying the ID as a user name.
-    static func resolve(userID: UInt32) throws(LaunchError) -> UserAccount {
+    static func resolve(userID: UInt32) throws(LaunchPreparationError) -> UserAccount {
         guard let found = try Self.lookUp({ getpwuid_r(userID, $0, $1, $2, $3) }) else {
             // A numeric user ID is valid without an entry in the user database.
             var account = UserAccount(
@@ -84,22 +85,22 @@ struct UserAccount: Sendable {
     /// Returns whether a user name or numeric ID is usable on this host.
     static func userExists(_ text: String) -> Bool { (try? Self.named(text)) != nil }
 
-    private static func named(_ text: String) throws(LaunchError) -> UserAccount {
+    private static func named(_ text: String) throws(LaunchPreparationError) -> UserAccount {
         if let found = try Self.lookUp({ getpwnam_r(text, $0, $1, $2, $3) }) {
             return try found.withGroups()
         }
         guard let number = UInt32(digits: text) else {
-            throw LaunchError(reason: "unknown user '\(text)' on this host")
+            throw LaunchPreparationError(reason: "unknown user '\(text)' on this host")
         }
         return try Self.resolve(userID: number)
     }
 
-    private func withGroups() throws(LaunchError) -> UserAccount {
+    private func withGroups() throws(LaunchPreparationError) -> UserAccount {
         var account = self
         var groups = [gid_t](repeating: 0, count: Limits.groupCount)
         var count = Int32(groups.count)
         guard getgrouplist(account.name, account.groupID, &groups, &count) >= 0 else {
-            throw LaunchError(
+            throw LaunchPreparationError(
                 reason: "user '\(account.name)' is in \(count) groups; the limit is \(groups.count)"
             )
         }
@@ -109,22 +110,22 @@ struct UserAccount: Sendable {
 
     /// Calls a lookup function such as getpwnam_r(3) and converts the entry that it finds.
     ///
-    /// - Throws: `LaunchError` if the lookup fails. A failure must not count as "no such entry",
-    ///   because a nonexistent user or group passes some checks.
+    /// - Throws: `LaunchPreparationError` if the lookup fails. A failure must not count as "no such
+    ///   entry", because a nonexistent user or group passes some checks.
     private static func lookUp<Entry, Value>(
         _ empty: Entry,
         _ find: (
             UnsafeMutablePointer<Entry>, UnsafeMutablePointer<CChar>, Int,
             UnsafeMutablePointer<UnsafeMutablePointer<Entry>?>
         ) -> Int32, convert: (Entry) -> Value
-    ) throws(LaunchError) -> Value? {
+    ) throws(LaunchPreparationError) -> Value? {
         var entry = empty
         var result: UnsafeMutablePointer<Entry>?
         let buffer = UnsafeMutablePointer<CChar>.allocate(capacity: Self.bufferBytes)
         defer { buffer.deallocate() }
         let number = find(&entry, buffer, Self.bufferBytes, &result)
         guard [0, ENOENT, ESRCH].contains(number) else {
-            throw LaunchError(
+            throw LaunchPreparationError(
                 reason: "\(Self.lookupFailurePrefix): \(Errno(rawValue: number))")
         }
         return result == nil ? nil : convert(entry)
@@ -135,7 +136,7 @@ struct UserAccount: Sendable {
             UnsafeMutablePointer<passwd>, UnsafeMutablePointer<CChar>, Int,
             UnsafeMutablePointer<UnsafeMutablePointer<passwd>?>
         ) -> Int32
-    ) throws(LaunchError) -> UserAccount? {
+    ) throws(LaunchPreparationError) -> UserAccount? {
         try Self.lookUp(passwd(), find) { entry in
             UserAccount(
                 name: String(cString: entry.pw_name), home: String(cString: entry.pw_dir),
@@ -150,19 +151,19 @@ struct UserAccount: Sendable {
     /// Returns the ID for a group name or number.
     ///
     /// Unlike `groupID(of:)`, it throws if the lookup fails.
-    static func findGroup(_ text: String) throws(LaunchError) -> UInt32? {
+    static func findGroup(_ text: String) throws(LaunchPreparationError) -> UInt32? {
         try Self.lookUp(group(), { getgrnam_r(text, $0, $1, $2, $3) }, convert: \.gr_gid)
             ?? UInt32(digits: text)
     }
 
     /// Returns whether the group database has a group with this ID.
-    static func groupExists(_ number: UInt32) throws(LaunchError) -> Bool {
+    static func groupExists(_ number: UInt32) throws(LaunchPreparationError) -> Bool {
         try Self.lookUp(group(), { getgrgid_r(number, $0, $1, $2, $3) }, convert: \.gr_gid) != nil
     }
 
-    private static func groupID(_ text: String) throws(LaunchError) -> UInt32 {
+    private static func groupID(_ text: String) throws(LaunchPreparationError) -> UInt32 {
         guard let found = try Self.findGroup(text) else {
-            throw LaunchError(reason: "unknown group '\(text)' on this host")
+            throw LaunchPreparationError(reason: "unknown group '\(text)' on this host")
         }
         return found
     }

@@ -85,7 +85,7 @@ package final class LogCollector: Sendable {
             self.writer(of: name.key).policy = policy
             guard let descriptor = pipe.take() else { return }
             guard !self.state.value.pipes.contains(name) else {
-                return DescriptorDisposalHelper.shared.close(descriptor)
+                return DescriptorDisposalClient.shared.close(descriptor)
             }
             self.state.value.pipes.insert(name)
             // The guard sends the pipe again with the exit report, possibly after it was read to
@@ -97,7 +97,7 @@ package final class LogCollector: Sendable {
             let journal = NIOLoopBoundBox(
                 policy.target == .journal ? self.journal?.stream(of: name, tick: tick) : nil,
                 eventLoop: self.loop)
-            DescriptorDisposalHelper.shared.read(pipe: descriptor, on: self.loop) { buffer in
+            DescriptorDisposalClient.shared.read(pipe: descriptor, on: self.loop) { buffer in
                 guard let buffer else {
                     journal.value?.flush()
                     return self.finishRun(name)

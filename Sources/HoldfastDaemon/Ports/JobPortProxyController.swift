@@ -30,7 +30,7 @@ final class JobPortProxyController {
     private let socketDirectory: JobSocketDirectory
     /// The user for jobs that specify none.
     private let defaultUser: String?
-    private let owners: SocketOwnerResolver
+    private let owners: SocketOwnerIDLookup
     /// The keys that were last passed to the port listeners.
     private var offered: Set<Key> = []
     private var runPorts: RunPortAllocator
@@ -60,7 +60,7 @@ final class JobPortProxyController {
         self.portListeners = portListeners
         self.address = configuration.ports
         self.defaultUser = configuration.user
-        self.owners = SocketOwnerResolver(loop: context.node.loop)
+        self.owners = SocketOwnerIDLookup(loop: context.node.loop)
         self.socketDirectory = JobSocketDirectory(beside: configuration.socket)
         self.runPorts = RunPortAllocator(directory: self.socketDirectory.path)
     }
@@ -79,7 +79,7 @@ final class JobPortProxyController {
                 key in
                 this.eventLoop.execute { this.value.serveClients(of: key, hasWaitingClients: true) }
             } socketBelongsToRun: { socket, processID in
-                PeerCredentials.of(socket: socket).map {
+                APIClientIdentity.of(socket: socket).map {
                     ProcessAncestry.isListener($0.processID, userID: $0.userID, inRun: processID)
                 }
                     ?? false
@@ -239,9 +239,9 @@ final class JobPortProxyController {
     }
 
     /// Returns the user and group of a Unix socket, or `nil` for a TCP port.
-    private func owner(of published: PublishedPort) -> SocketOwnerResolver.Names? {
+    private func owner(of published: PublishedPort) -> SocketOwnerIDLookup.Names? {
         guard published.isSocket else { return nil }
-        return SocketOwnerResolver.Names(
+        return SocketOwnerIDLookup.Names(
             user: published.user ?? self.defaultUser, group: published.port.group)
     }
 
@@ -289,7 +289,7 @@ final class JobPortProxyController {
         guard case .port(_, let target)? = launch.spec.port?.endpoint,
             let key = try? Key(launch.name.key)
         else { return }
-        do throws(LaunchError) {
+        do throws(LaunchPreparationError) {
             let number =
                 if let target { target } else {
                     try self.runPorts.allocate(for: key, launch.name.token)

@@ -19,13 +19,13 @@ struct JobSocketPermissions: JobSocketAccessPolicy {
     private static let aclAttribute = "system.posix_acl_access"
 
     func admits(_ socket: CInt) -> Bool {
-        PeerCredentials.of(socket: socket).map { self.admits(peer: $0) } ?? false
+        APIClientIdentity.of(socket: socket).map { self.admits(peer: $0) } ?? false
     }
 
     /// Applies the rule of unix(7): connecting requires write permission.
     ///
     /// Root and the agent's user are always admitted, because they control the socket.
-    func admits(peer: PeerCredentials) -> Bool {
+    func admits(peer: APIClientIdentity) -> Bool {
         if peer.userID == 0 || peer.userID == geteuid() { return true }
         if peer.userID == self.userID { return self.mode & 0o200 != 0 }
         let isMember = self.groupID.map(([peer.groupID] + peer.supplementaryGroups).contains)

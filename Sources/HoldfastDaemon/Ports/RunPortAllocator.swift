@@ -11,23 +11,25 @@ struct RunPortAllocator {
     /// The ports to choose from, which lie below the kernel's ephemeral range.
     private static let range: ClosedRange<UInt16> = 20_000...32_767
 
-    private var assignments: RunValueStore
+    private var assignments: PerRunNumberStore
 
-    init(directory: String) { self.assignments = RunValueStore(directory: directory + "/.runs") }
+    init(directory: String) {
+        self.assignments = PerRunNumberStore(directory: directory + "/.runs")
+    }
 
-    mutating func allocate(for key: Key, _ token: Token) throws(LaunchError) -> UInt16 {
+    mutating func allocate(for key: Key, _ token: Token) throws(LaunchPreparationError) -> UInt16 {
         let assigned = Set(self.assignments.known.values.compactMap(UInt16.init(exactly:)))
         let candidates = (0..<100).map { _ in UInt16.random(in: Self.range) }
         guard let port = candidates.first(where: { !assigned.contains($0) && Self.isFree($0) })
         else {
-            throw LaunchError(
+            throw LaunchPreparationError(
                 reason:
                     "no free port in the range \(Self.range.lowerBound)-\(Self.range.upperBound)")
         }
         do {
             try self.assignments.set(UInt64(port), for: key, token)
         } catch {
-            throw LaunchError(
+            throw LaunchPreparationError(
                 reason: "cannot record the job's port in \(self.assignments.directory): \(error)")
         }
         return port

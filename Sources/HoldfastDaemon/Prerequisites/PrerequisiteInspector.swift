@@ -56,7 +56,7 @@ struct PrerequisiteInspector: Sendable {
             return path != "/" && isOutside(path)
                 ? forbidden("directory '\(path)'", by: "allow.directories") : nil
         case .program(let name, let searchPath, let directory):
-            let lookup = CommandLookup(searchPath: searchPath, directory: directory)
+            let lookup = ProgramPathResolver(searchPath: searchPath, directory: directory)
             guard !rules.isEmpty, let path = lookup.find(name).map(lookup.absolute),
                 let resolved = JobFileSystemView.resolve(path)
             else { return nil }
@@ -72,7 +72,7 @@ struct PrerequisiteInspector: Sendable {
     }
 
     private func accountProblem(_ user: String?, _ group: String?) -> Problem? {
-        do throws(LaunchError) {
+        do throws(LaunchPreparationError) {
             try self.policy.check(
                 UserAccount.resolve(user: user ?? self.policy.defaultUser, group: group))
             return nil

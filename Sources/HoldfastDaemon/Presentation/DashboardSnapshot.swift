@@ -15,11 +15,11 @@ package struct DashboardSnapshot: Sendable {
     /// The jobs and locks, sorted by key and without job definitions.
     package var keys: [KeyDocument]
     package var timers: [ScheduledJobDocument]
-    package var hostMetrics: HostMetrics
+    package var hostMetrics: AgentMetrics
 
     package init(
         status: StatusDocument, hosts: [HostDocument] = [], keys: [KeyDocument] = [],
-        timers: [ScheduledJobDocument] = [], hostMetrics: HostMetrics = HostMetrics()
+        timers: [ScheduledJobDocument] = [], hostMetrics: AgentMetrics = AgentMetrics()
     ) {
         self.status = status
         self.hosts = hosts
@@ -149,7 +149,7 @@ extension DashboardSnapshot {
             "Number of the host's current lease. It increases with each new lease.",
             self.hosts.compactMap { host in host.epoch.map { (label("host", host.host), "\($0)") } }
         )
-        let bounds = HostMetrics.latenessBounds.map { "\($0)" } + ["+Inf"]
+        let bounds = AgentMetrics.latenessBounds.map { "\($0)" } + ["+Inf"]
         metric(
             "tick_lateness_seconds",
             "Delay between the scheduled time of a tick and the start of its run.",

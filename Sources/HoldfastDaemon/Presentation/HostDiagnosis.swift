@@ -222,7 +222,7 @@ package struct HostDiagnosis {
         }
         let rolledBack = self.voters.filter(self.isRolledBack)
         let unavailable = self.unavailableVoters
-        let recover = RecoveryAdvice.command(without: unavailable, self.status)
+        let recover = QuorumLossAdvice.command(without: unavailable, self.status)
         guard self.voters.count - rolledBack.count >= configuration.majority else {
             let survivor =
                 self.voters.first { !unavailable.contains($0) }
@@ -244,7 +244,7 @@ package struct HostDiagnosis {
                 && sinceLastMessage.map { $0 >= self.status.livenessTimeout } ?? true
         }
         guard !unreachableVoters.isEmpty else {
-            if let hint = RecoveryAdvice.hint(self.status) {
+            if let hint = QuorumLossAdvice.hint(self.status) {
                 return ("no quorum: the new voters cannot copy the data", hint + ".")
             }
             return (
@@ -261,7 +261,7 @@ package struct HostDiagnosis {
         let isChangeStuck = !holders.isEmpty && !holders.contains(where: \.isVoter)
         let lost = unreachableVoters + rolledBack
         let canRecover = self.voters.count - lost.count < configuration.majority || isChangeStuck
-        let steps = RecoveryAdvice.steps(without: lost, self.status)
+        let steps = QuorumLossAdvice.steps(without: lost, self.status)
         return (
             "no quorum: this host cannot reach \(Self.list(unreachable))",
             "start or reconnect \(Self.list(unreachable)). Jobs then resume automatically."

@@ -111,7 +111,7 @@ struct KeyDocumentBuilder {
         }
         guard let spec = record.job?.spec, spec.restart.moveAfter != nil, record.shouldRun,
             record.lastOutcome?.status == .failed, document.state != .running,
-            record.hostFailures.triedCount < HostFailures.requiredHostCount
+            record.hostFailures.triedCount < JobFailuresByHost.requiredHostCount
         else { return }
         let untried = self.candidates.filter {
             record.hostFailures[$0.host]?.wasTried != true

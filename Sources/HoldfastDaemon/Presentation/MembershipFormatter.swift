@@ -189,7 +189,7 @@ enum MembershipFormatter {
     }
 
     private static func recover(on hosts: [HostName], _ cluster: String) -> String {
-        guard !hosts.isEmpty else { return RecoveryAdvice.restoreSteps(for: cluster) }
+        guard !hosts.isEmpty else { return QuorumLossAdvice.restoreSteps(for: cluster) }
         return "run the same command on a host that has the data: "
             + hosts.map(\.text).joined(separator: ", ")
     }

@@ -34,7 +34,7 @@ struct ScheduleTickDocumentBuilder {
 
     private var zone: TimeZoneRules { self.calendar?.schedule.zone ?? .utc }
 
-    func text(_ tick: WallTime) -> String { InstantParser.format(tick, zone: self.zone) }
+    func text(_ tick: WallTime) -> String { TimestampFormat.format(tick, zone: self.zone) }
 
     private func seconds(from start: WallTime, to end: WallTime) -> Double {
         Double(end.milliseconds - start.milliseconds) / 1000
@@ -173,7 +173,7 @@ struct ScheduleTickDocumentBuilder {
     private static func text(_ change: Schedule.DSTEffect) -> String {
         switch change {
         case .shifted(let from):
-            "moved from \(InstantParser.format(from)), which a clock change skips"
+            "moved from \(TimestampFormat.format(from)), which a clock change skips"
         case .firstOccurrence: "first occurrence of a time that a clock change repeats"
         case .secondOccurrence: "second occurrence of a time that a clock change repeats"
         }
@@ -297,7 +297,7 @@ struct ScheduleTickDocumentBuilder {
         return document
     }
 
-    private func describe(_ run: TickRun) -> ScheduleTickDocument {
+    private func describe(_ run: UnfinishedTick) -> ScheduleTickDocument {
         let host = self.record.holder?.session.host
         var document = ScheduleTickDocument(
             tick: self.text(run.tick), outcome: run.startedAt == nil ? .pending : .running,

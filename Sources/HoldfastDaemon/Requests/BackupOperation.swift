@@ -64,7 +64,7 @@ final class BackupOperation {
                 guard self.hasSentHeader, response != .unknown,
                     NIODeadline.now() - self.lastPageTime < Self.timeout
                 else {
-                    let hint = RecoveryAdvice.hint(self.node.cache.health.status)
+                    let hint = QuorumLossAdvice.hint(self.node.cache.health.status)
                     return self.finish(
                         self.context.failure(Self.failureSummary, response, next: hint))
                 }

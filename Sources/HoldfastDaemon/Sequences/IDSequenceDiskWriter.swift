@@ -19,7 +19,7 @@ final class IDSequenceDiskWriter {
         /// succeed.
         case full(through: UInt64)
         /// The store has failed permanently and accepts no more writes.
-        case failed(StoreFailure)
+        case failed(FatalStoreError)
     }
 
     private final class Store: Sendable {
@@ -70,7 +70,7 @@ final class IDSequenceDiskWriter {
         self.pendingRows = []
         self.threads.runIfActive(eventLoop: self.loop) {
             store.rows.withLock { store in
-                Result { () throws(StoreFailure) in try store.commit(rows) }
+                Result { () throws(FatalStoreError) in try store.commit(rows) }
             }
         }.assumeIsolated().whenComplete { result in
             self.isCommitting = false

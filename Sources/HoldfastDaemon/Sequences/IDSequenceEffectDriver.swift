@@ -53,7 +53,7 @@ package final class IDSequenceEffectDriver {
             self.committer = IDSequenceDiskWriter(store, loop: loop) { [weak self] in
                 self?.handle($0)
             }
-        } catch let failure as StoreFailure {
+        } catch let failure as FatalStoreError {
             self.fail(why: failure.why)
         } catch {
             self.fail(why: "\(error)")

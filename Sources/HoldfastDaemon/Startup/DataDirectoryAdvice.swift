@@ -31,7 +31,7 @@ struct DataDirectoryAdvice: Sendable {
     /// Adds recovery hints to a store failure.
     ///
     /// This process must not have the data directory open.
-    func explain(_ failure: StoreFailure) -> Failure {
+    func explain(_ failure: FatalStoreError) -> Failure {
         let summary = StoreSummary(directory: self.directory)
         let members = summary?.members.flatMap { try? Member.list(bytes: $0) } ?? []
         let host = summary?.host ?? self.configuration.name.text
@@ -63,7 +63,7 @@ struct DataDirectoryAdvice: Sendable {
     /// Adds recovery hints to a fatal error of the node, based on the members that the node knows.
     func explain(_ failure: any UserFacingError, members: [Member]) -> Failure {
         let host = self.configuration.name.text
-        switch failure as? NodeFailure {
+        switch failure as? FatalNodeError {
         case .clonedMachine?, .lostWrites?:
             let others = Self.others(among: members, than: host)
             return Self.failure(failure, hints: self.hintsForCopy(host, others))
@@ -122,7 +122,7 @@ struct DataDirectoryAdvice: Sendable {
         ]
     }
 
-    private func hintsForSystemError(_ step: StoreFailure.Operation, _ errorNumber: Int32)
+    private func hintsForSystemError(_ step: FatalStoreError.Operation, _ errorNumber: Int32)
         -> [String]?
     {
         let user = (try? UserAccount.resolve(user: nil, group: nil).name) ?? "\(getuid())"

@@ -95,7 +95,7 @@ struct HoldfastDaemonCommand: ParsableCommand {
         }
         if self.adoptData || self.resetData {
             let lost = (self.lost ?? "").split(separator: ",").map(String.init)
-            let command: DataDirectoryCommand =
+            let command: OfflineDataDirectoryChange =
                 self.adoptData ? .adopt(lost: lost, above: self.above) : .reset
             throw ExitCode(AgentProcess.run(command, configuration: self.config))
         }

@@ -8,8 +8,8 @@ struct HostKeyStore: Sendable {
 
     /// Returns the stored key, or generates and stores one if none exists.
     ///
-    /// - Throws: `StoreFailure` if the key file cannot be read or written, or is invalid.
-    func loadOrCreate() throws(StoreFailure) -> HostKey {
+    /// - Throws: `FatalStoreError` if the key file cannot be read or written, or is invalid.
+    func loadOrCreate() throws(FatalStoreError) -> HostKey {
         if let text = try HostPrivateKeyFile.read(in: self.directory) {
             return try self.mappingErrors { try HostKey(pem: text) }
         }
@@ -19,11 +19,11 @@ struct HostKeyStore: Sendable {
     }
 
     /// Replaces the key file atomically.
-    func store(_ key: HostKey) throws(StoreFailure) {
+    func store(_ key: HostKey) throws(FatalStoreError) {
         try HostPrivateKeyFile.write(key.pem, in: self.directory)
     }
 
-    private func mappingErrors(_ body: () throws -> HostKey) throws(StoreFailure) -> HostKey {
+    private func mappingErrors(_ body: () throws -> HostKey) throws(FatalStoreError) -> HostKey {
         do {
             return try body()
         } catch {

@@ -37,7 +37,7 @@ struct PrintPolicyCommand {
         let policy = HostJobLaunchPolicy(configuration, agentUserID: self.agentUserID)
         var userID = self.userID ?? self.agentUserID
         let account: UserAccount
-        do throws(LaunchError) {
+        do throws(LaunchPreparationError) {
             if self.userID == nil, let name = policy.defaultUser {
                 userID = try UserAccount.resolve(user: name, group: nil).userID
             }

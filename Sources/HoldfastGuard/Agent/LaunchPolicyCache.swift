@@ -33,7 +33,7 @@ final class LaunchPolicyCache {
     }
 
     private struct Lookup {
-        let helper: BackgroundCommand
+        let helper: OutputCapturingChild
         /// The user to look up, or `nil` for the default job user.
         let userID: UInt32?
         let number: UInt64
@@ -75,7 +75,7 @@ final class LaunchPolicyCache {
     /// The finished lookups.
     ///
     /// They stay in the poller, which keeps waking the guard until no more requests can be decided.
-    private var finishedLookups: [BackgroundCommand] = []
+    private var finishedLookups: [OutputCapturingChild] = []
 
     /// Creates a cache, or returns `nil` if the agent runs as root or as the guard's user and so
     /// needs no authorization.
@@ -266,7 +266,7 @@ final class LaunchPolicyCache {
         do throws(SystemCallFailure) {
             // The helper's own alarm is set later than the deadline, so that the guard can report
             // the timeout.
-            let helper = try BackgroundCommand(
+            let helper = try OutputCapturingChild(
                 self.command(for: userID), timeoutSeconds: seconds + 5)
             try self.poller.add(helper.pidfd.rawValue ?? -1, self.eventData)
             self.lookups.append(

@@ -26,11 +26,12 @@ extension GuardLoop {
         }
         do throws(SystemCallFailure) {
             self.launchCount += 1
-            var child = SupervisedChild(
+            var child = SupervisedProcessTree(
                 name: RunID(key: spec.key, token: 0), generation: self.launchCount,
                 cgroup: cgroup ?? ChildCgroup(name: "entry", launchNumber: 0, group: nil),
                 processID: spec.processID, pidfd: pidfd, stopSignal: spec.stopSignal,
-                attachment: SupervisedChild.Attachment(nonce: spec.attachment, mode: spec.mode))
+                attachment: SupervisedProcessTree.Attachment(
+                    nonce: spec.attachment, mode: spec.mode))
             child.isGroupLeader = CurrentProcess.isProcessGroupLeader(spec.processID)
             if cgroup == nil, spec.mode != .processOnly { try self.attachedTrees.prepare() }
             while self.children.count <= slot { self.children.append(nil) }
@@ -49,7 +50,7 @@ extension GuardLoop {
         }
     }
 
-    private func containment(of child: SupervisedChild) -> Containment {
+    private func containment(of child: SupervisedProcessTree) -> Containment {
         if child.cgroup.group != nil { return .cgroup }
         // The cgroup is created when the lock is granted.
         let getsCgroupLater =

@@ -75,7 +75,7 @@ extension GuardLoop {
         }
     }
 
-    private func attachedChild(_ nonce: Nonce) -> SupervisedChild? {
+    private func attachedChild(_ nonce: Nonce) -> SupervisedProcessTree? {
         self.children.firstIndex { $0?.attachment?.nonce == nonce }.flatMap(self.child)
     }
 

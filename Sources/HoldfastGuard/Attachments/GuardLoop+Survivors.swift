@@ -44,7 +44,9 @@ extension GuardLoop {
         }
     }
 
-    private func reportSurvivor(of child: SupervisedChild, _ slot: Int, among processes: [Int32]) {
+    private func reportSurvivor(
+        of child: SupervisedProcessTree, _ slot: Int, among processes: [Int32]
+    ) {
         guard !processes.contains(child.survivorID),
             // The cgroup lists the oldest processes first, and those tend to live longest.
             let survivor = processes.first(where: { !ProcStat.isDying($0) })

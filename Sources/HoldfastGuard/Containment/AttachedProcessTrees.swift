@@ -35,7 +35,7 @@ final class AttachedProcessTrees {
         if self.isScanning { self.table?.scanSlice() }
     }
 
-    func signal(_ child: SupervisedChild, _ signalNumber: Int32) {
+    func signal(_ child: SupervisedProcessTree, _ signalNumber: Int32) {
         guard child.attachment?.mode != .processOnly, let table = self.scanIfOutdated() else {
             if !child.hasExited { ChildReaper.signal(child.pidfd, signalNumber) }
             return
@@ -54,17 +54,17 @@ final class AttachedProcessTrees {
         table.signal(tree: others, signalNumber)
     }
 
-    func kill(_ child: SupervisedChild) {
+    func kill(_ child: SupervisedProcessTree) {
         self.signal(child, Self.sigkill)
     }
 
-    func setFrozen(_ child: SupervisedChild, _ isFrozen: Bool) {
+    func setFrozen(_ child: SupervisedProcessTree, _ isFrozen: Bool) {
         self.signal(child, isFrozen ? Self.sigstop : Self.sigcont)
     }
 
     /// Returns the state of the child's process tree, or `nil` if no complete, recent scan is
     /// available.
-    func state(_ child: SupervisedChild) -> Cgroup.State? {
+    func state(_ child: SupervisedProcessTree) -> Cgroup.State? {
         // The descendants of a process do not matter while it waits for its lock.
         guard let attachment = child.attachment, attachment.isHeld, attachment.mode != .processOnly
         else {
@@ -93,7 +93,7 @@ final class AttachedProcessTrees {
 
     /// Returns the table indexes of the attached process, its descendants, and the process group
     /// that it leads.
-    private func members(of child: SupervisedChild, _ table: ProcessTable) -> [Int] {
+    private func members(of child: SupervisedProcessTree, _ table: ProcessTable) -> [Int] {
         table.members(
             root: child.hasExited ? nil : child.processID,
             group: child.isGroupLeader ? child.processID : nil, upTo: ProcessTable.signalLimit + 1)

@@ -20,7 +20,7 @@ final class CgroupContainment: ContainmentStrategy {
     private let lock: OwnedDescriptor
     /// The path of `runs` as it appears in /proc/PID/cgroup.
     private let runsPath: String
-    private let escapedProcesses: EscapedProcesses
+    private let escapedProcesses: CgroupEscapeScanner
     private var usesSelfMove = false
     /// The controllers that the cgroups of runs have.
     private var controllers: [Cgroup.Controller] = []
@@ -38,12 +38,12 @@ final class CgroupContainment: ContainmentStrategy {
     /// - Parameters:
     ///   - tag: The tag of this guard. The cgroup has the tag's name.
     ///   - previousTag: The tag of the previous guard, whose runs are killed.
-    /// - Throws: `GuardFailure` if cgroups are unavailable or not writable, or if another guard has
-    ///   locked the cgroup.
-    init(_ tag: RunEnvironmentTag, after previousTag: RunEnvironmentTag) throws(GuardFailure) {
+    /// - Throws: `GuardStartupError` if cgroups are unavailable or not writable, or if another
+    ///   guard has locked the cgroup.
+    init(_ tag: RunEnvironmentTag, after previousTag: RunEnvironmentTag) throws(GuardStartupError) {
         let name = tag.name
         guard let path = CgroupPath.directory() else {
-            throw GuardFailure(
+            throw GuardStartupError(
                 "cannot use cgroups", why: "the guard is not in a mounted cgroup v2 hierarchy",
                 next: "mount cgroup2, or use --contain subreaper", .system)
         }
@@ -61,7 +61,7 @@ final class CgroupContainment: ContainmentStrategy {
                 throw Self.noCgroupKill
             }
             guard error.errorNumber == Self.wouldBlockErrno else { throw .system(summary, error) }
-            throw GuardFailure(
+            throw GuardStartupError(
                 "cannot use the cgroup \(path)/\(name)",
                 why: "another guard is using the cgroup", next: "give each guard its own --name",
                 .temporary)
@@ -76,7 +76,7 @@ final class CgroupContainment: ContainmentStrategy {
             GuardLog.write("cannot take ownership of cgroup.kill", ["error": error.why])
         }
         do {
-            self.escapedProcesses = try EscapedProcesses(tag, runsPath: self.runsPath)
+            self.escapedProcesses = try CgroupEscapeScanner(tag, runsPath: self.runsPath)
             try Self.killAndRemoveChildren(self.runs)
             self.escapedProcesses.killTagged(previousTag)
             try Self.moveGuard(self.guardRoot)
@@ -118,7 +118,7 @@ final class CgroupContainment: ContainmentStrategy {
     /// The names of the controllers that runs have, for the log.
     var controllerNames: [String] { self.controllers.map(\.rawValue) }
 
-    private static let noCgroupKill = GuardFailure(
+    private static let noCgroupKill = GuardStartupError(
         "cannot use cgroups", why: "this kernel has no cgroup.kill",
         next: "upgrade to Linux 5.14 or later, or use --contain subreaper", .system)
 
@@ -207,7 +207,7 @@ final class CgroupContainment: ContainmentStrategy {
         self.runs = try Cgroup.inherit(directories.runs)
         self.guardRoot = try self.runs.open("..")
         self.lock = OwnedDescriptor(try InheritedDescriptor.adopt(directories.lock))
-        self.escapedProcesses = try EscapedProcesses(tag, runsPath: self.runsPath)
+        self.escapedProcesses = try CgroupEscapeScanner(tag, runsPath: self.runsPath)
         self.usesSelfMove = usesSelfMove
         self.controllers = self.runs.childControllers
         self.pendingRemovals = self.runs.children().filter { cgroup in !live.contains(cgroup) }
@@ -236,8 +236,8 @@ final class CgroupContainment: ContainmentStrategy {
     /// Kills the runs of a previous guard, whose cgroup may differ from this guard's (G8).
     ///
     /// - Parameter runsDirectory: The directory that the previous guard recorded in its state file.
-    /// - Throws: `GuardFailure` if this guard cannot kill the processes in that cgroup.
-    static func killPreviousRuns(_ runsDirectory: String) throws(GuardFailure) {
+    /// - Throws: `GuardStartupError` if this guard cannot kill the processes in that cgroup.
+    static func killPreviousRuns(_ runsDirectory: String) throws(GuardStartupError) {
         let suffix = "/runs"
         guard runsDirectory.hasPrefix("/"), runsDirectory.hasSuffix(suffix),
             Cgroup.isCgroup(runsDirectory)
@@ -275,7 +275,7 @@ final class CgroupContainment: ContainmentStrategy {
         _ names: [String], in parent: Cgroup
     ) throws(SystemCallFailure) {
         var remaining = names
-        var staleWait = StaleProcessWait()
+        var staleWait = PreviousGuardProcessWait()
         while true {
             var next: [String] = []
             // Open one cgroup at a time, because there may be more cgroups than available
@@ -289,7 +289,7 @@ final class CgroupContainment: ContainmentStrategy {
                 next.flatMap { name in (try? parent.open(name)).map(Self.processes) ?? [] }
             }
             if staleWait.hasTimedOut, survivors().allSatisfy(ProcStat.isDying) {
-                return StaleProcessWait.logStartingAnyway(survivors())
+                return PreviousGuardProcessWait.logStartingAnyway(survivors())
             }
             staleWait.wait(for: survivors)
         }
@@ -342,7 +342,7 @@ final class CgroupContainment: ContainmentStrategy {
         return ChildCgroup(name: name, launchNumber: launchNumber, group: try self.runs.open(name))
     }
 
-    func containsMainProcess(_ child: SupervisedChild) -> Bool? {
+    func containsMainProcess(_ child: SupervisedProcessTree) -> Bool? {
         let parent = child.cgroup.parentPath.flatMap { CgroupPath.path(of: $0) }
         return CgroupPath.isProcess(
             child.processID, under: parent ?? self.runsPath, name: child.cgroup.name)
@@ -366,9 +366,9 @@ final class CgroupContainment: ContainmentStrategy {
         return true
     }
 
-    func register(_ child: SupervisedChild) { self.escapedProcesses.register(child) }
+    func register(_ child: SupervisedProcessTree) { self.escapedProcesses.register(child) }
 
-    func forgetMainProcess(of child: SupervisedChild) {
+    func forgetMainProcess(of child: SupervisedProcessTree) {
         self.escapedProcesses.forgetMainProcess(of: child)
     }
 
@@ -382,12 +382,12 @@ final class CgroupContainment: ContainmentStrategy {
 
     func exemptSentinel(_ processID: Int32?) { self.escapedProcesses.exemptSentinel(processID) }
 
-    func signal(_ child: SupervisedChild, _ signalNumber: Int32) {
+    func signal(_ child: SupervisedProcessTree, _ signalNumber: Int32) {
         child.cgroup.group?.signal(signalNumber)
         self.escapedProcesses.signal(child, signalNumber)
     }
 
-    func kill(_ child: SupervisedChild) {
+    func kill(_ child: SupervisedProcessTree) {
         do {
             try child.cgroup.group?.kill()
         } catch {
@@ -397,7 +397,7 @@ final class CgroupContainment: ContainmentStrategy {
         self.escapedProcesses.signal(child, 9)
     }
 
-    func setFrozen(_ child: SupervisedChild, _ isFrozen: Bool) {
+    func setFrozen(_ child: SupervisedProcessTree, _ isFrozen: Bool) {
         do {
             try child.cgroup.group?.setFrozen(isFrozen)
         } catch {
@@ -406,9 +406,9 @@ final class CgroupContainment: ContainmentStrategy {
         }
     }
 
-    func state(_ child: SupervisedChild) -> Cgroup.State? { child.cgroup.group?.state }
+    func state(_ child: SupervisedProcessTree) -> Cgroup.State? { child.cgroup.group?.state }
 
-    func isHalted(_ child: SupervisedChild) -> Bool {
+    func isHalted(_ child: SupervisedProcessTree) -> Bool {
         // After a successful write to cgroup.kill, every process in the group has SIGKILL pending.
         let isKilled =
             self.state(child)?.contains(.populated) == false
@@ -419,18 +419,20 @@ final class CgroupContainment: ContainmentStrategy {
         return ProcStat.hasExited(child.pidfd) || ProcStat.isQuiescent(child.processID)
     }
 
-    func processCount(_ child: SupervisedChild) -> Int {
+    func processCount(_ child: SupervisedProcessTree) -> Int {
         (child.cgroup.group.map(Self.processes) ?? []).count
             + self.escapedProcesses.processCount(child)
     }
 
     func checkForEscapes() { self.escapedProcesses.checkOrphans() }
 
-    func escapeStatus(of child: SupervisedChild) -> CgroupEscapeStatus {
+    func escapeStatus(of child: SupervisedProcessTree) -> CgroupEscapeStatus {
         self.escapedProcesses.escapeStatus(of: child)
     }
 
-    func hasEscaped(_ child: SupervisedChild) -> Bool? { self.escapedProcesses.hasEscaped(child) }
+    func hasEscaped(_ child: SupervisedProcessTree) -> Bool? {
+        self.escapedProcesses.hasEscaped(child)
+    }
 
     var isScanning: Bool { self.escapedProcesses.isScanning }
 

@@ -47,22 +47,23 @@ package struct ContainmentProbe {
     ///   - previousTag: The tag of the previous guard, whose runs are killed.
     ///   - launcher: Starts the test process.
     /// - Returns: A strategy with which a test process was launched, frozen, thawed and killed.
-    /// - Throws: `GuardFailure` if the requested class, or the last class tried, does not work.
+    /// - Throws: `GuardStartupError` if the requested class, or the last class tried, does not
+    ///   work.
     static func choose(
         _ requested: Containment?, _ tag: RunEnvironmentTag, after previousTag: RunEnvironmentTag,
         _ launcher: ChildLauncher
-    ) throws(GuardFailure) -> any ContainmentStrategy {
+    ) throws(GuardStartupError) -> any ContainmentStrategy {
         let candidates = requested.map { only in [only] } ?? Containment.allCases
-        var lastFailure = GuardFailure(
+        var lastFailure = GuardStartupError(
             "cannot contain job processes", why: "no containment method was tried", next: "",
             .system)
         for candidate in candidates {
-            do throws(GuardFailure) {
+            do throws(GuardStartupError) {
                 let strategy: any ContainmentStrategy =
                     candidate == .cgroup
                     ? try CgroupContainment(tag, after: previousTag)
                     : try ProcScanContainment(candidate, tag, after: previousTag)
-                do throws(GuardFailure) {
+                do throws(GuardStartupError) {
                     _ = try ContainmentProbe(strategy, launcher).run()
                 } catch {
                     // Dropping the strategy unlocks its cgroup. The next guard with this name would
@@ -84,9 +85,9 @@ package struct ContainmentProbe {
         throw lastFailure
     }
 
-    func run() throws(GuardFailure) -> Latencies {
+    func run() throws(GuardStartupError) -> Latencies {
         let start = Clocks.read()
-        let child: SupervisedChild
+        let child: SupervisedProcessTree
         do {
             child = try self.launch()
         } catch {
@@ -106,7 +107,7 @@ package struct ContainmentProbe {
         self.strategy.release(child.cgroup, processID: child.processID)
         guard isFrozen, isThawed, isEmpty else {
             let failed = !isFrozen ? "frozen" : !isThawed ? "thawed" : "killed"
-            throw GuardFailure(
+            throw GuardStartupError(
                 "cannot contain job processes", why: "a test process was not \(failed) in time",
                 next: "use --contain subreaper or group", .system)
         }
@@ -116,7 +117,7 @@ package struct ContainmentProbe {
             kill: Clocks.read().holderElapsed(since: thawed))
     }
 
-    private static func failure(_ failure: ChildLauncher.Failure) -> GuardFailure {
+    private static func failure(_ failure: ChildLauncher.Failure) -> GuardStartupError {
         let reason =
             switch failure {
             case .step(let step, let errorNumber):
@@ -124,12 +125,12 @@ package struct ContainmentProbe {
             case .deadlinePassed: "a test process did not start in time"
             case .killedAtClone: "a test process was killed as it started"
             }
-        return GuardFailure(
+        return GuardStartupError(
             "cannot start job processes", why: reason,
             next: "check the resource limits of the guard's user", .system)
     }
 
-    private func launch() throws(ChildLauncher.Failure) -> SupervisedChild {
+    private func launch() throws(ChildLauncher.Failure) -> SupervisedProcessTree {
         let spec = Self.testProcessSpec
         let pipe: (reading: OwnedDescriptor, writing: OwnedDescriptor)
         do {
@@ -151,7 +152,7 @@ package struct ContainmentProbe {
                     spec, in: placement, output: pipe.writing,
                     extraEnvironment: self.strategy.environmentTag(cgroup),
                     before: Clocks.read().advanced(by: self.stepTimeout))
-                let child = SupervisedChild(
+                let child = SupervisedProcessTree(
                     name: spec.name, generation: 0, cgroup: cgroup, processID: launched.processID,
                     pidfd: launched.pidfd, stopSignal: spec.stopSignal)
                 self.strategy.register(child)
@@ -174,7 +175,7 @@ package struct ContainmentProbe {
             stopSignal: 15, stopGrace: .zero, onDeadline: .kill, freezeLimit: nil)
     }
 
-    private func wait(_ child: SupervisedChild, _ condition: (Cgroup.State) -> Bool) -> Bool {
+    private func wait(_ child: SupervisedProcessTree, _ condition: (Cgroup.State) -> Bool) -> Bool {
         let start = Clocks.read()
         while Clocks.read().holderElapsed(since: start) < self.stepTimeout {
             self.strategy.invalidateScan()

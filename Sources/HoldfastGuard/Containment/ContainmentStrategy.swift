@@ -29,7 +29,7 @@ protocol ContainmentStrategy: AnyObject {
     /// Returns whether the main process is still in its tree, or `nil` if the process is gone.
     ///
     /// Another process can move it out of its cgroup. This method does not allocate for a run.
-    func containsMainProcess(_ child: SupervisedChild) -> Bool?
+    func containsMainProcess(_ child: SupervisedProcessTree) -> Bool?
     func placement(_ cgroup: ChildCgroup) throws(SystemCallFailure) -> ChildLauncher.CgroupPlacement
     /// Returns the environment entry that tags the processes of a launch.
     func environmentTag(_ cgroup: ChildCgroup) -> String?
@@ -40,9 +40,9 @@ protocol ContainmentStrategy: AnyObject {
     ///
     /// - Returns: Whether a fallback was available and is used from now on.
     func enablePlacementFallback() -> Bool
-    func register(_ child: SupervisedChild)
+    func register(_ child: SupervisedProcessTree)
     /// Forgets the PID of a main process that was reaped, because the kernel may reuse it.
-    func forgetMainProcess(of child: SupervisedChild)
+    func forgetMainProcess(of child: SupervisedProcessTree)
     /// Returns the launch number of an orphan that has exited and is not reaped yet, if it is known.
     func launch(ofOrphan processID: Int32) -> Int32?
     /// Records the PID of the sentinel, which belongs to no run and must not be killed.
@@ -51,15 +51,15 @@ protocol ContainmentStrategy: AnyObject {
     func exemptSentinel(_ processID: Int32?)
 
     /// Sends a signal to the remaining processes of the child's tree.
-    func signal(_ child: SupervisedChild, _ signalNumber: Int32)
-    func kill(_ child: SupervisedChild)
-    func setFrozen(_ child: SupervisedChild, _ isFrozen: Bool)
+    func signal(_ child: SupervisedProcessTree, _ signalNumber: Int32)
+    func kill(_ child: SupervisedProcessTree)
+    func setFrozen(_ child: SupervisedProcessTree, _ isFrozen: Bool)
     /// Returns the state of the child's process tree, or `nil` if it cannot be read.
-    func state(_ child: SupervisedChild) -> Cgroup.State?
+    func state(_ child: SupervisedProcessTree) -> Cgroup.State?
     /// Returns whether no process of a killed tree can execute any longer (G11).
-    func isHalted(_ child: SupervisedChild) -> Bool
+    func isHalted(_ child: SupervisedProcessTree) -> Bool
     /// Returns the number of live processes in the child's tree.
-    func processCount(_ child: SupervisedChild) -> Int
+    func processCount(_ child: SupervisedProcessTree) -> Int
     /// Looks for processes outside their cgroups.
     ///
     /// Afterward, `escapeStatus(of:)` is valid for every run whose cgroup was empty before this
@@ -67,12 +67,12 @@ protocol ContainmentStrategy: AnyObject {
     func checkForEscapes()
     /// Returns whether any process remains of a run whose main process has exited and whose cgroup
     /// is empty.
-    func escapeStatus(of child: SupervisedChild) -> CgroupEscapeStatus
+    func escapeStatus(of child: SupervisedProcessTree) -> CgroupEscapeStatus
     /// Returns whether a run whose main process is alive has a process that a freeze would not
     /// reach.
     ///
     /// - Returns: `nil` until a scan that began after `child.changedAt` has finished.
-    func hasEscaped(_ child: SupervisedChild) -> Bool?
+    func hasEscaped(_ child: SupervisedProcessTree) -> Bool?
     /// Reads the next slice of the /proc scan in progress (G12).
     func continueScan()
     /// Whether a scan of /proc is in progress.

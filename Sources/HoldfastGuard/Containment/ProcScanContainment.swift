@@ -66,10 +66,10 @@ final class ProcScanContainment: ContainmentStrategy {
     ///   - containment: `subreaper` or `group`.
     ///   - tag: The tag of this guard.
     ///   - previousTag: The tag of the previous guard, whose runs are killed.
-    /// - Throws: `GuardFailure` if /proc cannot be read.
+    /// - Throws: `GuardStartupError` if /proc cannot be read.
     convenience init(
         _ containment: Containment, _ tag: RunEnvironmentTag, after previousTag: RunEnvironmentTag
-    ) throws(GuardFailure) {
+    ) throws(GuardStartupError) {
         do {
             try self.init(inheriting: containment, tag)
         } catch {
@@ -108,13 +108,13 @@ final class ProcScanContainment: ContainmentStrategy {
         }
     }
 
-    /// Kills the matching processes until a scan finds none or `StaleProcessWait.timeout` has
-    /// elapsed.
+    /// Kills the matching processes until a scan finds none or `PreviousGuardProcessWait.timeout`
+    /// has elapsed.
     ///
     /// - Parameter matches: Returns whether to kill the process at a table index, or `nil` if that
     ///   is not known yet.
     private func killProcesses(_ matches: (_ index: Int) -> Bool?) {
-        var staleWait = StaleProcessWait()
+        var staleWait = PreviousGuardProcessWait()
         while true {
             self.table.refresh()
             var found: [Int32] = []
@@ -124,7 +124,9 @@ final class ProcScanContainment: ContainmentStrategy {
                 if remains { found.append(self.table[index].processID) }
             }
             guard !found.isEmpty || !self.table.isComplete else { return }
-            guard !staleWait.hasTimedOut else { return StaleProcessWait.logStartingAnyway(found) }
+            guard !staleWait.hasTimedOut else {
+                return PreviousGuardProcessWait.logStartingAnyway(found)
+            }
             staleWait.wait { found }
         }
     }
@@ -134,7 +136,7 @@ final class ProcScanContainment: ContainmentStrategy {
     ///
     /// The sentinel is exempt. After this process exits, it kills the lock holders that were
     /// registered with it.
-    static func killAll(name: String) throws(GuardFailure) {
+    static func killAll(name: String) throws(GuardStartupError) {
         let tag = RunEnvironmentTag(name: name, incarnation: nil)
         let strategy = try ProcScanContainment(.subreaper, tag, after: tag)
         strategy.killProcesses { index in
@@ -156,7 +158,7 @@ final class ProcScanContainment: ContainmentStrategy {
 
     /// Always returns `true`, because the main process is tracked by its PID and cannot leave the
     /// process group that it leads.
-    func containsMainProcess(_ child: SupervisedChild) -> Bool? { true }
+    func containsMainProcess(_ child: SupervisedProcessTree) -> Bool? { true }
 
     func placement(_ cgroup: ChildCgroup) -> ChildLauncher.CgroupPlacement { .inherited }
 
@@ -166,13 +168,13 @@ final class ProcScanContainment: ContainmentStrategy {
 
     func enablePlacementFallback() -> Bool { false }
 
-    func register(_ child: SupervisedChild) {
+    func register(_ child: SupervisedProcessTree) {
         self.launches.insert(child.cgroup.launchNumber)
         self.launchesByGroupID[child.processID] = child.cgroup.launchNumber
         if !child.hasExited { self.launchesByMainPID[child.processID] = child.cgroup.launchNumber }
     }
 
-    func forgetMainProcess(of child: SupervisedChild) {
+    func forgetMainProcess(of child: SupervisedProcessTree) {
         self.launchesByMainPID[child.processID] = nil
     }
 
@@ -202,7 +204,7 @@ final class ProcScanContainment: ContainmentStrategy {
         self.isScanCurrent = false
     }
 
-    func signal(_ child: SupervisedChild, _ signalNumber: Int32) {
+    func signal(_ child: SupervisedProcessTree, _ signalNumber: Int32) {
         // Signal the process group first, because the scan below is slower. The group ID cannot be
         // reused until the main process is reaped.
         if !child.hasExited { CurrentProcess.signalGroup(child.processID, signalNumber) }
@@ -210,15 +212,15 @@ final class ProcScanContainment: ContainmentStrategy {
         self.table.signal(tree: self.members[child.cgroup.launchNumber] ?? [], signalNumber)
     }
 
-    func kill(_ child: SupervisedChild) {
+    func kill(_ child: SupervisedProcessTree) {
         self.signal(child, Self.sigkill)
     }
 
-    func setFrozen(_ child: SupervisedChild, _ isFrozen: Bool) {
+    func setFrozen(_ child: SupervisedProcessTree, _ isFrozen: Bool) {
         self.signal(child, isFrozen ? Self.sigstop : Self.sigcont)
     }
 
-    func state(_ child: SupervisedChild) -> Cgroup.State? {
+    func state(_ child: SupervisedProcessTree) -> Cgroup.State? {
         self.scanIfOutdated()
         guard self.table.isComplete(since: child.changedAt) else { return nil }
         var state: Cgroup.State = .frozen
@@ -233,9 +235,11 @@ final class ProcScanContainment: ContainmentStrategy {
         return state
     }
 
-    func isHalted(_ child: SupervisedChild) -> Bool { self.state(child)?.contains(.frozen) == true }
+    func isHalted(_ child: SupervisedProcessTree) -> Bool {
+        self.state(child)?.contains(.frozen) == true
+    }
 
-    func processCount(_ child: SupervisedChild) -> Int {
+    func processCount(_ child: SupervisedProcessTree) -> Int {
         self.scanIfOutdated()
         return self.members[child.cgroup.launchNumber]?.count { !self.table[$0].isDead } ?? 0
     }
@@ -252,12 +256,12 @@ final class ProcScanContainment: ContainmentStrategy {
 
     func checkForEscapes() {}
 
-    func escapeStatus(of child: SupervisedChild) -> CgroupEscapeStatus {
+    func escapeStatus(of child: SupervisedProcessTree) -> CgroupEscapeStatus {
         self.state(child).map { $0.contains(.populated) ? .escaped : .notEscaped } ?? .undecided
     }
 
     /// Always returns `false`, because `state` already includes all processes of a run.
-    func hasEscaped(_ child: SupervisedChild) -> Bool? { false }
+    func hasEscaped(_ child: SupervisedProcessTree) -> Bool? { false }
 
     var isScanning: Bool { self.table.isScanning }
 

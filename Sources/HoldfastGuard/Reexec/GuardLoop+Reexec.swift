@@ -117,7 +117,7 @@ extension GuardLoop {
             try self.poller.add(sentinel.socket, EventSource.data(.sentinel))
         }
         for (child, live) in zip(saved.children, self.machine.liveRuns) {
-            let inherited = try SupervisedChild(inheriting: child, live.run, live.attachment)
+            let inherited = try SupervisedProcessTree(inheriting: child, live.run, live.attachment)
             while self.children.count <= child.slot { self.children.append(nil) }
             self.children[child.slot] = inherited
             if inherited.attachment == nil { self.strategy.register(inherited) }
@@ -140,7 +140,7 @@ extension GuardLoop {
     }
 }
 
-extension SupervisedChild {
+extension SupervisedProcessTree {
     func serialized(in slot: Int) -> SerializedGuardState.Child {
         var saved = SerializedGuardState.Child(
             slot: slot, generation: self.generation, cgroup: self.cgroup.name,

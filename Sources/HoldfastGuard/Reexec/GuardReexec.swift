@@ -15,16 +15,16 @@ enum GuardReexec {
     /// - Parameters:
     ///   - state: The descriptor of the state that the previous process image serialized.
     ///   - arguments: The command line, starting with the program name.
-    /// - Throws: `GuardFailure` if the state cannot be restored. All runs are killed first, because
-    ///   the guard could no longer supervise them.
-    static func run(_ state: Int32, _ arguments: [String]) throws(GuardFailure) {
+    /// - Throws: `GuardStartupError` if the state cannot be restored. All runs are killed first,
+    ///   because the guard could no longer supervise them.
+    static func run(_ state: Int32, _ arguments: [String]) throws(GuardStartupError) {
         let loop: GuardLoop
         do {
             loop = try Self.restore(state, arguments)
         } catch {
-            OrphanKiller.killAll(arguments)
+            ReexecFailureRunKiller.killAll(arguments)
             let (why, status) = Self.reason(error)
-            throw GuardFailure(
+            throw GuardStartupError(
                 "cannot reload the guard; all jobs were killed", why: why,
                 next: "start the guard again", status)
         }

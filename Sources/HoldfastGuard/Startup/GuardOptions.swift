@@ -111,8 +111,9 @@ package struct GuardOptions: Equatable, Sendable {
     ///
     /// - Parameter arguments: The arguments, without the program name.
     /// - Returns: The command to run.
-    /// - Throws: `GuardFailure` if an option is invalid or the configuration file does not exist.
-    package static func parse(_ arguments: [String]) throws(GuardFailure) -> Command {
+    /// - Throws: `GuardStartupError` if an option is invalid or the configuration file does not
+    ///   exist.
+    package static func parse(_ arguments: [String]) throws(GuardStartupError) -> Command {
         if let last = arguments.last, last.hasPrefix(Self.resumeOption) {
             guard let state = Int32(last.dropFirst(Self.resumeOption.count)), state > 2 else {
                 throw .usage("cannot start", why: "'\(last)' is for internal use only")
@@ -154,7 +155,7 @@ package struct GuardOptions: Equatable, Sendable {
 
     private static func options(
         _ values: [String: String]
-    ) throws(GuardFailure) -> GuardOptions {
+    ) throws(GuardStartupError) -> GuardOptions {
         guard let config = values["--config"] else {
             throw .usage("cannot start", why: "--config FILE is missing")
         }
@@ -162,7 +163,7 @@ package struct GuardOptions: Equatable, Sendable {
         let users = try Self.users(values["--users"])
         let name = try Self.name(values["--name"])
         guard let path = CurrentProcess.realPath(config) else {
-            throw GuardFailure(
+            throw GuardStartupError(
                 "cannot find \(config)", why: "the file does not exist or is not accessible",
                 next: "set --config to the host configuration that holdfastd uses", .configuration)
         }
@@ -178,7 +179,7 @@ package struct GuardOptions: Equatable, Sendable {
         return "holdfast-" + String(repeating: "0", count: 16 - digits.utf8.count) + digits
     }
 
-    private static func containment(_ text: String?) throws(GuardFailure) -> Containment? {
+    private static func containment(_ text: String?) throws(GuardStartupError) -> Containment? {
         guard let text else { return nil }
         guard let found = Containment.allCases.first(where: { each in each.description == text })
         else {
@@ -188,7 +189,7 @@ package struct GuardOptions: Equatable, Sendable {
         return found
     }
 
-    private static func users(_ text: String?) throws(GuardFailure) -> AllowedUsers {
+    private static func users(_ text: String?) throws(GuardStartupError) -> AllowedUsers {
         guard let text else { return .only([CurrentProcess.userID]) }
         if text == "any" { return .any }
         let parts = text.split(separator: ",", omittingEmptySubsequences: false)
@@ -206,17 +207,17 @@ package struct GuardOptions: Equatable, Sendable {
     ///
     /// Names are looked up only in /etc/passwd, because the guard is too small to include other
     /// name services.
-    private static func user(_ text: String) throws(GuardFailure) -> UInt32 {
+    private static func user(_ text: String) throws(GuardStartupError) -> UInt32 {
         if let number = UInt32(text), number != .max { return number }
         guard let number = PasswdFile.userID(of: text) else {
-            throw GuardFailure(
+            throw GuardStartupError(
                 "cannot start", why: "--agent is '\(text)', and /etc/passwd has no such user",
                 next: "set --agent to the numeric ID of the user that holdfastd runs as", .usage)
         }
         return number
     }
 
-    private static func name(_ text: String?) throws(GuardFailure) -> String? {
+    private static func name(_ text: String?) throws(GuardStartupError) -> String? {
         guard let text else { return nil }
         let isWellFormed = text.utf8.allSatisfy { byte in
             switch byte {

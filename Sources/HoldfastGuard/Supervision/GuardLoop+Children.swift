@@ -48,7 +48,7 @@ extension GuardLoop {
         if let violation { GuardLog.write("invariant violated", ["rule": violation.rule]) }
     }
 
-    func child(_ slot: Int) -> SupervisedChild? {
+    func child(_ slot: Int) -> SupervisedProcessTree? {
         self.children.indices.contains(slot) ? self.children[slot] : nil
     }
 
@@ -160,11 +160,11 @@ extension GuardLoop {
         _ pipe: OwnedDescriptor, _ killSwitch: ProcessGroupKillSwitch, _ slot: Int,
         _ deadline: ClockReading
     ) throws(ChildLauncher.Failure) {
-        var child = SupervisedChild(
+        var child = SupervisedProcessTree(
             name: spec.name, generation: self.launchCount, cgroup: cgroup,
             processID: launched.processID, pidfd: launched.pidfd,
             stopSignal: spec.stopSignal, killSwitch: killSwitch)
-        child.launch = SupervisedChild.PendingExec(
+        child.launch = SupervisedProcessTree.PendingExec(
             reportSocket: launched.reportSocket, deadline: deadline)
         do {
             try killSwitch.arm(group: child.processID)
@@ -186,7 +186,7 @@ extension GuardLoop {
     }
 
     /// Registers the child's pidfd, cgroup and report socket with the poller.
-    func watch(_ child: SupervisedChild, in slot: Int) throws(SystemCallFailure) {
+    func watch(_ child: SupervisedProcessTree, in slot: Int) throws(SystemCallFailure) {
         try self.watchCgroup(child, in: slot)
         if let fd = child.launch?.reportSocket.rawValue {
             // Wait only for the hangup, not for the progress reports that precede it.
@@ -204,14 +204,14 @@ extension GuardLoop {
     /// Removes the child's descriptors from the poller.
     ///
     /// Closing them is not enough while a forked child still has copies.
-    func unwatch(_ child: SupervisedChild) {
+    func unwatch(_ child: SupervisedProcessTree) {
         let descriptors = [
             child.cgroup.group?.events, child.pidfd.rawValue, child.launch?.reportSocket.rawValue,
         ]
         for case let fd? in descriptors { self.poller.remove(fd) }
     }
 
-    func watchCgroup(_ child: SupervisedChild, in slot: Int) throws(SystemCallFailure) {
+    func watchCgroup(_ child: SupervisedProcessTree, in slot: Int) throws(SystemCallFailure) {
         guard let group = child.cgroup.group else { return }
         try self.poller.add(
             group.events, EventSource.data(.cgroup, generation: child.generation, slot: slot),
@@ -221,7 +221,7 @@ extension GuardLoop {
     // MARK: - Stopping
 
     /// Sends the stop signal to the main process or, if that has exited, to the rest of the tree.
-    func sendStopSignal(_ child: SupervisedChild) {
+    func sendStopSignal(_ child: SupervisedProcessTree) {
         if child.isAttachedWithoutCgroup {
             self.attachedTrees.signal(child, child.stopSignal)
         } else if child.hasExited {
@@ -233,7 +233,7 @@ extension GuardLoop {
     }
 
     /// Sends SIGCONT to all processes of a run, so that stopped ones can take part in its shutdown.
-    func continueStoppedProcesses(of child: SupervisedChild) {
+    func continueStoppedProcesses(of child: SupervisedProcessTree) {
         // Without cgroups, SIGCONT would thaw a frozen run (G3).
         guard child.attachment == nil, !child.isFreezeRequested else { return }
         self.strategy.signal(child, Self.sigcont)
@@ -251,13 +251,13 @@ extension GuardLoop {
 
     /// Kills the child's whole process tree, and the main process even if it has left the tree
     /// (G6).
-    func killTree(_ child: SupervisedChild) {
+    func killTree(_ child: SupervisedProcessTree) {
         if child.isAttachedWithoutCgroup { return self.attachedTrees.kill(child) }
         self.strategy.kill(child)
         if !child.hasExited { ChildReaper.signal(child.pidfd, 9) }
     }
 
-    func setFrozen(_ child: SupervisedChild, _ isFrozen: Bool) {
+    func setFrozen(_ child: SupervisedProcessTree, _ isFrozen: Bool) {
         if child.isAttachedWithoutCgroup {
             self.attachedTrees.setFrozen(child, isFrozen)
         } else {
@@ -265,7 +265,7 @@ extension GuardLoop {
         }
     }
 
-    func state(_ child: SupervisedChild) -> Cgroup.State? {
+    func state(_ child: SupervisedProcessTree) -> Cgroup.State? {
         child.isAttachedWithoutCgroup ? self.attachedTrees.state(child) : self.strategy.state(child)
     }
 
@@ -357,7 +357,7 @@ extension GuardLoop {
     }
 
     /// Returns whether the child's tree must be polled, because no event reports its changes.
-    private func requiresPolling(_ child: SupervisedChild) -> Bool {
+    private func requiresPolling(_ child: SupervisedProcessTree) -> Bool {
         self.strategy.requiresPolling || child.isAttachedWithoutCgroup || child.hasEscaped
     }
 
@@ -458,7 +458,7 @@ extension GuardLoop {
     /// Returns whether the child's process tree is empty.
     ///
     /// A tree whose state cannot be read is not empty.
-    func isEmpty(_ child: SupervisedChild) -> Bool {
+    func isEmpty(_ child: SupervisedProcessTree) -> Bool {
         self.state(child)?.contains(.populated) == false
     }
 
@@ -541,7 +541,7 @@ extension GuardLoop {
     /// misses it.
     ///
     /// A main process that has exited does not count, because it is about to be reaped.
-    private func hasMainProcessEscaped(_ child: SupervisedChild) -> Bool {
+    private func hasMainProcessEscaped(_ child: SupervisedProcessTree) -> Bool {
         guard !child.hasExited, !child.isAttachedWithoutCgroup, !ProcStat.hasExited(child.pidfd)
         else {
             return false

@@ -64,7 +64,7 @@ extension GuardLoop {
         }
     }
 
-    private func reportLaunched(_ child: SupervisedChild, _ slot: Int) {
+    private func reportLaunched(_ child: SupervisedProcessTree, _ slot: Int) {
         self.children[slot]?.launch = nil
         self.watchRunner(slot)
         self.perform(

@@ -27,7 +27,7 @@ extension GuardLoop {
     }
 
     /// Registers a lock holder with the sentinel, which kills the holder if the guard dies.
-    func registerWithSentinel(_ child: SupervisedChild) throws(SystemCallFailure) {
+    func registerWithSentinel(_ child: SupervisedProcessTree) throws(SystemCallFailure) {
         guard let sentinel = self.sentinel else { return try self.startSentinel(with: child) }
         do {
             try self.register(with: sentinel, child: child)
@@ -37,7 +37,8 @@ extension GuardLoop {
         }
     }
 
-    private func register(with sentinel: Sentinel, child: SupervisedChild) throws(SystemCallFailure)
+    private func register(with sentinel: Sentinel, child: SupervisedProcessTree)
+        throws(SystemCallFailure)
     {
         // A holder in a cgroup is registered too, because it may leave the cgroup.
         guard let fd = child.pidfd.rawValue else { return }
@@ -69,7 +70,7 @@ extension GuardLoop {
     }
 
     /// Starts a new sentinel, and registers all lock holders and `retainedDescriptors` with it.
-    private func startSentinel(with child: SupervisedChild?) throws(SystemCallFailure) {
+    private func startSentinel(with child: SupervisedProcessTree?) throws(SystemCallFailure) {
         let next = try Sentinel(killing: self.guardedProcesses)
         do throws(SystemCallFailure) {
             for held in self.children.compactMap({ $0 }) where held.attachment?.isHeld == true {
@@ -124,7 +125,7 @@ extension GuardLoop {
 
     /// Unregisters an attachment from the sentinel, because the process keeps running without its
     /// lock.
-    func unregisterFromSentinel(_ child: SupervisedChild) {
+    func unregisterFromSentinel(_ child: SupervisedProcessTree) {
         guard let sentinel = self.sentinel, child.attachment != nil else { return }
         do {
             try self.sendToSentinel { timeout throws(SystemCallFailure) in

@@ -14,7 +14,7 @@ extension GuardLoop {
     /// Reports the resource use of a run whose processes are gone.
     ///
     /// The cgroup's accounting is preferred, because it misses no process.
-    func reportUsage(of child: SupervisedChild, _ slot: Int) {
+    func reportUsage(of child: SupervisedProcessTree, _ slot: Int) {
         var usage = child.cgroup.group?.usage ?? RunUsage()
         usage.cpuMicroseconds = usage.cpuMicroseconds ?? child.cpuMicroseconds
         usage.peakMemoryBytes = usage.peakMemoryBytes ?? child.peakMemoryBytes

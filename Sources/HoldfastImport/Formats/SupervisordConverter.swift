@@ -32,7 +32,8 @@ enum SupervisordConverter {
             case "program":
                 section.settings.merge(defaults) { own, _ in own }
                 for group in groups[section.name]?.map(Optional.some) ?? [nil] {
-                    SupervisordProgram.convert(section, group: group, global: global, context)
+                    SupervisordProgramConverter.convert(
+                        section, group: group, global: global, context)
                 }
             case "group", "include", "DEFAULT": break
             case "supervisord", "supervisorctl", "unix_http_server", "inet_http_server",

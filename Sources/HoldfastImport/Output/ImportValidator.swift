@@ -23,7 +23,7 @@ enum ImportValidator {
         }
         // The loop ends, because each of the later attempts comments out at least one job.
         for attempt in 1... {
-            let writer = ImportWriter(validating: jobs)
+            let writer = ImportedJobsFormatter(validating: jobs)
             do {
                 let file = try JobsFile.parse(text: writer.text, file: "")
                 return Self.warnOfDaemons(in: file, writer, &jobs)
@@ -58,7 +58,7 @@ enum ImportValidator {
     }
 
     private static func warnOfDaemons(
-        in file: JobsFile, _ writer: ImportWriter, _ jobs: inout [ImportedJob]
+        in file: JobsFile, _ writer: ImportedJobsFormatter, _ jobs: inout [ImportedJob]
     ) {
         for definition in file.jobs {
             guard let client = DaemonDelegatingCommand.find(in: definition.spec.command),

@@ -107,7 +107,7 @@ final class SystemdUnitLoader {
         }
         for (name, file) in self.units where name.hasSuffix(".service") && !self.context.isFull {
             guard !self.hasInstance(name), self.hasCapacity(for: file) else { continue }
-            let service = SystemdService(self.load(name, file), self.context)
+            let service = SystemdServiceConverter(self.load(name, file), self.context)
             let socket = service.unit.stem + ".socket"
             if let path = self.directories(of: file).map({ $0 + "/" + socket })
                 .first(where: self.context.host.exists)

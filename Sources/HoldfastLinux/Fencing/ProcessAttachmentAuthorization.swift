@@ -8,7 +8,7 @@ import Glibc
 package enum ProcessAttachmentAuthorization {
     /// The prefix of a client's abstract socket name, which continues with `PID/RANDOM`.
     ///
-    /// `ClientSocketNameHandler` in the client library generates the same name.
+    /// `AbstractSocketBindHandler` in the client library generates the same name.
     private static let namePrefix = Array("\0holdfast-client/".utf8)
 
     /// Returns whether the client at the other end of `connection` authorizes attaching the

@@ -135,7 +135,7 @@ package final class GuardConnection: Sendable {
     ///   unread.
     package func send(
         _ request: GuardRequest, client: OwnedDescriptor? = nil
-    ) throws(GuardConnectionFailure) {
+    ) throws(GuardSendError) {
         let frame: [UInt8]
         do {
             frame = try GuardFrame.encode(request)
@@ -153,7 +153,7 @@ package final class GuardConnection: Sendable {
 
     private func enqueue(
         _ frame: [UInt8], _ attached: OwnedDescriptor? = nil, on queue: inout Queue
-    ) -> GuardConnectionFailure? {
+    ) -> GuardSendError? {
         guard !queue.isClosed else { return .closed }
         if queue.frames.isEmpty {
             switch self.socket.send(frame, attached: attached?.rawValue) {
@@ -269,7 +269,7 @@ package final class GuardConnection: Sendable {
 }
 
 /// The reason that a request could not be sent to the guard.
-package enum GuardConnectionFailure: UserFacingError, Hashable {
+package enum GuardSendError: UserFacingError, Hashable {
     case closed
     /// The guard has left so many requests unread that it is probably stuck.
     case overflow

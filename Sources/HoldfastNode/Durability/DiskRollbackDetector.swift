@@ -31,7 +31,7 @@ struct DiskRollbackDetector: Sendable {
     let lost: LostWriteEvidence?
     /// The highest commit number that earlier agents of this host can have reported to peers (P7).
     let commitNumberAtStart: UInt64
-    private(set) var readiness: VotingReadiness
+    private(set) var readiness: DiskRollbackCheckState
     /// The number of the last commit before this agent started voting.
     ///
     /// Commits up to this number are not reported to peers.
@@ -129,7 +129,8 @@ struct DiskRollbackDetector: Sendable {
             self.report(amnesia, &outbox)
             return false
         case .unknown:
-            self.readiness = .verifying(VotingReadiness.WatermarkQuery(attempt: outbox.nextID()))
+            self.readiness = .verifying(
+                DiskRollbackCheckState.WatermarkQuery(attempt: outbox.nextID()))
             return self.startVotingIfVerified(configuration, &outbox)
                 || self.requestWatermarks(configuration, &outbox)
         case .verifying, .voting: return false
@@ -159,7 +160,7 @@ struct DiskRollbackDetector: Sendable {
     /// latest commits.
     mutating func restart(_ outbox: inout Outbox) {
         guard case .verifying = self.readiness else { return }
-        self.readiness = .verifying(VotingReadiness.WatermarkQuery(attempt: outbox.nextID()))
+        self.readiness = .verifying(DiskRollbackCheckState.WatermarkQuery(attempt: outbox.nextID()))
         outbox.setTimer(.watermarkRetry, after: .nanoseconds(1))
     }
 

@@ -113,7 +113,7 @@ extension Node {
     /// Stops the next services of this drained host, once the previous ones are ready (C18).
     mutating func continueDrain() {
         guard self.isDrained else {
-            self.drainOrder = DrainOrder()
+            self.drainOrder = DrainQueue()
             return
         }
         for (key, handover) in self.drainOrder.inFlight.sorted(by: { $0.key < $1.key }) {
@@ -146,7 +146,7 @@ extension Node {
     }
 
     /// Returns whether a service that left this host is ready, has failed, or is taking too long.
-    private func isComplete(_ handover: DrainOrder.Handover, of key: Key) -> Bool {
+    private func isComplete(_ handover: DrainQueue.Handover, of key: Key) -> Bool {
         // mutant c18NextMoveWaits: return true
         guard let record = self.learner.keys[key]?.record, record.isMovable,
             !self.outbox.hasExpired(handover.deadlineNanoseconds)

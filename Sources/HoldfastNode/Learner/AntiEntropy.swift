@@ -112,7 +112,7 @@ struct AntiEntropy: Sendable {
     ///   there is one.
     mutating func finishPage(
         _ outbox: inout Outbox
-    ) -> (registers: SortedMap<RegisterID, [StoredBallot]>, delay: Duration?)? {
+    ) -> (registers: SortedMap<RegisterID, [BallotScanEntry]>, delay: Duration?)? {
         guard var scan = self.scan else { return nil }
         guard self.unlearned.count < Self.unlearnedLimit else {
             outbox.setTimer(.ballotScan, after: Self.retryInterval)

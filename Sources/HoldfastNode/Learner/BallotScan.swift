@@ -5,7 +5,7 @@ import HoldfastPaxos
 struct BallotScan: Sendable {
     /// One voter's accepted ballots for the registers that follow `last`.
     struct Page: Sendable {
-        var ballots: [StoredBallot]
+        var ballots: [BallotScanEntry]
         var isLast: Bool
     }
 
@@ -28,9 +28,9 @@ struct BallotScan: Sendable {
     }
 
     /// Groups the reported ballots by register, within the range that all received pages cover.
-    func tally() -> (registers: SortedMap<RegisterID, [StoredBallot]>, commonEnd: RegisterID?) {
+    func tally() -> (registers: SortedMap<RegisterID, [BallotScanEntry]>, commonEnd: RegisterID?) {
         let commonEnd = self.commonEnd
-        var registers = SortedMap<RegisterID, [StoredBallot]>()
+        var registers = SortedMap<RegisterID, [BallotScanEntry]>()
         for host in self.pages.keys.sorted() {
             for stored in self.pages[host]?.ballots ?? []
             where commonEnd.map({ stored.register <= $0 }) ?? true {

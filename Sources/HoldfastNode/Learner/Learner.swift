@@ -215,7 +215,7 @@ package struct Learner: Sendable {
     /// Returns whether a session has ended.
     ///
     /// Only a chosen close proves this (C1).
-    func isOver(_ session: SessionID, _ voter: SessionVoter, at now: ClockReading) -> Bool {
+    func isOver(_ session: SessionID, _ voter: VoterLeaseTracker, at now: ClockReading) -> Bool {
         // mutant c1OnlyChosenCounts: self.isClosed(session)
         //   || !voter.refusesExpiry(of: session.host, epoch: session.epoch, at: now)
         self.isClosed(session)

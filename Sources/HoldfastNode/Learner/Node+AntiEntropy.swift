@@ -38,7 +38,7 @@ extension Node {
     {
         let page = self.acceptor.ballots(after: last, limit: self.ballotPageLimit)
         let ballots = page.ballots.map { register, ballot in
-            StoredBallot(
+            BallotScanEntry(
                 register: register, ballot: ballot, status: self.ballotStatus(of: register, ballot))
         }
         self.reply(
@@ -48,14 +48,14 @@ extension Node {
 
     /// Returns whether this voter stores `ballot` as chosen, as accepted, or only as a copy from
     /// state transfer.
-    private func ballotStatus(of register: RegisterID, _ ballot: Ballot) -> StoredBallot.Status {
+    private func ballotStatus(of register: RegisterID, _ ballot: Ballot) -> BallotScanEntry.Status {
         if self.learner.ballot(of: register) == ballot { return .chosen }
         // mutant m6CopyInBallotScan: .accepted
         return self.isCopy(register, Accepted(ballot: ballot, value: [])) ? .copied : .accepted
     }
 
     mutating func handleBallotPage(
-        _ attempt: UInt64, _ ballots: [StoredBallot], isLast: Bool, from host: HostName
+        _ attempt: UInt64, _ ballots: [BallotScanEntry], isLast: Bool, from host: HostName
     ) {
         guard let majority = self.configuration?.majority else { return }
         let page = BallotScan.Page(ballots: ballots, isLast: isLast)
@@ -86,7 +86,7 @@ extension Node {
     }
 
     private mutating func compare(
-        _ ballots: [StoredBallot], of register: RegisterID, majority: Int
+        _ ballots: [BallotScanEntry], of register: RegisterID, majority: Int
     ) {
         let local = self.acceptor.read(register).accepted
         let learned = self.learner.ballot(of: register)

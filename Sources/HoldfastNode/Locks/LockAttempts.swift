@@ -8,7 +8,7 @@ struct LockAttempts: Sendable {
     /// The nonces of the attempts that were requested from within each process's tree.
     private var byAncestor: [Int32: [Nonce]] = [:]
     private var byClient: [LockID: Nonce] = [:]
-    private(set) var usage = LockUsage()
+    private(set) var usage = LockAttemptCounts()
 
     subscript(nonce: Nonce) -> LockAttempt? {
         get { self.attempts[nonce] }

@@ -12,7 +12,7 @@ package struct LockQuota: Hashable, Sendable {
 }
 
 /// The number of lock attempts on this host, by owner.
-package struct LockUsage: Sendable {
+package struct LockAttemptCounts: Sendable {
     package enum QuotaStatus: Equatable {
         case withinQuota
         case exceeded(LockRefusal)

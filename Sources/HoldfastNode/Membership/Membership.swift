@@ -50,7 +50,7 @@ struct Membership: Sendable {
     }
 
     /// The reason why this host must not run with its stored configuration, if there is one.
-    var failure: NodeFailure? {
+    var failure: FatalNodeError? {
         guard let configuration = self.configuration else { return nil }
         // Voters wait for the lease duration T before they expire a session. A host with a
         // different T could keep running after that (S7).

@@ -149,7 +149,7 @@ extension Node {
             self.subscription.start(configuration.voters.map(\.host), &self.outbox)
             self.reconfiguration.endTransfer()
             self.outbox.timers.cancel(.stateTransfer)
-            self.sessionVoter = SessionVoter(
+            self.sessionVoter = VoterLeaseTracker(
                 records: [:], startedAt: self.now.clocks,
                 leaseDuration: max(
                     self.settings.lease.leaseDuration, configuration.longestLeaseDuration))
@@ -389,7 +389,7 @@ extension Node {
             // mutant m6CopiedCloseWithSameVoters: ()
             self.sessionVoter.activate(with: sessions)
         } else {
-            self.sessionVoter = SessionVoter(
+            self.sessionVoter = VoterLeaseTracker(
                 // mutant m6CopiedCloseBlocksRenewal: [:]
                 records: Self.sessions(of: self.acceptor),
                 // mutant m8Quarantine: self.now.clocks.advanced(by: .zero - configuration.longestLeaseDuration)

@@ -358,7 +358,7 @@ extension ByteReader {
             return .listBallotsResponse(
                 attempt: try self.integer(),
                 try self.list(limit: Limits.inventoryCount) { (r) throws(WireFormatError) in
-                    StoredBallot(
+                    BallotScanEntry(
                         register: try r.register(), ballot: try r.ballot(), status: try r.tag())
                 }, isLast: try self.bool())
         case .offer:
@@ -449,7 +449,7 @@ extension ByteReader {
         switch kind {
         case .heartbeat:
             return .heartbeat(
-                SessionVoter.Heartbeat(
+                VoterLeaseTracker.Heartbeat(
                     epoch: try self.counter(), nonce: try self.identifier(),
                     agentNumber: try self.integer(), sequence: try self.integer(),
                     leaseDuration: try self.leaseDuration()))

@@ -43,7 +43,7 @@ package enum PeerMessage: Hashable, Sendable {
     /// `next` is the cursor of the next page, or `nil` for the last page.
     case syncResponse(attempt: UInt64, [RegisterRow], next: LearnerCursor?)
 
-    case heartbeat(SessionVoter.Heartbeat)
+    case heartbeat(VoterLeaseTracker.Heartbeat)
     /// Acknowledges a heartbeat.
     ///
     /// If the sender is the sole voter, `replica` is the host that has an up-to-date replica (R10).
@@ -83,7 +83,7 @@ package enum PeerMessage: Hashable, Sendable {
     /// Returns a page of ballots, sorted by register.
     ///
     /// `isLast` marks the final page.
-    case listBallotsResponse(attempt: UInt64, [StoredBallot], isLast: Bool)
+    case listBallotsResponse(attempt: UInt64, [BallotScanEntry], isLast: Bool)
     /// Asks the receiver to kill its local holder of this lock and token.
     case breakLock(Key, Token)
 
@@ -158,7 +158,7 @@ package struct RegisterBallot: Hashable, Sendable {
 }
 
 /// A register and the ballot at which a voter stores it, as reported in a ballot scan.
-package struct StoredBallot: Hashable, Sendable {
+package struct BallotScanEntry: Hashable, Sendable {
     package enum Status: UInt8, Hashable, Sendable, CaseIterable {
         /// The voter accepted the ballot.
         ///

@@ -33,7 +33,7 @@ package enum RegisterChange: Equatable, Sendable {
 }
 
 /// The reason why a change was not applied to a register's record.
-package enum RegisterRefusal: Hashable, Sendable {
+package enum RegisterChangeRefusal: Hashable, Sendable {
     case key(KeyRecordChange.Refusal)
     case session(SessionChange.Refusal)
     case entry(EntryRecordChange.Refusal)
@@ -53,7 +53,7 @@ package enum RegisterChangeOutcome: Hashable, Sendable {
     case chosen(Accepted)
     /// The change was rejected because of the given record, which is `nil` if the register is
     /// empty.
-    case refused(RegisterRefusal, Accepted?)
+    case refused(RegisterChangeRefusal, Accepted?)
     case unknown
     /// The change was never proposed, and never will be.
     case notProposed
@@ -189,7 +189,7 @@ struct ProposerState: Equatable, Sendable {
     struct ChangeResult: Equatable, Sendable {
         let id: UInt64
         /// The reason why the change was rejected, or `nil` if the proposed value includes it.
-        let refusal: RegisterRefusal?
+        let refusal: RegisterChangeRefusal?
     }
 
     var queue: [PendingChange] = []

@@ -64,7 +64,7 @@ extension KeyRecord {
             && self.job?.spec.restart.moveAfter != nil:
             return InvariantViolation(
                 unless: !report.hasUntriedHost
-                    || self.hostFailures.triedCount >= HostFailures.requiredHostCount,
+                    || self.hostFailures.triedCount >= JobFailuresByHost.requiredHostCount,
                 "C15: a failing job is abandoned only after other hosts were tried")
         default: break
         }

@@ -14,7 +14,7 @@ package struct RegisterChangeBatcher {
         case applied
         /// The existing record already includes the change, so no write is needed.
         case alreadyApplied
-        case refused(RegisterRefusal)
+        case refused(RegisterChangeRefusal)
         /// The change must wait for a later ballot.
         case deferred
     }

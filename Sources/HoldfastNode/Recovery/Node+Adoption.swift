@@ -3,7 +3,7 @@ package import HoldfastPaxos
 package import HoldfastRecords
 
 /// The commit that turns a copy of a data directory into the start of a recovered cluster (R9).
-package struct DataDirectoryAdoption: Sendable {
+package struct DirectoryAdoptionCommit: Sendable {
     package var writes: [DurableAcceptorWrite] = []
     /// The number of the commit (D4).
     package var commitNumber: UInt64 = 0
@@ -23,7 +23,7 @@ extension Node {
     /// - Throws: `RecoveryCounterBase.ClockError` if the wall clock cannot provide new fencing tokens
     ///   (R7).
     package mutating func adoptCopy(above: Token?) throws(RecoveryCounterBase.ClockError)
-        -> DataDirectoryAdoption?
+        -> DirectoryAdoptionCommit?
     {
         guard let configuration = self.configuration, self.survivorReport.mark != nil else {
             return nil
@@ -31,7 +31,7 @@ extension Node {
         let time = self.now.wall
         let preview = self.recoveryPreview
         let base = try preview.base(clock: time, above: above)
-        var adoption = DataDirectoryAdoption(holds: preview.holds())
+        var adoption = DirectoryAdoptionCommit(holds: preview.holds())
         let lost = self.members.filter { $0.host != self.settings.host }.map {
             ClusterConfiguration.Voter(host: $0.host, acceptor: $0.acceptor)
         }

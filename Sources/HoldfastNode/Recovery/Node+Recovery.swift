@@ -67,10 +67,10 @@ extension Node {
         max(self.acceptor.highestCounter, self.configuration?.origin?.base ?? 0)
     }
 
-    var recoveryPreview: RecoveryPreview {
+    var recoveryPreview: RecoveryPreviewSnapshot {
         let times =
             self.recoverySources.map(\.mark.time) + [self.completenessMark?.time].compactMap(\.self)
-        return RecoveryPreview(
+        return RecoveryPreviewSnapshot(
             acceptor: self.acceptor, storedCounter: self.storedCounter,
             knownTime: times.max() ?? WallTime(milliseconds: 0))
     }
@@ -128,7 +128,7 @@ extension Node {
         // local clock.
         let waited = configuration.longestLeaseDuration.wholeNanoseconds / 1_000_000
         let time = max(self.now.wall, WallTime(milliseconds: origin.time.milliseconds + waited))
-        let changes = RecoveredRows(
+        let changes = RecoveryRowChanges(
             of: self.acceptor, hosts: self.hosts,
             ballot: Ballot(counter: base, incarnation: self.settings.incarnation), time: time)
         let (writes, number) = self.acceptor.activate(

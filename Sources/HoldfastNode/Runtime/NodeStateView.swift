@@ -13,8 +13,8 @@ struct NodeStateView {
     let hosts: [HostName]
     let learner: Learner
     let acceptor: Acceptor
-    let sessionVoter: SessionVoter
-    let quorum: QuorumHistory
+    let sessionVoter: VoterLeaseTracker
+    let quorum: QuorumStatusTracker
     let failureDetector: VoterFailureDetector
 
     /// Returns the highest ballot of a register that is known to be chosen or was accepted locally.

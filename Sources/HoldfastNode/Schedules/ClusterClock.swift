@@ -31,7 +31,7 @@ struct ClusterClock: Sendable {
     private static let toleranceMilliseconds: Int64 = 100
 
     private let settings: NodeSettings
-    private var peers: [HostName: PeerClock] = [:]
+    private var peers: [HostName: PeerClockSamples] = [:]
     /// The monotonic time at which this host started to request the clocks of its peers.
     private var requestedAtNanoseconds: Int64?
     /// The range of clock offsets, in milliseconds, that were used to set timers since all timers
@@ -112,7 +112,7 @@ struct ClusterClock: Sendable {
         let monotonic = now.clocks.monotonicNanoseconds
         let oldest = monotonic - Self.maximumSampleAge.wholeNanoseconds
         let before = self.peers[host].flatMap { $0.receivedAtNanoseconds >= oldest ? $0 : nil }
-        self.peers[host] = PeerClock(
+        self.peers[host] = PeerClockSamples(
             offsetMilliseconds: wall.milliseconds - Self.uptimeMilliseconds(now), after: before,
             receivedAtNanoseconds: monotonic,
             zones: zones)
@@ -231,7 +231,7 @@ struct ClusterClock: Sendable {
 }
 
 /// The most recent samples of a peer's wall clock.
-struct PeerClock: Equatable, Sendable {
+struct PeerClockSamples: Equatable, Sendable {
     /// The number of clock samples that are kept for each peer.
     private static let sampleLimit = 4
     /// The longest delay that a clock message is assumed to have.
@@ -259,7 +259,7 @@ struct PeerClock: Equatable, Sendable {
 
     /// Appends a new sample to the samples of `before`, which is `nil` if they have expired.
     init(
-        offsetMilliseconds: Int64, after before: PeerClock?, receivedAtNanoseconds: Int64,
+        offsetMilliseconds: Int64, after before: PeerClockSamples?, receivedAtNanoseconds: Int64,
         zones: [TimeZoneFingerprint]
     ) {
         self.sampleMilliseconds =

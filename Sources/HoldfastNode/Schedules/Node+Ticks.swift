@@ -278,7 +278,7 @@ extension Node {
         let zone = self.calendars.rules(of: schedule.zone) ?? .utc
         spec.environment += [
             EnvironmentVariable(
-                name: "HOLDFAST_TICK", value: InstantParser.format(run.tick, zone: zone)),
+                name: "HOLDFAST_TICK", value: TimestampFormat.format(run.tick, zone: zone)),
             EnvironmentVariable(name: "HOLDFAST_ATTEMPT", value: "\(run.attempt)"),
         ]
         return spec
@@ -306,8 +306,10 @@ extension Node {
     /// Returns the time limit of a task or of an `on_failure` or `on_recovery` command.
     static func timeout(of record: KeyRecord) -> Duration? {
         if let task = record.task { return task.timeout }
-        guard let job = record.job, job.isTransient, AlertJob.matches(job.spec) else { return nil }
-        return AlertJob.timeout
+        guard let job = record.job, job.isTransient, AlertJobRules.matches(job.spec) else {
+            return nil
+        }
+        return AlertJobRules.timeout
     }
 
     mutating func handleRunTimeout(_ key: Key, _ token: Token) {

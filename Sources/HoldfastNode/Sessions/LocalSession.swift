@@ -183,8 +183,8 @@ struct LocalSession: Sendable {
     }
 
     /// The metadata that this host publishes in its session record.
-    private var details: SessionDetails {
-        SessionDetails(
+    private var details: SessionHostMetadata {
+        SessionHostMetadata(
             labels: self.settings.labels.map { SessionLabel(name: $0.name, value: $0.value) },
             address: self.address, leaseDuration: self.settings.lease.leaseDuration,
             release: self.settings.release)
@@ -252,7 +252,7 @@ struct LocalSession: Sendable {
         // exited before the next session.
         self.guardLink?.hello.runs = []
         self.phase = .serving(
-            HolderLease(
+            LeaseholderState(
                 epoch: epoch, nonce: nonce, agentNumber: link.hello.agentNumber,
                 after: self.lastHeartbeat, settings: self.settings.lease,
                 voterCount: configuration.voters.count, now: now.clocks))
@@ -288,7 +288,7 @@ struct LocalSession: Sendable {
     }
 
     private mutating func send(
-        _ heartbeat: SessionVoter.Heartbeat, _ configuration: ClusterConfiguration?,
+        _ heartbeat: VoterLeaseTracker.Heartbeat, _ configuration: ClusterConfiguration?,
         _ outbox: inout Outbox
     ) {
         invariant(self.guardLink != nil, "S11: a session is renewed only under a guard")

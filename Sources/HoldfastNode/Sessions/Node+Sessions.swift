@@ -150,7 +150,7 @@ extension Node {
 
     // MARK: The voter's side
 
-    mutating func receive(_ heartbeat: SessionVoter.Heartbeat, of host: HostName) {
+    mutating func receive(_ heartbeat: VoterLeaseTracker.Heartbeat, of host: HostName) {
         // M12: a removed voter does not renew its own session either.
         guard host != self.settings.host || self.isMember(self.localVoter) else { return }
         let response = self.sessionVoter.receive(heartbeat, of: host, at: self.now.clocks)
@@ -226,7 +226,7 @@ extension Node {
         // deadline F, because no lease can be maintained over a link with a longer round trip.
         let interval =
             self.settings.lease.hardDeadline
-            / SessionExpiryPreVotes<HostName, ExpiredSession>.roundLimit
+            / SessionExpiryPreVotes<HostName, SessionExpiryCandidate>.roundLimit
         self.outbox.setTimer(
             .closePreVote(host), after: interval + self.outbox.randomness.duration(upTo: interval))
         // S13: the host may have been unreachable only because of a network outage.
@@ -236,7 +236,7 @@ extension Node {
         }
         let id = self.outbox.nextID()
         self.closePreVotes.start(
-            id, for: host, ExpiredSession(session: session, nonce: expired.nonce))
+            id, for: host, SessionExpiryCandidate(session: session, nonce: expired.nonce))
         self.sendToVoters(.preClose(attempt: id, session))
     }
 

@@ -20,7 +20,7 @@ enum SessionPhase: Equatable, Sendable {
     case opening(Epoch, Nonce)
     /// The session is open, and the guard was asked to enforce it.
     case adopting(Epoch, Nonce)
-    case serving(HolderLease)
+    case serving(LeaseholderState)
     /// This host has lost the session, and the guard was asked to terminate all processes of the
     /// epoch.
     case retiring(Epoch, Nonce)
@@ -50,7 +50,7 @@ struct OrphanedSession: Equatable, Sendable {
 }
 
 /// The session of an unresponsive host, which is closed once a majority agrees in a pre-vote (S3).
-struct ExpiredSession: Equatable, Sendable {
+struct SessionExpiryCandidate: Equatable, Sendable {
     let session: SessionID
     let nonce: Nonce
 }

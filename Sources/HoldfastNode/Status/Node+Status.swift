@@ -182,7 +182,7 @@ extension Node {
     }
 
     private func peers(at now: EventTime) -> [NodeStatus.Peer] {
-        var lease: HolderLease?
+        var lease: LeaseholderState?
         if case .serving(let serving) = self.session.phase { lease = serving }
         return self.hosts.filter { $0 != self.settings.host }.map { host in
             NodeStatus.Peer(
@@ -206,7 +206,7 @@ extension Node {
     /// Returns when a host last responded to a probe or a heartbeat.
     ///
     /// For a heartbeat, this is the time at which it was sent.
-    private func lastResponse(of host: HostName, _ lease: HolderLease?) -> ClockReading? {
+    private func lastResponse(of host: HostName, _ lease: LeaseholderState?) -> ClockReading? {
         guard let lease else { return nil }
         let responses = [
             lease.lastAcknowledged(by: host), self.peerLiveness.lastProbeResponse(from: host),

@@ -59,6 +59,6 @@ extension Node {
 
     private func text(_ tick: WallTime, _ record: KeyRecord) -> String {
         let zone = record.job?.spec.schedule.flatMap { self.calendars.rules(of: $0.zone) } ?? .utc
-        return InstantParser.format(tick, zone: zone)
+        return TimestampFormat.format(tick, zone: zone)
     }
 }

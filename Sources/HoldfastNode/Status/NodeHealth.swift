@@ -43,7 +43,7 @@ package struct NodeHealth: Sendable {
     /// The state that a recovery would start from.
     ///
     /// It is set only on request.
-    package var recovery: RecoveryPreview?
+    package var recovery: RecoveryPreviewSnapshot?
     /// Warnings about differences between the hosts' clocks and time zones.
     ///
     /// They are set only on request.

@@ -97,7 +97,7 @@ extension KeyRecord {
     }
 
     static func blockedText(_ until: WallTime) -> String {
-        "no tick runs until \(InstantParser.format(until, zone: .utc)), because the clock was set back"
+        "no tick runs until \(TimestampFormat.format(until, zone: .utc)), because the clock was set back"
     }
 
     private var isRunning: Bool { self.holder?.isReady == true }

@@ -151,7 +151,7 @@ extension KeyRecord {
         if isSuccess || wasLong { self.restarts = 0 }
         var doublings = self.restarts
         // C15: the backoff starts again on each host, until the job has failed on all of them.
-        if hasUntriedHost, self.hostFailures.triedCount < HostFailures.capacity,
+        if hasUntriedHost, self.hostFailures.triedCount < JobFailuresByHost.capacity,
             let failures = self.hostFailures[outcome.session.host],
             failures.count <= policy.moveAfter ?? 0
         {

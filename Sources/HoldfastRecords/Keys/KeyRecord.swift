@@ -37,7 +37,7 @@ package struct KeyRecord: Hashable, Sendable {
     /// The host that should run the job next, to which a current holder hands over the key (C9).
     package var destination: HostName?
     /// The hosts on which the job has recently failed (C15).
-    package var hostFailures = HostFailures()
+    package var hostFailures = JobFailuresByHost()
     /// The key's fencing token when the job's specification last changed.
     ///
     /// Runs with a higher token have the present specification.

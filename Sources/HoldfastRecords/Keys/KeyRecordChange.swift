@@ -148,7 +148,7 @@ package enum KeyRecordChange: Hashable, Sendable {
             guard next.job != nil else { return .keep(.unknownKey) }
             next.endSchedule()
             next.job = nil
-            next.hostFailures = HostFailures()
+            next.hostFailures = JobFailuresByHost()
             Self.resetRestartState(&next)
             next.lastRequest = request
             return .write(next)

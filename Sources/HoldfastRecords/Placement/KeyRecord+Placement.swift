@@ -52,7 +52,7 @@ extension KeyRecord {
         let limit = outcome.failedBeforeCommand ? 1 : moveAfter
         self.hostFailures.record(on: host, limit: limit, at: outcome.endedAt)
         // mutant c15OtherHostsAreTried: false
-        return hasUntriedHost && self.hostFailures.triedCount < HostFailures.requiredHostCount
+        return hasUntriedHost && self.hostFailures.triedCount < JobFailuresByHost.requiredHostCount
     }
 
     /// Prepares the record for `spec`, which replaces the job's specification.
@@ -61,7 +61,7 @@ extension KeyRecord {
     mutating func prepare(for spec: JobSpec) {
         let isSame = self.job?.spec.isRunEquivalent(to: spec) == true
         if !isSame { self.definitionToken = self.token }
-        if !isSame || spec.restart.moveAfter == nil { self.hostFailures = HostFailures() }
+        if !isSame || spec.restart.moveAfter == nil { self.hostFailures = JobFailuresByHost() }
     }
 }
 

@@ -32,7 +32,7 @@ package enum PlacementOrder {
     /// 5. A rendezvous hash, which spreads keys evenly (Thaler and Ravishankar, 1998).
     package static func order(
         _ candidates: [Candidate], for key: Key, placement: Placement, lastOutcome: RunOutcome?,
-        destination: HostName? = nil, failures: HostFailures = HostFailures(),
+        destination: HostName? = nil, failures: JobFailuresByHost = JobFailuresByHost(),
         staysAfterFailure: Bool = true
     ) -> [HostName] {
         candidates

@@ -12,10 +12,11 @@ package struct ServiceRebalancePlan: Sendable {
         package var host: HostName
         package var placement: Placement
         /// The hosts on which the service has failed, to which it is not moved (C15).
-        package var failures: HostFailures
+        package var failures: JobFailuresByHost
 
         package init(
-            key: Key, host: HostName, placement: Placement, failures: HostFailures = HostFailures()
+            key: Key, host: HostName, placement: Placement,
+            failures: JobFailuresByHost = JobFailuresByHost()
         ) {
             self.failures = failures
             self.key = key

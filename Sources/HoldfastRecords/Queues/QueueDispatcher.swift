@@ -37,7 +37,7 @@ package struct QueueDispatcher: Sendable {
             case read(QueuedTask.Assignment)
         }
 
-        package var task: TaskName
+        package var task: QueuedTaskID
         package var action: Action
         var slot: UInt16
     }
@@ -67,7 +67,7 @@ package struct QueueDispatcher: Sendable {
     package mutating func steps(_ snapshot: Snapshot, at now: WallTime) -> [Step] {
         var (steps, occupied) = ([Step](), Set<UInt16>())
         func add(_ action: Step.Action?, _ id: Key, _ slot: UInt16) {
-            guard let action, let task = TaskName(id, in: self.name) else { return }
+            guard let action, let task = QueuedTaskID(id, in: self.name) else { return }
             self.inFlightTasks[slot] = id
             steps.append(Step(task: task, action: action, slot: slot))
         }
@@ -115,7 +115,7 @@ package struct QueueDispatcher: Sendable {
     }
 
     private func entry(_ id: Key, _ snapshot: Snapshot) -> EntryRecord? {
-        TaskName(id, in: self.name).flatMap { snapshot.entry($0.entry) }
+        QueuedTaskID(id, in: self.name).flatMap { snapshot.entry($0.entry) }
     }
 
     /// Returns whether the task's entry has recorded the slot's last run.

@@ -49,7 +49,7 @@ package struct QueuePolicy: Hashable, Sendable {
 }
 
 /// Identifies a task, which is stored as the entry `QUEUE/ID` in an internal bucket.
-package struct TaskName: Hashable, Sendable {
+package struct QueuedTaskID: Hashable, Sendable {
     package static let idBytes = Limits.keyBytes - QueuePolicy.nameBytes - 1
 
     package let queue: Key

@@ -58,7 +58,7 @@ extension KeyRecord {
             spec: spec, generation: task.assignment.turn, isWanted: !task.isCanceled,
             isTransient: true,
             visibleRunFloor: self.visibleRunFloor(for: spec.user, counter: counter))
-        (next.idleReason, next.delay, next.hostFailures) = (.none, .zero, HostFailures())
+        (next.idleReason, next.delay, next.hostFailures) = (.none, .zero, JobFailuresByHost())
         return .write(next)
     }
 }

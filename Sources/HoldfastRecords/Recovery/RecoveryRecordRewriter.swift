@@ -118,7 +118,7 @@ package struct RecoveryRecordRewriter: Sendable {
     private mutating func hold(_ record: EntryRecord, entry: EntryID) -> EntryRecord {
         self.sessionHosts.formUnion(record.bindings.sessions.map(\.host))
         var next = record
-        if let name = TaskName(entry) {
+        if let name = QueuedTaskID(entry) {
             // mutant r8TasksAreHeld: false
             guard let task = record.task?.heldForRecovery else { return record }
             self.count(.tasks, name.queue.text)

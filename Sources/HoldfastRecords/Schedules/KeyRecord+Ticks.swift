@@ -117,7 +117,7 @@ extension KeyRecord {
     }
 
     private static func retryDecision(
-        _ run: TickRun, _ attempt: AttemptResult, _ policy: JobSchedule?, isRestarted: Bool
+        _ run: UnfinishedTick, _ attempt: AttemptResult, _ policy: JobSchedule?, isRestarted: Bool
     ) -> RetryDecision {
         // mutant c7LostTickObeysPolicy: if attempt.termination == .lost { return .retry(after: .zero) }
         guard let policy else { return .finish }

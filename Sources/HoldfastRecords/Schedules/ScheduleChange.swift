@@ -54,7 +54,7 @@ package enum ScheduleChange: Hashable, Sendable {
             guard next.job?.isWanted == true else { return .keep(.notWanted) }
             if next.holder == nil, !next.canStart(at: now) { state.yieldToManualRun() }
             guard !state.isBusy, next.holder == nil else { return .keep(.running) }
-            state.run = TickRun(tick: now, isManual: true)
+            state.run = UnfinishedTick(tick: now, isManual: true)
             next.schedule = state
             next.delay = .zero
             next.lastRequest = request

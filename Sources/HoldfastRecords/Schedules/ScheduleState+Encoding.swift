@@ -22,7 +22,7 @@ extension ByteWriter {
         self.write(state.unknownThrough) { $0.write($1) }
     }
 
-    private mutating func write(_ run: TickRun) {
+    private mutating func write(_ run: UnfinishedTick) {
         self.write(run.tick)
         self.write(run.isManual)
         self.write(run.attempt)
@@ -113,8 +113,8 @@ extension ByteReader {
         return state
     }
 
-    private mutating func tickRun() throws(WireFormatError) -> TickRun {
-        var run = TickRun(tick: try self.wallTime(), isManual: try self.bool())
+    private mutating func tickRun() throws(WireFormatError) -> UnfinishedTick {
+        var run = UnfinishedTick(tick: try self.wallTime(), isManual: try self.bool())
         run.attempt = try self.integer(in: 1...(.max / 2))
         run.losses = try self.integer(in: 0...run.attempt)
         run.token = try self.optional { (r) throws(WireFormatError) in try r.counter() }

@@ -21,7 +21,7 @@ extension ScheduleState {
                 self.handleOverlap(
                     tick, following: previous, schedule, isCatchUp: plan.due.count > 1)
             } else {
-                self.run = TickRun(tick: tick)
+                self.run = UnfinishedTick(tick: tick)
             }
             previous = tick
         }
@@ -81,7 +81,9 @@ extension ScheduleState {
 
     /// Records the outcome of a tick that will not be retried: its last result, or `reason` if it
     /// never ran.
-    private mutating func recordFinalOutcome(_ run: TickRun, _ reason: TickOutcome.SkipReason) {
+    private mutating func recordFinalOutcome(
+        _ run: UnfinishedTick, _ reason: TickOutcome.SkipReason
+    ) {
         let kind = run.lastResult.map(TickOutcome.Kind.ended) ?? .skipped(reason)
         self.record(TickOutcome(run.tick, isManual: run.isManual, kind))
     }
@@ -98,7 +100,7 @@ extension ScheduleState {
             } else if let maximumAge, age > maximumAge {
                 self.record(TickOutcome(tick, .skipped(.tooOld)))
             } else {
-                self.run = TickRun(tick: tick)
+                self.run = UnfinishedTick(tick: tick)
                 self.run?.wasQueued = true
                 return
             }

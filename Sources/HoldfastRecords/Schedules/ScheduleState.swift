@@ -15,7 +15,7 @@ package struct ScheduleState: Hashable, Sendable {
     ///
     /// Undecided ticks that were due by this time never run.
     package var since: WallTime
-    package var run: TickRun?
+    package var run: UnfinishedTick?
     /// The queued ticks, oldest first.
     ///
     /// Each one starts when the tick before it has finished.
@@ -50,7 +50,7 @@ package struct ScheduleState: Hashable, Sendable {
 }
 
 /// A tick that is running or waiting for its next attempt, and has no outcome yet.
-package struct TickRun: Hashable, Sendable {
+package struct UnfinishedTick: Hashable, Sendable {
     package var tick: WallTime
     /// Whether a user requested the run with `run-now`, so that it is not a tick of the schedule.
     package var isManual: Bool
@@ -77,10 +77,10 @@ package struct TickRun: Hashable, Sendable {
 /// A tick that was lost with its host and awaits acknowledgment, because the job has
 /// `on_lost: hold`.
 package struct UnacknowledgedLostTick: Hashable, Sendable {
-    package var run: TickRun
+    package var run: UnfinishedTick
     package var result: TickRunResult
 
-    package init(run: TickRun, result: TickRunResult) {
+    package init(run: UnfinishedTick, result: TickRunResult) {
         self.run = run
         self.result = result
     }

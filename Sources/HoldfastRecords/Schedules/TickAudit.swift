@@ -198,6 +198,6 @@ package struct TickAudit: Sendable {
     }
 
     private static func text(_ tick: WallTime) -> String {
-        InstantParser.format(tick, zone: .utc)
+        TimestampFormat.format(tick, zone: .utc)
     }
 }

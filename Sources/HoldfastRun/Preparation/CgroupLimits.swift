@@ -12,7 +12,7 @@ enum CgroupLimits {
     /// The smallest quota that the kernel accepts.
     private static let smallestQuotaMicroseconds: UInt64 = 1000
 
-    static func apply(_ limits: RunPlan.ResourceLimits, to cgroup: Int32?) throws(RunFailure) {
+    static func apply(_ limits: RunPlan.ResourceLimits, to cgroup: Int32?) throws(RunStepFailure) {
         if let bytes = limits.memoryBytes {
             try Self.write("\(bytes)", controller: "memory", field: "memory", to: cgroup)
             // The file is missing if the kernel does not account for swap.
@@ -31,15 +31,15 @@ enum CgroupLimits {
 
     private static func write(
         _ value: String, controller: String, field: String, to cgroup: Int32?
-    ) throws(RunFailure) {
+    ) throws(RunStepFailure) {
         guard let cgroup else {
-            throw RunFailure(
+            throw RunStepFailure(
                 "'limits.\(field)' needs a cgroup, and this host's guard runs jobs without one; "
                     + "run the guard in a unit with Delegate=yes, or remove the limit")
         }
         let result = holdfast_write_file(cgroup, controller + ".max", value)
         guard result != -ENOENT else {
-            throw RunFailure(
+            throw RunStepFailure(
                 "'limits.\(field)' needs the cgroup v2 controller '\(controller)', which this "
                     + "host's guard does not have; boot with cgroup v2 only and set Delegate=yes "
                     + "in its unit, or remove the limit")

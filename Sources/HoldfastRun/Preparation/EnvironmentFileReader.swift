@@ -20,24 +20,24 @@ struct EnvironmentFileReader {
     private static let flags = O_RDONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC
 
     private let file: RunPlan.EnvironmentFile
-    private let identity: JobIdentity
+    private let identity: JobCredentials
     private let rules: ExecRestrictions
 
-    init(_ file: RunPlan.EnvironmentFile, _ identity: JobIdentity, _ rules: ExecRestrictions) {
+    init(_ file: RunPlan.EnvironmentFile, _ identity: JobCredentials, _ rules: ExecRestrictions) {
         self.file = file
         self.identity = identity
         self.rules = rules
     }
 
     /// Reads the file, which has no variables if it is optional and missing.
-    func read() throws(RunFailure) -> RunEnvironment.File {
+    func read() throws(RunStepFailure) -> RunEnvironment.File {
         let path = self.file.path
         switch try self.open() {
         case .file(let fd, let isTrusted):
             let contents = try self.parse(fd)
             if let line = contents.ignoredLines.first {
                 let others = contents.ignoredLines.count - 1
-                JobLog.write(
+                JobLogPipeWriter.write(
                     "ignoring line \(line)\(others > 0 ? " and \(others) more" : "") of env_file "
                         + "\(path): expected NAME=value, without 'export' and without the prefix "
                         + "HOLDFAST_")
@@ -47,14 +47,14 @@ struct EnvironmentFileReader {
             guard !self.file.isOptional else {
                 return .init(EnvironmentFileContents(), isTrusted: true)
             }
-            throw RunFailure(
+            throw RunStepFailure(
                 "env_file \(path) does not exist; create it, or write '-\(path)' to make it optional"
             )
         case .failed(let number):
             let rule =
                 self.identity.isRunnerRoot && self.identity.allowsRoot
                 ? ", or make it and its directories writable only by root" : ""
-            throw RunFailure(
+            throw RunStepFailure(
                 "cannot read env_file \(path) as user \(self.identity.userName): "
                     + System.text(number)
                     + (number == EACCES ? "; let that user read it\(rule)" : ""))
@@ -62,12 +62,12 @@ struct EnvironmentFileReader {
     }
 
     /// Reads the file again, or returns `nil` if it cannot be opened.
-    func reread() throws(RunFailure) -> RunEnvironment.File? {
+    func reread() throws(RunStepFailure) -> RunEnvironment.File? {
         guard case .file(let fd, let isTrusted) = try self.open() else { return nil }
         return .init(try self.parse(fd), isTrusted: isTrusted)
     }
 
-    private func open() throws(RunFailure) -> Opening {
+    private func open() throws(RunStepFailure) -> Opening {
         if self.identity.isRunnerRoot, self.identity.allowsRoot, let opening = self.openAsRoot() {
             return opening
         }
@@ -118,25 +118,25 @@ struct EnvironmentFileReader {
     }
 
     /// Parses an open file, and closes it.
-    private func parse(_ fd: Int32) throws(RunFailure) -> EnvironmentFileContents {
+    private func parse(_ fd: Int32) throws(RunStepFailure) -> EnvironmentFileContents {
         defer { close(fd) }
         let name = "env_file \(self.file.path) "
         let limit = EnvironmentFileContents.byteLimit
         let nullDevice: dev_t = 0x103
         guard let status = System.status(of: fd),
             status.type == S_IFREG || status.type == S_IFCHR && status.st_rdev == nullDevice
-        else { throw RunFailure(name + "is not a regular file") }
+        else { throw RunStepFailure(name + "is not a regular file") }
         guard let bytes = System.readAll(fd, limit: limit) else {
             let number = errno
-            throw RunFailure(name + "cannot be read: " + System.text(number))
+            throw RunStepFailure(name + "cannot be read: " + System.text(number))
         }
         guard bytes.count <= limit else {
-            throw RunFailure(name + "is larger than \(limit / 1024) KiB")
+            throw RunStepFailure(name + "is larger than \(limit / 1024) KiB")
         }
         let contents: EnvironmentFileContents
         do { contents = try EnvironmentFileContents(bytes) } catch { throw error.prefixed(name) }
         if let refused = contents.variables.first(where: { !self.rules.permits(entry: $0.entry) }) {
-            throw RunFailure(
+            throw RunStepFailure(
                 name + "sets a variable on line \(refused.line) that 'allow' in the host "
                     + "configuration forbids, because it loads other code; see holdfast.yaml(5)")
         }

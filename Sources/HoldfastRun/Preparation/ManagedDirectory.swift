@@ -23,13 +23,13 @@ struct ManagedDirectory {
     private let kind: Kind
     private let base: String
     private let components: [String]
-    private let identity: JobIdentity
+    private let identity: JobCredentials
 
     private var field: String { self.kind == .runtime ? "runtime_directory" : "state_directory" }
 
     init(
-        _ kind: Kind, _ name: String, _ plan: RunnerPlan, _ identity: JobIdentity
-    ) throws(RunFailure) {
+        _ kind: Kind, _ name: String, _ plan: RunnerPlan, _ identity: JobCredentials
+    ) throws(RunStepFailure) {
         self.kind = kind
         self.components = name.fields(separatedBy: "/")
         self.identity = identity
@@ -40,7 +40,7 @@ struct ManagedDirectory {
         }
         guard !self.base.isEmpty else {
             let variable = kind == .runtime ? "XDG_RUNTIME_DIR" : "XDG_STATE_HOME"
-            throw RunFailure(
+            throw RunStepFailure(
                 "'\(self.field)' needs \(variable), because this host's guard is not root; set "
                     + "that variable for holdfastd")
         }
@@ -52,12 +52,13 @@ struct ManagedDirectory {
             ["dbus", "systemd", "udev", "user"].contains(first) || first.hasSuffix(".d")
             || ["lock", "log", "log/journal"].contains(name)
         guard !isHoldfasts, !isSystems || kind == .state else {
-            throw RunFailure("'\(self.field)' cannot be \(self.base)/\(name); choose another name")
+            throw RunStepFailure(
+                "'\(self.field)' cannot be \(self.base)/\(name); choose another name")
         }
     }
 
     /// Creates the directory if it is missing, empties a runtime directory, and returns the path.
-    func prepare() throws(RunFailure) -> String {
+    func prepare() throws(RunStepFailure) -> String {
         var components = self.components
         let usualPath = ([self.base] + components).joined(separator: "/")
         if !self.identity.isRunnerRoot {
@@ -76,18 +77,18 @@ struct ManagedDirectory {
             directory = next
         }
         if components.count > self.components.count, self.identity.isRunnerRoot {
-            JobLog.write(
+            JobLogPipeWriter.write(
                 "'\(self.field)' is \(path), because jobs may not run as root on this host; to use "
                     + "\(usualPath), create it for user \(self.identity.userName)")
         }
         guard let status = System.status(of: directory), status.st_uid == self.identity.userID
         else {
-            throw RunFailure(
+            throw RunStepFailure(
                 "the \(self.field) \(path) exists and does not belong to user "
                     + "\(self.identity.userName); change its owner, or choose another name")
         }
         guard self.kind == .runtime else { return path }
-        let empty = { () throws(RunFailure) in
+        let empty = { () throws(RunStepFailure) in
             let result = Self.empty(directory, device: status.st_dev, depth: 0)
             try System.check(result, "empty the \(self.field) \(path)")
         }
@@ -115,7 +116,7 @@ struct ManagedDirectory {
 
     private func open(
         _ name: String, in parent: Int32, _ path: String, isLast: Bool
-    ) throws(RunFailure) -> Int32 {
+    ) throws(RunStepFailure) -> Int32 {
         let isProtected = System.status(of: parent).map(Self.isRootOnly) == true
         let followsLinks = isProtected || !self.identity.isRunnerRoot
         // A link could lead to a directory that must not be emptied.
@@ -127,7 +128,7 @@ struct ManagedDirectory {
             if isProtected, self.identity.isRunnerRoot {
                 try self.makeAsRoot(name, in: parent, path, isLast: isLast)
             } else {
-                try self.identity.withFileAccess { () throws(RunFailure) in
+                try self.identity.withFileAccess { () throws(RunStepFailure) in
                     guard mkdirat(parent, name, 0o755) < 0, errno != EEXIST else { return }
                     try System.checkErrno(-1, "create \(path) as user \(self.identity.userName)")
                 }
@@ -135,7 +136,7 @@ struct ManagedDirectory {
             fd = openat(parent, name, flags)
         }
         guard fd >= 0 || errno != ENOTDIR && errno != ELOOP else {
-            throw RunFailure(
+            throw RunStepFailure(
                 "cannot use \(path) for '\(self.field)': it is a file or a symbolic link; remove "
                     + "it, or choose another name")
         }
@@ -145,7 +146,7 @@ struct ManagedDirectory {
     /// Creates a directory that gets its name last, so that a crash leaves none with a wrong owner.
     private func makeAsRoot(
         _ name: String, in parent: Int32, _ path: String, isLast: Bool
-    ) throws(RunFailure) {
+    ) throws(RunStepFailure) {
         let draft = ".holdfast-run.\(getpid())"
         unlinkat(parent, draft, AT_REMOVEDIR)
         try System.checkErrno(mkdirat(parent, draft, 0o755), "create \(path)")

@@ -16,22 +16,22 @@ struct PreparedRun {
     let cgroup: Int32?
     /// Whether the guard tracks only the runner's process group, which no child may then leave.
     let sharesProcessGroup: Bool
-    let ulimits: ProcessLimits
-    var identity: JobIdentity
+    let ulimits: JobUlimits
+    var identity: JobCredentials
     private(set) var directory: String
     private(set) var environment: RunEnvironment
     private(set) var notifySocket: NotifySocket?
 
     init(
         _ spec: LaunchSpec, _ plan: RunnerPlan, cgroup: Int32?, sharesProcessGroup: Bool
-    ) throws(RunFailure) {
+    ) throws(RunStepFailure) {
         self.spec = spec
         self.plan = plan
         self.cgroup = cgroup
         self.sharesProcessGroup = sharesProcessGroup
         self.directory = spec.directory
-        self.identity = try JobIdentity(spec, plan)
-        self.ulimits = try ProcessLimits(plan.job.ulimits, mayRaise: spec.allowsRoot)
+        self.identity = try JobCredentials(spec, plan)
+        self.ulimits = try JobUlimits(plan.job.ulimits, mayRaise: spec.allowsRoot)
         self.environment = RunEnvironment(
             spec.environment, defaultCount: Int(plan.defaultVariableCount))
         // The guard finds the run's processes by the tag, which is the runner's whole environment.
@@ -60,7 +60,7 @@ struct PreparedRun {
         holdfast_run_set_alarm(UInt32(clamping: max(5, self.plan.readyTimeout.components.seconds)))
     }
 
-    private mutating func makeDirectories() throws(RunFailure) {
+    private mutating func makeDirectories() throws(RunStepFailure) {
         if let name = self.plan.job.runtimeDirectory {
             let path = try ManagedDirectory(.runtime, name, self.plan, self.identity).prepare()
             self.environment.runnerEntries.append("RUNTIME_DIRECTORY=" + path)
@@ -75,7 +75,7 @@ struct PreparedRun {
     /// Reads the environment files again, because a hook may have written them.
     ///
     /// A file that is gone, or that `protect` now hides, keeps its earlier variables.
-    mutating func rereadEnvironmentFiles() throws(RunFailure) {
+    mutating func rereadEnvironmentFiles() throws(RunStepFailure) {
         self.startAlarm()
         defer { holdfast_run_set_alarm(0) }
         for (index, file) in self.plan.job.environmentFiles.enumerated() {

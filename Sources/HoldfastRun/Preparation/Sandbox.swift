@@ -6,7 +6,7 @@ import HoldfastRunCore
 /// The mounts of `protect`, which the job shares with its hooks and probes.
 enum Sandbox {
     /// Moves the runner into a mount namespace with the plan's protections, if it has any.
-    static func enter(_ plan: RunnerPlan, _ identity: JobIdentity) throws(RunFailure) {
+    static func enter(_ plan: RunnerPlan, _ identity: JobCredentials) throws(RunStepFailure) {
         let protections = plan.job.protections.filter { $0 != .privileges }
         guard let first = protections.first else { return }
         try identity.requireRootGuard(for: "'protect: \(Self.describe(first).name)'")
@@ -16,7 +16,7 @@ enum Sandbox {
             for path in paths where access(path, F_OK) == 0 {
                 if case .socket(let socket) = plan.listener, socket.suffix(after: path + "/") != nil
                 {
-                    throw RunFailure(
+                    throw RunStepFailure(
                         "the job's socket cannot be in \(path) with 'protect: \(name)'; put it "
                             + "into a 'runtime_directory'")
                 }

@@ -42,7 +42,8 @@ struct RunnableCommand {
     ///   - parent: The process whose death must kill this one.
     ///   - willExecute: Called when only the check of the program and the exec remain.
     /// - Returns: The failure, because a successful exec does not return.
-    func execute(in run: PreparedRun, parent: Int32, willExecute: () -> Void = {}) -> RunFailure {
+    func execute(in run: PreparedRun, parent: Int32, willExecute: () -> Void = {}) -> RunStepFailure
+    {
         var launch = holdfast_launch()
         launch.report = -1
         launch.allowed_directories = Self.vector(run.spec.programRules.directories)
@@ -51,7 +52,7 @@ struct RunnableCommand {
         launch.environment = Self.vector(self.environment)
         launch.directory = UnsafePointer(strdup(run.directory))
         let path: String
-        do throws(RunFailure) {
+        do throws(RunStepFailure) {
             var identity = run.identity
             if self.runsAsRoot {
                 try System.checkErrno(setgroups(0, nil), "set its groups")
@@ -59,7 +60,7 @@ struct RunnableCommand {
             } else {
                 try identity.assume(parent: parent)
             }
-            JobIdentity.tie(to: parent)
+            JobCredentials.tie(to: parent)
             if holdfast_launch_enter_directory(&launch) < 0 {
                 let user = self.runsAsRoot ? "root" : identity.userName
                 let isRule = launch.failed_step == HOLDFAST_STEP_DIRECTORY_RULE.rawValue
@@ -87,13 +88,13 @@ struct RunnableCommand {
     /// The name of the program, which omits any directory that came from PATH.
     private var displayName: String { RunDetails.truncated(self.arguments[0]) }
 
-    private static func failure(of launch: holdfast_launch, _ detail: String) -> RunFailure {
+    private static func failure(of launch: holdfast_launch, _ detail: String) -> RunStepFailure {
         let step = LaunchStep(rawValue: UInt8(truncatingIfNeeded: launch.failed_step)) ?? .execute
         let reason = step == .execute || step == .directory ? ": " + System.text(launch.error) : ""
-        return RunFailure("cannot " + step.description + detail + reason)
+        return RunStepFailure("cannot " + step.description + detail + reason)
     }
 
-    private func findProgram() throws(RunFailure) -> String {
+    private func findProgram() throws(RunStepFailure) -> String {
         guard !self.program.utf8.contains(UInt8(ascii: "/")) else { return self.program }
         for entry in self.environment {
             for directory in entry.suffix(after: "PATH=")?.fields(separatedBy: ":") ?? [] {
@@ -104,7 +105,7 @@ struct RunnableCommand {
                 }
             }
         }
-        throw RunFailure("its program was not found in PATH", lastLine: self.displayName)
+        throw RunStepFailure("its program was not found in PATH", lastLine: self.displayName)
     }
 
     /// Returns a null-terminated array of C strings, which lives until the exec or the exit.

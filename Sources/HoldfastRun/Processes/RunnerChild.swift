@@ -15,14 +15,15 @@ final class RunnerChild {
     private(set) var startPipe: Int32?
     /// The read end of a task's standard output and standard error.
     var output: Int32?
-    var lastLine = LastLine()
+    var lastLine = LastLineBuffer()
     /// Whether the runner has stopped reading `output` until the job's log takes more.
     var isOutputPaused = false
     private let hasOwnGroup: Bool
     private var killSwitch: [Int32] = []
 
     /// Starts a command without waiting for its exec.
-    init(_ command: RunnableCommand, for task: RunTask?, in run: PreparedRun) throws(RunFailure) {
+    init(_ command: RunnableCommand, for task: RunTask?, in run: PreparedRun) throws(RunStepFailure)
+    {
         var start: [Int32] = [-1, -1]
         var output: [Int32] = [-1, -1]
         var killSwitch: [Int32] = [-1, -1]
@@ -64,13 +65,13 @@ final class RunnerChild {
     }
 
     /// Closes `startPipe`, and returns why the command was not executed, or `nil` if it was.
-    func takeStartFailure() -> RunFailure? {
+    func takeStartFailure() -> RunStepFailure? {
         guard let pipe = self.startPipe else { return nil }
         let text = String(decoding: System.read(pipe, upTo: 4096) ?? [], as: UTF8.self)
         close(pipe)
         self.startPipe = nil
         let parts = text.fields(separatedBy: "\0")
-        return parts.first.map { RunFailure($0, lastLine: parts.count > 1 ? parts[1] : nil) }
+        return parts.first.map { RunStepFailure($0, lastLine: parts.count > 1 ? parts[1] : nil) }
     }
 
     /// Signals the child's process group.

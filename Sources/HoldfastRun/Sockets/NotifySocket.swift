@@ -13,7 +13,7 @@ struct NotifySocket {
     /// Creates a socket that only the job's user can reach, or an abstract one if /run is unusable.
     ///
     /// Other users could otherwise fill its queue, or send descriptors whose close blocks.
-    init(_ spec: LaunchSpec, _ plan: RunnerPlan) throws(RunFailure) {
+    init(_ spec: LaunchSpec, _ plan: RunnerPlan) throws(RunStepFailure) {
         var name = [CChar](repeating: 0, count: 8)
         if let path = Self.makePath(spec, plan) {
             unlink(path)
@@ -47,12 +47,12 @@ struct NotifySocket {
     }
 
     /// Returns the waiting messages that processes of the run have sent, up to a bound.
-    func receive(_ run: PreparedRun, _ membership: RunMembership) -> [RunNotification] {
-        var notifications: [RunNotification] = []
+    func receive(_ run: PreparedRun, _ membership: RunOwnershipCheck) -> [SdNotifyMessage] {
+        var notifications: [SdNotifyMessage] = []
         for _ in 0..<64 {
             var sender = holdfast_run_sender()
             var size = 0
-            let limit = RunNotification.byteLimit
+            let limit = SdNotifyMessage.byteLimit
             let bytes = [UInt8](unsafeUninitializedCapacity: limit) { buffer, count in
                 size = holdfast_run_receive(self.descriptor, buffer.baseAddress, limit, &sender)
                 count = max(0, size)
@@ -66,7 +66,7 @@ struct NotifySocket {
                     ?? (sender.user == run.spec.userID)
             // As root, systemd-notify sends in the name of its parent, which can be the runner.
             guard size > 0, isMember || sender.process == getpid() else { continue }
-            var notification = RunNotification(bytes)
+            var notification = SdNotifyMessage(bytes)
             if let named = notification.mainProcessID, membership.contains(named) != true {
                 notification.mainProcessID = nil
             }

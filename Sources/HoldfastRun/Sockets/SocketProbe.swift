@@ -8,7 +8,7 @@ final class SocketProbe {
         case awaitingWritable
         case awaitingReadable
         /// The probe has ended, with `nil` if it has passed.
-        case finished(RunFailure?)
+        case finished(RunStepFailure?)
     }
 
     let task: RunTask
@@ -76,12 +76,12 @@ final class SocketProbe {
         return .finished(self.http?.failure)
     }
 
-    private func connectionFailure(_ errorNumber: Int32) -> RunFailure {
+    private func connectionFailure(_ errorNumber: Int32) -> RunStepFailure {
         let address =
             switch self.target {
             case .port(let port): "127.0.0.1:\(port)"
             case .socket(let path): path
             }
-        return RunFailure("cannot connect to \(address): \(System.text(errorNumber))")
+        return RunStepFailure("cannot connect to \(address): \(System.text(errorNumber))")
     }
 }

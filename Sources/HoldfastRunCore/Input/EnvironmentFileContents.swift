@@ -23,8 +23,9 @@ package struct EnvironmentFileContents: Hashable, Sendable {
 
     /// Parses a file.
     ///
-    /// - Throws: `RunFailure` with a message that follows the file's name and quotes no content.
-    package init(_ bytes: [UInt8]) throws(RunFailure) {
+    /// - Throws: `RunStepFailure` with a message that follows the file's name and quotes no
+    ///   content.
+    package init(_ bytes: [UInt8]) throws(RunStepFailure) {
         var scanner = Scanner(bytes: bytes)
         if bytes.starts(with: [0xEF, 0xBB, 0xBF]) { scanner.position = 3 }
         while let first = scanner.peek() {
@@ -41,15 +42,15 @@ package struct EnvironmentFileContents: Hashable, Sendable {
         }
     }
 
-    private mutating func add(_ name: [UInt8], _ value: [UInt8], line: Int) throws(RunFailure) {
+    private mutating func add(_ name: [UInt8], _ value: [UInt8], line: Int) throws(RunStepFailure) {
         guard Self.isValid(name), !name.starts(with: "HOLDFAST_".utf8) else {
             return self.ignoredLines.append(line)
         }
         guard !value.contains(0), let text = String(validating: value, as: UTF8.self) else {
-            throw RunFailure("has a value on line \(line) that is not UTF-8 text")
+            throw RunStepFailure("has a value on line \(line) that is not UTF-8 text")
         }
         guard self.variables.count < Limits.environmentCount else {
-            throw RunFailure("sets more than \(Limits.environmentCount) variables")
+            throw RunStepFailure("sets more than \(Limits.environmentCount) variables")
         }
         self.variables.append(
             Variable(name: String(decoding: name, as: UTF8.self), value: text, line: line))

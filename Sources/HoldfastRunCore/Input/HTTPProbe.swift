@@ -58,14 +58,14 @@ package struct HTTPProbe: Sendable {
     }
 
     /// The reason that the probe has failed if the response ends here, or `nil` if it has passed.
-    package var failure: RunFailure? {
+    package var failure: RunStepFailure? {
         if let status = self.status, status >= 200, status < 400 { return nil }
         // A query may contain a credential.
         let request = "GET " + self.path.fields(separatedBy: "?", keepingEmpty: true)[0]
         if let status = self.status, status >= 400, status < 1000 {
-            return RunFailure("\(request) returned status \(status)")
+            return RunStepFailure("\(request) returned status \(status)")
         }
-        return RunFailure(
+        return RunStepFailure(
             self.head.isEmpty
                 ? "\(request) got no response before the connection was closed"
                 : "\(request) got a response that is not HTTP")

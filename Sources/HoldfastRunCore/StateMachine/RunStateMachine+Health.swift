@@ -17,12 +17,13 @@ extension RunStateMachine {
             self.clock >= deadline
         {
             return self.fail(
-                .unhealthy, RunFailure("the job sent no WATCHDOG=1 for \(period.text)"))
+                .unhealthy, RunStepFailure("the job sent no WATCHDOG=1 for \(period.text)"))
         }
         guard let settings = self.plan.job.health, let probe = settings.probe else { return }
         if let check = self.check, self.clock >= check.deadline {
             self.cancelCheck()
-            self.recordHealthProbe(RunFailure("the probe timed out after \(settings.timeout.text)"))
+            self.recordHealthProbe(
+                RunStepFailure("the probe timed out after \(settings.timeout.text)"))
         } else if let next = self.health.nextProbe, self.clock >= next {
             self.health.nextProbe = nil
             self.check = TimedTask(
@@ -31,7 +32,7 @@ extension RunStateMachine {
         }
     }
 
-    mutating func recordHealthProbe(_ failure: RunFailure?) {
+    mutating func recordHealthProbe(_ failure: RunStepFailure?) {
         self.scheduleHealthProbe()
         guard let failure, let retries = self.plan.job.health?.retries else {
             self.health.misses = 0

@@ -78,7 +78,7 @@ extension RunStateMachine {
             {
                 self.fail(
                     .daemonExited,
-                    RunFailure(
+                    RunStepFailure(
                         "the command exited at once and left processes behind, which were "
                             + "stopped; run the program in the foreground, or set 'pid_file'"))
             }
@@ -91,21 +91,22 @@ extension RunStateMachine {
         let isDaemon =
             self.processes.isDetached && (self.plan.job.pidFile != nil || self.plan.isDaemon)
         guard let status else {
-            self.fail(.daemonExited, RunFailure("the main process exited with an unknown status"))
+            self.fail(
+                .daemonExited, RunStepFailure("the main process exited with an unknown status"))
             return self.finish(.exited(code: 1))
         }
         if let failure = self.processes.commandFailure, self.isSuccess(status) {
             return self.finish(failure)
         }
-        let outcome = RunFailure.describe(status)
+        let outcome = RunStepFailure.describe(status)
         if !self.isSuccess(status) {
-            if isDaemon { self.fail(.daemonExited, RunFailure("the main process \(outcome)")) }
+            if isDaemon { self.fail(.daemonExited, RunStepFailure("the main process \(outcome)")) }
         } else if self.phase == .starting, self.plan.isService {
             let obstacle = self.readiness.obstacle
             self.fail(
                 .notReady,
                 obstacle?.prefixed("the job \(outcome) too early: ")
-                    ?? RunFailure("the job \(outcome) too early"))
+                    ?? RunStepFailure("the job \(outcome) too early"))
         }
         self.finish(status)
     }
@@ -133,14 +134,15 @@ extension RunStateMachine {
         self.effects.append(.readPIDFile)
     }
 
-    mutating func handlePIDFile(_ result: Result<Int32, RunFailure>) {
+    mutating func handlePIDFile(_ result: Result<Int32, RunStepFailure>) {
         guard self.isSupervised else { return }
         switch (result, self.processes.handover) {
         case (.success(let processID), let handover):
             if processID != self.processes.main {
                 guard handover != nil || self.processes.isDetached else {
                     return self.retryReadiness(
-                        RunFailure("pid_file names another process, but the command has not exited")
+                        RunStepFailure(
+                            "pid_file names another process, but the command has not exited")
                     )
                 }
                 self.follow(processID)

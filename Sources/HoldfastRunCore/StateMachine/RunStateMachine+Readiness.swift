@@ -17,7 +17,7 @@ struct ReadinessState {
     /// The time limit of the next probe, which doubles whenever a probe reaches it.
     var probeTimeout = Duration.seconds(5)
     /// The reason that the run is not ready yet.
-    var obstacle: RunFailure?
+    var obstacle: RunStepFailure?
 }
 
 extension RunStateMachine {
@@ -27,7 +27,7 @@ extension RunStateMachine {
             self.cancelCheck()
             let limit = self.readiness.probeTimeout
             self.readiness.probeTimeout = min(limit * 2, .seconds(3600))
-            self.retryReadiness(RunFailure("the probe timed out after \(limit.text)"))
+            self.retryReadiness(RunStepFailure("the probe timed out after \(limit.text)"))
         } else if let next = self.readiness.nextCheck, self.clock >= next {
             self.checkReadiness()
         }
@@ -39,12 +39,13 @@ extension RunStateMachine {
             let advice = "raise 'ready.timeout' if it needs longer"
             return self.fail(
                 .preStartFailed,
-                RunFailure("\(self.hookPrefix(index))the command \(timeout); \(advice)"))
+                RunStepFailure("\(self.hookPrefix(index))the command \(timeout); \(advice)"))
         }
         guard self.phase == .starting else {
-            return self.fail(.setupFailed, RunFailure("\(timeout); a file system may be hanging"))
+            return self.fail(
+                .setupFailed, RunStepFailure("\(timeout); a file system may be hanging"))
         }
-        let obstacle = self.readiness.obstacle ?? RunFailure("the probe has not finished")
+        let obstacle = self.readiness.obstacle ?? RunStepFailure("the probe has not finished")
         self.fail(.notReady, obstacle.prefixed("\(timeout): "))
     }
 
@@ -56,9 +57,9 @@ extension RunStateMachine {
         else { return }
         let ready = self.plan.job.ready
         if ready?.waitsForNotification == true, !self.readiness.isNotified {
-            self.readiness.obstacle = RunFailure("the job has not sent READY=1")
+            self.readiness.obstacle = RunStepFailure("the job has not sent READY=1")
         } else if let after = ready?.after, self.clock < self.readiness.executedAt + after {
-            self.readiness.obstacle = RunFailure("the job has not run for \(after.text) yet")
+            self.readiness.obstacle = RunStepFailure("the job has not run for \(after.text) yet")
             self.readiness.nextCheck = self.readiness.executedAt + after
         } else if self.plan.job.pidFile != nil, !self.readiness.hasPIDFile {
             self.effects.append(.readPIDFile)
@@ -78,7 +79,7 @@ extension RunStateMachine {
         self.effects.append(.start(task))
     }
 
-    mutating func recordReadinessCheck(_ task: RunTask, _ failure: RunFailure?) {
+    mutating func recordReadinessCheck(_ task: RunTask, _ failure: RunStepFailure?) {
         if let failure { return self.retryReadiness(failure) }
         if task == .listenerCheck {
             self.readiness.isListening = true
@@ -94,7 +95,7 @@ extension RunStateMachine {
         self.checkReadiness()
     }
 
-    mutating func retryReadiness(_ obstacle: RunFailure) {
+    mutating func retryReadiness(_ obstacle: RunStepFailure) {
         self.readiness.obstacle = obstacle
         self.readiness.nextCheck = self.nextPoll()
     }
@@ -107,7 +108,7 @@ extension RunStateMachine {
         return self.clock + min(max(.nanoseconds(delay), .milliseconds(10)), .milliseconds(500))
     }
 
-    mutating func handleNotification(_ notification: RunNotification) {
+    mutating func handleNotification(_ notification: SdNotifyMessage) {
         guard self.phase == .starting || self.phase == .ready else { return }
         if let text = notification.status {
             self.statusText = text.isEmpty ? nil : RunDetails.truncated(text)
@@ -126,11 +127,12 @@ extension RunStateMachine {
             self.health.watchdogDeadline = self.health.watchdogDeadline.map { max($0, deadline) }
         }
         if let reason = notification.containerError, self.phase == .starting {
-            self.fail(.setupFailed, RunFailure("cannot start the container", lastLine: reason))
+            self.fail(.setupFailed, RunStepFailure("cannot start the container", lastLine: reason))
         }
         if notification.triggersWatchdog {
             self.fail(
-                .unhealthy, RunFailure("the job sent WATCHDOG=trigger", lastLine: self.statusText))
+                .unhealthy,
+                RunStepFailure("the job sent WATCHDOG=trigger", lastLine: self.statusText))
         }
         if notification.isReady, !self.readiness.isNotified {
             self.readiness.isNotified = true

@@ -152,7 +152,7 @@ extension ByteWriter {
         self.write(cursor.owner) { $0.write($1) }
     }
 
-    fileprivate mutating func write(_ heartbeat: MembershipViewHeartbeat) {
+    fileprivate mutating func write(_ heartbeat: SequenceViewHeartbeat) {
         self.write(heartbeat.incarnation)
         self.writeVarint(heartbeat.number)
         self.write(heartbeat.heartbeatCount)
@@ -182,13 +182,13 @@ extension ByteReader {
         }
     }
 
-    fileprivate mutating func viewHeartbeat() throws(WireFormatError) -> MembershipViewHeartbeat {
-        MembershipViewHeartbeat(
+    fileprivate mutating func viewHeartbeat() throws(WireFormatError) -> SequenceViewHeartbeat {
+        SequenceViewHeartbeat(
             incarnation: try self.integer(), number: try self.varint(),
             heartbeatCount: try self.integer(),
             membersHash: try self.integer(),
             echoes: try self.list(limit: Limits.listedHostCount) { (r) throws(WireFormatError) in
-                MembershipViewHeartbeat.Echo(
+                SequenceViewHeartbeat.Echo(
                     host: try r.hostName(), heartbeatCount: try r.integer())
             },
             leader: try self.optional { (r) throws(WireFormatError) in try r.hostName() },

@@ -13,7 +13,7 @@ struct IDSequenceMembershipView: Hashable, Sendable {
 
 /// A peer message of the sequence protocol.
 enum IDSequencePeerMessage: Hashable, Sendable {
-    case heartbeat(MembershipViewHeartbeat)
+    case heartbeat(SequenceViewHeartbeat)
 
     // View formation: the leader collects each host's state and distributes the merged state.
 
@@ -42,7 +42,7 @@ enum IDSequencePeerMessage: Hashable, Sendable {
 }
 
 /// The periodic message with which hosts detect each other and announce their leaders (N9).
-struct MembershipViewHeartbeat: Hashable, Sendable {
+struct SequenceViewHeartbeat: Hashable, Sendable {
     struct Echo: Hashable, Sendable {
         var host: HostName
         var heartbeatCount: UInt64

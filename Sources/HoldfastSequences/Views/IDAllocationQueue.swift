@@ -55,7 +55,7 @@ struct IDAllocationQueue: Hashable, Sendable {
     var hostNumberRequests = SortedMap<IDSequenceName, [HostNumberRequest]>()
 }
 
-extension MembershipViewParticipant {
+extension SequenceViewParticipant {
     // MARK: Requests
 
     /// Queues a client's request for `count` new numbers from a sequence.

@@ -5,7 +5,7 @@ extension APIAuthorizationPolicy {
     /// Checks that a client may acquire a lock with this name.
     ///
     /// Operators may use any name.
-    package func checkLockName(_ key: Key, for peer: PeerCredentials) throws(APIFailure) {
+    package func checkLockName(_ key: Key, for peer: APIClientIdentity) throws(APIFailure) {
         guard !self.mayWrite(peer) else { return }
         func refusal(_ why: String, _ next: String = "choose another name") -> APIFailure {
             APIFailure(

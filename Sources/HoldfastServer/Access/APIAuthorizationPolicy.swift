@@ -32,34 +32,34 @@ package struct APIAuthorizationPolicy: Hashable, Sendable {
         self.others = others
     }
 
-    package func mayWrite(_ peer: PeerCredentials) -> Bool {
+    package func mayWrite(_ peer: APIClientIdentity) -> Bool {
         if let remote = peer.remote { return remote.role == .operate || remote.role == .administer }
         return self.mayAdminister(peer) || peer.isMember(of: self.operatorGroupID)
     }
 
     /// Returns whether a client may change cluster membership, and back up, restore or recover the
     /// cluster.
-    package func mayAdminister(_ peer: PeerCredentials) -> Bool {
+    package func mayAdminister(_ peer: APIClientIdentity) -> Bool {
         if let remote = peer.remote { return remote.role == .administer }
         return peer.userID == 0 || peer.userID == self.agentUserID
             || peer.isMember(of: self.adminGroupID)
     }
 
-    package func mayRead(_ peer: PeerCredentials) -> Bool {
+    package func mayRead(_ peer: APIClientIdentity) -> Bool {
         if let remote = peer.remote { return remote.role != nil }
         return self.others != .nothing || self.mayWrite(peer)
     }
 
     /// Returns whether a client may see sensitive data, such as stored values and the job
     /// definitions of other users.
-    package func maySeeSecrets(_ peer: PeerCredentials) -> Bool {
+    package func maySeeSecrets(_ peer: APIClientIdentity) -> Bool {
         self.others == .everything && peer.remote == nil || self.mayWrite(peer)
     }
 
     /// Checks that a client has a permission.
     ///
     /// - Throws: ``APIFailure`` with status 403 if it does not.
-    func check(_ permission: Permission, for peer: PeerCredentials) throws(APIFailure) {
+    func check(_ permission: Permission, for peer: APIClientIdentity) throws(APIFailure) {
         let isPermitted =
             switch permission {
             case .read, .holdLocks, .readSecrets: self.mayRead(peer)
@@ -87,7 +87,7 @@ package struct APIAuthorizationPolicy: Hashable, Sendable {
     }
 
     /// Returns a hint that tells a denied client how to get permission.
-    package func permissionHint(for peer: PeerCredentials) -> String {
+    package func permissionHint(for peer: APIClientIdentity) -> String {
         guard peer.remote == nil else {
             return
                 "give this certificate's name a sufficient role under 'api: {roles: …}' in "
@@ -104,7 +104,7 @@ package struct APIAuthorizationPolicy: Hashable, Sendable {
     }
 }
 
-extension PeerCredentials {
+extension APIClientIdentity {
     fileprivate func isMember(of group: UInt32?) -> Bool {
         guard let group else { return false }
         return self.groupID == group || self.supplementaryGroups.contains(group)

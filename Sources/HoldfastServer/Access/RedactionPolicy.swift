@@ -55,7 +55,8 @@ extension APIFailure {
     ///
     /// `owner` is appended to the hint, and names another user who may see the data.
     package static func secretsDenied(
-        _ summary: String, _ peer: PeerCredentials, _ access: APIAuthorizationPolicy, owner: String
+        _ summary: String, _ peer: APIClientIdentity, _ access: APIAuthorizationPolicy,
+        owner: String
     )
         -> Self
     {

@@ -40,7 +40,7 @@ final class APIConnection: ChannelInboundHandler {
     private static let quotaExemptBytes = 4 * 1024
 
     let server: APIServer
-    let peer: PeerCredentials
+    let peer: APIClientIdentity
     /// The status page if this connection serves it, or `nil` if it serves the API.
     let page: StatusPage?
     private(set) lazy var gate = RequestPipeliningGate(for: self)
@@ -84,7 +84,7 @@ final class APIConnection: ChannelInboundHandler {
     /// Whether a flush is scheduled for the end of the current event loop iteration.
     private var isFlushScheduled = false
 
-    init(server: APIServer, peer: PeerCredentials, page: StatusPage?) {
+    init(server: APIServer, peer: APIClientIdentity, page: StatusPage?) {
         self.server = server
         self.peer = peer
         self.page = page
@@ -138,7 +138,7 @@ final class APIConnection: ChannelInboundHandler {
         }
     }
 
-    private func record(_ fault: ClientFault) { self.server.record(fault, by: self.peer) }
+    private func record(_ fault: ClientIncidentKind) { self.server.record(fault, by: self.peer) }
 
     // MARK: - Connection quota
 

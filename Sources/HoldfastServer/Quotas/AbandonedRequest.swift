@@ -12,13 +12,13 @@ final class AbandonedRequest {
     private static let lifetime = Duration.seconds(10)
 
     private let server: APIServer
-    private let peer: PeerCredentials
+    private let peer: APIClientIdentity
     private var byteCount: Int
     private var timer: Scheduled<Void>?
 
     /// Takes over the existing quota charge for the request body, and charges `baseBytes` in
     /// addition.
-    init(of peer: PeerCredentials, at server: APIServer, bodyBytes: Int, wait: Duration) {
+    init(of peer: APIClientIdentity, at server: APIServer, bodyBytes: Int, wait: Duration) {
         self.server = server
         self.peer = peer
         self.byteCount = bodyBytes + Self.baseBytes

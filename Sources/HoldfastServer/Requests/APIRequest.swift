@@ -19,7 +19,7 @@ package struct APIRequest<Body, Response> {
 
     /// The body as it was received.
     package var bytes: [UInt8] { Array(self.body.readableBytesView) }
-    package var peer: PeerCredentials { self.connection.peer }
+    package var peer: APIClientIdentity { self.connection.peer }
     package var access: APIAuthorizationPolicy { self.server.access }
     /// Whether the client is still waiting for the response.
     package var isActive: Bool { self.connection.isActive(self.id) }

@@ -14,8 +14,8 @@ package final class StatusPage {
     ///
     /// The clients share one user's quotas, because a single client can use any number of
     /// addresses. The user ID is below those of TLS clients, in a range that systems leave unused.
-    static let client: PeerCredentials = {
-        var client = PeerCredentials(name: "status page", address: "", role: nil)
+    static let client: APIClientIdentity = {
+        var client = APIClientIdentity(name: "status page", address: "", role: nil)
         client.userID = 0xEFFF_FFFF
         return client
     }()

@@ -55,7 +55,7 @@ package enum HostPrerequisiteCheck {
             let isAbsent = Self.problem(withPath: path, isDirectory: false) == Self.absent
             return describe("file", path, isAbsent && isVisible(path) ? Self.absent : nil)
         case .program(let name, let searchPath, let directory):
-            let lookup = CommandLookup(searchPath: searchPath, directory: directory)
+            let lookup = ProgramPathResolver(searchPath: searchPath, directory: directory)
             return describe("command", name, lookup.problem(with: name, isVisible: isVisible))
         case .scriptProgram(let path):
             return Self.problem(

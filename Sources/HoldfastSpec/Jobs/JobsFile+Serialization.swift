@@ -21,6 +21,6 @@ extension JobsFile {
     ///
     /// That is the case if the key's only `@` is its last character.
     package static func isTemplate(_ key: Key) -> Bool {
-        JobTemplate.split(key.text)?.instance.isEmpty ?? false
+        JobTemplateSyntax.split(key.text)?.instance.isEmpty ?? false
     }
 }

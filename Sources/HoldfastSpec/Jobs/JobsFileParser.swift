@@ -126,7 +126,7 @@ struct JobsFileParser {
         var names: [(name: String, position: SourcePosition)] = []
         var instances: [ByteEqualString: String] = [:]
         for block in blocks.reversed() {
-            guard let name = JobTemplate.split(block.key.text), !name.instance.isEmpty else {
+            guard let name = JobTemplateSyntax.split(block.key.text), !name.instance.isEmpty else {
                 continue
             }
             instances[ByteEqualString(name.template)] = name.instance
@@ -191,7 +191,7 @@ extension JobsFileParser {
     private func mergedJob(_ block: JobBlock, _ diagnostics: inout DiagnosticCollector)
         -> JobParser?
     {
-        let name = JobTemplate.split(block.key.text)
+        let name = JobTemplateSyntax.split(block.key.text)
         let template = name.flatMap { self.templates[ByteEqualString($0.template)] }
         var body = block.body
         if template != nil, let name { body = body.instantiated(for: name.instance) }

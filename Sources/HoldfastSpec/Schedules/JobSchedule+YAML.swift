@@ -11,7 +11,7 @@ extension JobSchedule {
         var fields: [(String, YAMLNode)] = []
         func duration(_ value: Duration) -> YAMLNode { .plain(DurationFormat.format(value)) }
         func instant(_ time: WallTime) -> YAMLNode {
-            .string(InstantParser.format(time, zone: .utc))
+            .string(TimestampFormat.format(time, zone: .utc))
         }
         var zone: YAMLNode? = self.zone == defaults.zone ? nil : .string(self.zone)
         switch self.rule {

@@ -252,14 +252,14 @@ struct ScheduleParser {
     }
 
     private func parseInstant(
-        _ name: String, _ rules: TimeZoneRules, _ boundary: InstantParser.DayBoundary,
+        _ name: String, _ rules: TimeZoneRules, _ boundary: TimestampFormat.DayBoundary,
         _ diagnostics: inout DiagnosticCollector
     ) -> WallTime? {
         guard let node = self.table[name], let text = diagnostics.parseString(node, of: name) else {
             return nil
         }
         do throws(ScheduleSyntaxError) {
-            return try InstantParser.parse(text.value, zone: rules, date: boundary)
+            return try TimestampFormat.parse(text.value, zone: rules, date: boundary)
         } catch {
             diagnostics.report(
                 text.position, "'\(name)' is \(quoted(text.value)): \(error.reason)",

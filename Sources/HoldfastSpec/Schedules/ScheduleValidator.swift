@@ -74,7 +74,7 @@ struct ScheduleValidator: Sendable {
             ScheduleWarning(
                 self.timeoutPosition,
                 hashNote + "'timeout' is longer than the \(DurationFormat.format(gap)) between the "
-                    + "tick at \(InstantParser.format(tick, zone: self.rules)) and the next "
+                    + "tick at \(TimestampFormat.format(tick, zone: self.rules)) and the next "
                     + "one; if the run is still active, the next tick "
                     + "\(self.schedule.overlap.consequence)",
                 "'timeout: \(DurationFormat.format(gap))'"

@@ -30,7 +30,7 @@ package struct TimeZoneDatabase: Sendable {
         if name == .utc { return .utc }
         let bytes: [UInt8]
         do throws(UnreadableFile) {
-            bytes = try TextFile.read("\(self.path)/\(name.text)")
+            bytes = try BoundedFileReader.read("\(self.path)/\(name.text)")
         } catch {
             guard error.errorNumber == ENOENT || error.errorNumber == EISDIR else {
                 throw UnknownTimeZone(
@@ -56,7 +56,7 @@ package struct TimeZoneDatabase: Sendable {
 
     /// Returns the names of all time zones in the database, for spelling suggestions.
     private func names() -> [String] {
-        guard let bytes = try? TextFile.read("\(self.path)/tzdata.zi") else { return [] }
+        guard let bytes = try? BoundedFileReader.read("\(self.path)/tzdata.zi") else { return [] }
         var names: [String] = []
         for line in String(decoding: bytes, as: UTF8.self).split(separator: "\n") {
             let words = line.split(separator: " ", maxSplits: 3)

@@ -55,7 +55,8 @@ extension YAMLNode {
         switch self.content {
         case .scalar(let text, _):
             guard text.utf8.contains(0x25) else { return self }
-            result.content = .scalar(JobTemplate.expand(text, instance: instance), isString: true)
+            result.content = .scalar(
+                JobTemplateSyntax.expand(text, instance: instance), isString: true)
         case .sequence(let items):
             result.content = .sequence(items.map { $0.replacingInstance(by: instance) })
         case .mapping(let pairs):

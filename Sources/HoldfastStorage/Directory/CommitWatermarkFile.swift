@@ -18,9 +18,9 @@ struct CommitWatermarkFile: ~Copyable {
     let path: String
     private let file: FileDescriptor
 
-    init(in directory: borrowing DataDirectory) throws(StoreFailure) {
+    init(in directory: borrowing DataDirectory) throws(FatalStoreError) {
         let path = directory.path + "/store.mark"
-        self.file = try StoreFailure.attempt(.openStore, path) {
+        self.file = try FatalStoreError.attempt(.openStore, path) {
             try FileDescriptor.openFile(path, .readWrite, .create)
         }
         self.path = path
@@ -36,11 +36,11 @@ struct CommitWatermarkFile: ~Copyable {
         return commitNumber
     }
 
-    borrowing func write(_ commitNumber: UInt64) throws(StoreFailure) {
+    borrowing func write(_ commitNumber: UInt64) throws(FatalStoreError) {
         do {
             try self.file.writeAll(toAbsoluteOffset: 0, Self.bytes(of: commitNumber))
         } catch {
-            throw StoreFailure(.writeStore, self.path, error)
+            throw FatalStoreError(.writeStore, self.path, error)
         }
     }
 

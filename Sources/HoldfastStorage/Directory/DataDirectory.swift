@@ -22,7 +22,7 @@ final class DataDirectory {
     /// A missing directory is created with mode 0700 if its parent exists.
     ///
     /// - Throws: `.inUse` if another process or object holds the lock, or `.systemCallFailed`.
-    init(_ path: String) throws(StoreFailure) {
+    init(_ path: String) throws(FatalStoreError) {
         guard !path.isEmpty else {
             throw .systemCallFailed(.createDirectory, path: "(no name)", errorNumber: ENOENT)
         }
@@ -50,8 +50,8 @@ final class DataDirectory {
     /// Locks the file at `path`, and writes this process's ID to it.
     private static func acquireLock(
         _ path: String, of directory: String
-    ) throws(StoreFailure) -> FileDescriptor {
-        let lock = try StoreFailure.attempt(.lockDirectory, path) {
+    ) throws(FatalStoreError) -> FileDescriptor {
+        let lock = try FatalStoreError.attempt(.lockDirectory, path) {
             try FileDescriptor.openFile(path, .readWrite, .create)
         }
         do {
@@ -62,7 +62,7 @@ final class DataDirectory {
         } catch {
             defer { try? lock.close() }
             guard error as? Errno == .wouldBlock else {
-                throw StoreFailure(.lockDirectory, path, error)
+                throw FatalStoreError(.lockDirectory, path, error)
             }
             let digits = ((try? lock.read(upTo: 12)) ?? []).prefix { (0x30...0x39).contains($0) }
             let owner = Int32(String(decoding: digits, as: UTF8.self))
@@ -71,39 +71,39 @@ final class DataDirectory {
     }
 
     /// Syncs the directory, which makes newly created entries durable.
-    func sync() throws(StoreFailure) {
-        try StoreFailure.attempt(.syncDirectory, self.path) { try self.directory.sync() }
+    func sync() throws(FatalStoreError) {
+        try FatalStoreError.attempt(.syncDirectory, self.path) { try self.directory.sync() }
     }
 
     /// Syncs the directory at `path`, which need not be locked.
-    static func sync(_ path: String) throws(StoreFailure) {
+    static func sync(_ path: String) throws(FatalStoreError) {
         let directory = try Self.open(path)
         defer { try? directory.close() }
-        try StoreFailure.attempt(.syncDirectory, path) { try directory.sync() }
+        try FatalStoreError.attempt(.syncDirectory, path) { try directory.sync() }
     }
 
     /// Replaces a file in the directory at `path` atomically and durably.
     static func replace(
-        _ name: String, in path: String, with text: String, as operation: StoreFailure.Operation
-    ) throws(StoreFailure) {
+        _ name: String, in path: String, with text: String, as operation: FatalStoreError.Operation
+    ) throws(FatalStoreError) {
         let directory = try Self.open(path)
         defer { try? directory.close() }
         let (target, draft) = ("\(path)/\(name)", "\(path)/\(name).draft")
         unlink(draft)
-        try StoreFailure.attempt(operation, draft) {
+        try FatalStoreError.attempt(operation, draft) {
             try FileDescriptor.withFile(draft, .writeOnly, [.create, .exclusiveCreate]) {
                 try $0.writeAll(text.utf8)
                 try $0.sync()
             }
         }
-        try StoreFailure.attempt(operation, target) {
+        try FatalStoreError.attempt(operation, target) {
             try Errno.check(rename(draft, target))
             try directory.sync()
         }
     }
 
-    private static func open(_ path: String) throws(StoreFailure) -> FileDescriptor {
-        try StoreFailure.attempt(.openDirectory, path) {
+    private static func open(_ path: String) throws(FatalStoreError) -> FileDescriptor {
+        try FatalStoreError.attempt(.openDirectory, path) {
             try FileDescriptor.openFile(path, .readOnly, .directory)
         }
     }
@@ -113,7 +113,7 @@ final class DataDirectory {
         return stat(path, &status) == 0 ? status.st_size : 0
     }
 
-    private static func createIfMissing(_ path: String) throws(StoreFailure) {
+    private static func createIfMissing(_ path: String) throws(FatalStoreError) {
         let isNew = mkdir(path, 0o700) == 0
         guard isNew || errno == EEXIST else {
             throw .systemCallFailed(.createDirectory, path: path, errorNumber: errno)

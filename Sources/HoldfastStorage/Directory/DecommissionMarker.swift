@@ -20,13 +20,13 @@ package enum DecommissionMarker {
     /// Writes the marker, so that the agent next starts with an empty data directory.
     ///
     /// - Throws: `.systemCallFailed` if the marker cannot be written or synced.
-    package static func mark(_ path: String) throws(StoreFailure) {
+    package static func mark(_ path: String) throws(FatalStoreError) {
         let marker = "\(path)/\(Self.markerName)"
-        let file = try StoreFailure.attempt(.createDirectory, marker) {
+        let file = try FatalStoreError.attempt(.createDirectory, marker) {
             try FileDescriptor.openFile(marker, .writeOnly, .create)
         }
         defer { try? file.close() }
-        try StoreFailure.attempt(.syncDirectory, path) { try file.sync() }
+        try FatalStoreError.attempt(.syncDirectory, path) { try file.sync() }
         try DataDirectory.sync(path)
     }
 
@@ -35,7 +35,7 @@ package enum DecommissionMarker {
     /// No agent may use the directory during this call.
     ///
     /// - Throws: `.systemCallFailed` if a file cannot be deleted or the directory cannot be synced.
-    package static func wipeIfMarked(_ path: String) throws(StoreFailure) {
+    package static func wipeIfMarked(_ path: String) throws(FatalStoreError) {
         guard Self.isMarked(path) else { return }
         for name in Self.files {
             guard unlink("\(path)/\(name)") == 0 || errno == ENOENT else {
@@ -55,7 +55,7 @@ package enum DecommissionMarker {
     ///
     /// - Returns: The path of the subdirectory.
     /// - Throws: `.inUse` if an agent is running, or `.systemCallFailed`.
-    package static func archiveFiles(_ path: String) throws(StoreFailure) -> String {
+    package static func archiveFiles(_ path: String) throws(FatalStoreError) -> String {
         let lock = try DataDirectory(path)
         var template = Array("\(path)/old-XXXXXX".utf8CString)
         guard mkdtemp(&template) != nil else {

@@ -14,7 +14,7 @@ struct FileIdentity: Equatable {
         self.birthTimeNanoseconds = birthTimeNanoseconds
     }
 
-    init(of path: String) throws(StoreFailure) {
+    init(of path: String) throws(FatalStoreError) {
         (self.inode, self.birthTimeNanoseconds) = (0, 0)
         let result = holdfast_file_identity(path, &self.inode, &self.birthTimeNanoseconds)
         guard result == 0 else {

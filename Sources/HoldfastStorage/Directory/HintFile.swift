@@ -21,7 +21,7 @@ package enum HintFile: String, CaseIterable, Sendable {
     /// Replaces the file atomically and durably.
     ///
     /// - Throws: `.systemCallFailed` if the file cannot be written, synced or renamed.
-    package func write(_ text: String, in directory: String) throws(StoreFailure) {
+    package func write(_ text: String, in directory: String) throws(FatalStoreError) {
         try DataDirectory.replace(self.rawValue, in: directory, with: text, as: .writeFile)
     }
 }

@@ -14,13 +14,15 @@ package enum HostPrivateKeyFile {
     /// Returns the host key in PEM format, or `nil` if the file does not exist.
     ///
     /// - Throws: `.systemCallFailed` if the file cannot be read.
-    package static func read(in directory: String) throws(StoreFailure) -> String? {
+    package static func read(in directory: String) throws(FatalStoreError) -> String? {
         let path = "\(directory)/\(Self.fileName)"
         do {
             let bytes = try FileDescriptor.withFile(path) { try $0.read(upTo: Self.byteLimit) }
             return String(decoding: bytes, as: UTF8.self)
         } catch {
-            guard error == .noSuchFileOrDirectory else { throw StoreFailure(.readKey, path, error) }
+            guard error == .noSuchFileOrDirectory else {
+                throw FatalStoreError(.readKey, path, error)
+            }
             return nil
         }
     }
@@ -30,7 +32,7 @@ package enum HostPrivateKeyFile {
     /// After a power failure, the file holds either the old key or the new one.
     ///
     /// - Throws: `.systemCallFailed` if the file cannot be written, synced or renamed.
-    package static func write(_ text: String, in directory: String) throws(StoreFailure) {
+    package static func write(_ text: String, in directory: String) throws(FatalStoreError) {
         try DataDirectory.replace(Self.fileName, in: directory, with: text, as: .writeKey)
     }
 }

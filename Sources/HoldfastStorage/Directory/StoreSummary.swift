@@ -17,7 +17,7 @@ package struct StoreSummary: Sendable {
             !DecommissionMarker.isMarked(path), let directory = try? DataDirectory(path)
         else { return nil }
         let hasLog = directory.logSize > 0
-        do throws(StoreFailure) {
+        do throws(FatalStoreError) {
             let database = try SQLiteConnection(in: directory)
             guard try AcceptorStore.isFormatted(database) else { return nil }
             // Without this, SQLite would delete the log when the database is closed.

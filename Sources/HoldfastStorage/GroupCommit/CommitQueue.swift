@@ -28,7 +28,7 @@ final class CommitQueue: Sendable {
     /// A pipe that becomes readable when the committer thread has exited.
     private let exitPipe: WakeupPipe
 
-    init() throws(StoreFailure) {
+    init() throws(FatalStoreError) {
         self.wakeupPipe = try WakeupPipe()
         self.exitPipe = try WakeupPipe()
     }

@@ -10,12 +10,12 @@ final class CommitterThread {
     private let store: AcceptorStore
     private let queue: CommitQueue
     private let didCommit: @Sendable (ClosedRange<UInt64>) -> Void
-    private let onFailure: @Sendable (StoreFailure) -> Void
+    private let onFailure: @Sendable (FatalStoreError) -> Void
 
     init(
         store: AcceptorStore, queue: CommitQueue,
         didCommit: @escaping @Sendable (ClosedRange<UInt64>) -> Void,
-        onFailure: @escaping @Sendable (StoreFailure) -> Void
+        onFailure: @escaping @Sendable (FatalStoreError) -> Void
     ) {
         self.store = store
         self.queue = queue
@@ -24,7 +24,7 @@ final class CommitterThread {
     }
 
     /// Starts the thread, which takes ownership of this object.
-    func start() throws(StoreFailure) {
+    func start() throws(FatalStoreError) {
         var thread = pthread_t()
         let context = Unmanaged.passRetained(self).toOpaque()
         // Block all signals while creating the thread, which inherits this signal mask.
@@ -61,7 +61,7 @@ final class CommitterThread {
     }
 
     private func run() {
-        do throws(StoreFailure) {
+        do throws(FatalStoreError) {
             while let batch = self.queue.nextBatch() {
                 // Use the newest ticket as the commit number, so that the reported number matches
                 // the disk (D4).

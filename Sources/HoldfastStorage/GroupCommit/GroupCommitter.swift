@@ -23,8 +23,8 @@ package final class GroupCommitter: Sendable {
     package init(
         store: sending AcceptorStore,
         didCommit: @escaping @Sendable (ClosedRange<UInt64>) -> Void,
-        onFailure: @escaping @Sendable (StoreFailure) -> Void
-    ) throws(StoreFailure) {
+        onFailure: @escaping @Sendable (FatalStoreError) -> Void
+    ) throws(FatalStoreError) {
         self.queue = try CommitQueue()
         let thread = CommitterThread(
             store: store, queue: self.queue, didCommit: didCommit, onFailure: onFailure)

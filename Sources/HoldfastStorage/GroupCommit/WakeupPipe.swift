@@ -4,8 +4,8 @@ internal import SystemPackage
 final class WakeupPipe: Sendable {
     private let ends: (readEnd: FileDescriptor, writeEnd: FileDescriptor)
 
-    init() throws(StoreFailure) {
-        self.ends = try StoreFailure.attempt(.startThread, "") {
+    init() throws(FatalStoreError) {
+        self.ends = try FatalStoreError.attempt(.startThread, "") {
             try FileDescriptor.pipe(options: .closeOnExec)
         }
     }

@@ -17,11 +17,11 @@ final class SQLiteConnection {
     /// SQLite's WAL hook updates it.
     private let logPages: UnsafeMutablePointer<CInt>
 
-    convenience init(in directory: DataDirectory) throws(StoreFailure) {
+    convenience init(in directory: DataDirectory) throws(FatalStoreError) {
         try self.init(at: directory.storePath, keeping: directory)
     }
 
-    init(at path: String, keeping directory: DataDirectory?) throws(StoreFailure) {
+    init(at path: String, keeping directory: DataDirectory?) throws(FatalStoreError) {
         self.path = path
         self.directory = directory
         var handle: OpaquePointer?
@@ -51,7 +51,7 @@ final class SQLiteConnection {
         self.logPages.deallocate()
     }
 
-    func prepare(_ sql: String) throws(StoreFailure) -> SQLiteStatement {
+    func prepare(_ sql: String) throws(FatalStoreError) -> SQLiteStatement {
         var statement: OpaquePointer?
         let code = sqlite3_prepare_v3(
             self.handle, sql, -1, UInt32(SQLITE_PREPARE_PERSISTENT), &statement, nil)
@@ -59,19 +59,19 @@ final class SQLiteConnection {
         return SQLiteStatement(statement, of: self)
     }
 
-    func run(_ sql: String) throws(StoreFailure) {
+    func run(_ sql: String) throws(FatalStoreError) {
         try self.prepare(sql).run()
     }
 
     /// Runs a query and returns the first column of the first row as text, or an empty string if
     /// there are no rows.
-    func queryText(_ sql: String) throws(StoreFailure) -> String {
+    func queryText(_ sql: String) throws(FatalStoreError) -> String {
         let statement = try self.prepare(sql)
         guard try statement.step() else { return "" }
         return statement.text(0)
     }
 
-    func queryInteger(_ sql: String) throws(StoreFailure) -> Int64 {
+    func queryInteger(_ sql: String) throws(FatalStoreError) -> Int64 {
         let statement = try self.prepare(sql)
         guard try statement.step() else { return 0 }
         return statement.integer(0)
@@ -83,7 +83,7 @@ final class SQLiteConnection {
     ///
     /// SQLite's automatic checkpoint is disabled because it ignores errors. After a failed fsync,
     /// the next fsync would appear to succeed (D2).
-    func checkpoint(atPages pages: CInt) throws(StoreFailure) {
+    func checkpoint(atPages pages: CInt) throws(FatalStoreError) {
         guard self.logPages.pointee >= pages else { return }
         var (total, copied): (CInt, CInt) = (0, 0)
         let code = sqlite3_wal_checkpoint_v2(
@@ -95,14 +95,14 @@ final class SQLiteConnection {
         self.logPages.pointee = 0
     }
 
-    func failure(_ code: CInt) -> StoreFailure {
+    func failure(_ code: CInt) -> FatalStoreError {
         Self.failure(code, on: self.handle, path: self.path)
     }
 
     /// Enables the settings that make every commit durable.
     ///
     /// This modifies the file, so call it only for a Holdfast store or an empty database.
-    func configure() throws(StoreFailure) {
+    func configure() throws(FatalStoreError) {
         try self.setPragma("journal_mode", "WAL", expecting: "wal")
         try self.run("PRAGMA synchronous = FULL")
         let synchronous = try self.queryText("PRAGMA synchronous")
@@ -125,7 +125,7 @@ final class SQLiteConnection {
     /// Sets a pragma and verifies that SQLite reports the expected value.
     private func setPragma(
         _ setting: String, _ value: String, expecting expected: String
-    ) throws(StoreFailure) {
+    ) throws(FatalStoreError) {
         let found = try self.queryText("PRAGMA \(setting) = \(value)")
         // A SQLite build without memory mapping returns no value for `mmap_size`.
         guard found == expected || (setting == "mmap_size" && found.isEmpty) else {
@@ -136,7 +136,7 @@ final class SQLiteConnection {
 
     private static func failure(
         _ code: CInt, on handle: OpaquePointer?, path: String
-    ) -> StoreFailure {
+    ) -> FatalStoreError {
         // SQLite does not retain the errno of a failed commit, so fall back to this thread's errno.
         let lastErrorNumber = errno
         let recordedErrorNumber = handle.map { sqlite3_system_errno($0) } ?? 0
@@ -146,7 +146,7 @@ final class SQLiteConnection {
         let message = handle.map { String(cString: sqlite3_errmsg($0)) } ?? "out of memory"
         switch code & 0xFF {
         case SQLITE_FULL: return .diskFull(path: path)
-        case SQLITE_IOERR where StoreFailure.isOutOfSpace(errorNumber):
+        case SQLITE_IOERR where FatalStoreError.isOutOfSpace(errorNumber):
             return .diskFull(path: path)
         case SQLITE_NOTADB: return .notAStore(path: path)
         case SQLITE_CORRUPT: return .corrupt(path: path, detail: message)

@@ -13,7 +13,7 @@ final class SQLiteStatement {
     deinit { sqlite3_finalize(self.handle) }
 
     /// Binds the UTF-8 bytes of `text` to the parameter at `index`, which starts at 1.
-    func bind(_ index: CInt, _ text: String) throws(StoreFailure) {
+    func bind(_ index: CInt, _ text: String) throws(FatalStoreError) {
         var text = text
         try self.check(
             text.withUTF8 {
@@ -21,21 +21,21 @@ final class SQLiteStatement {
             })
     }
 
-    func bind(_ index: CInt, _ bytes: [UInt8]) throws(StoreFailure) {
+    func bind(_ index: CInt, _ bytes: [UInt8]) throws(FatalStoreError) {
         try self.check(
             bytes.withUnsafeBytes {
                 holdfast_sqlite_bind_bytes(self.handle, index, $0.baseAddress, CInt($0.count))
             })
     }
 
-    func bind(_ index: CInt, _ number: Int64) throws(StoreFailure) {
+    func bind(_ index: CInt, _ number: Int64) throws(FatalStoreError) {
         try self.check(sqlite3_bind_int64(self.handle, index, number))
     }
 
     /// Advances to the next result row.
     ///
     /// Returns `false` if there are no more rows.
-    func step() throws(StoreFailure) -> Bool {
+    func step() throws(FatalStoreError) -> Bool {
         switch sqlite3_step(self.handle) {
         case SQLITE_ROW: true
         case SQLITE_DONE: false
@@ -44,7 +44,7 @@ final class SQLiteStatement {
     }
 
     /// Runs the statement to completion and resets it for reuse.
-    func run() throws(StoreFailure) {
+    func run() throws(FatalStoreError) {
         while try self.step() {}
         try self.check(sqlite3_reset(self.handle))
     }
@@ -66,7 +66,7 @@ final class SQLiteStatement {
 
     func text(_ index: CInt) -> String { String(decoding: self.bytes(index), as: UTF8.self) }
 
-    private func check(_ code: CInt) throws(StoreFailure) {
+    private func check(_ code: CInt) throws(FatalStoreError) {
         guard code == SQLITE_OK else { throw self.database.failure(code) }
     }
 }

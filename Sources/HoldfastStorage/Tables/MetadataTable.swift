@@ -34,14 +34,14 @@ struct MetadataTable {
     /// `statement` must have been prepared from `upsertSQL`.
     static func save(
         _ name: Name, _ value: [UInt8], with statement: SQLiteStatement
-    ) throws(StoreFailure) {
+    ) throws(FatalStoreError) {
         try statement.bind(1, name.rawValue)
         try statement.bind(2, value)
         try statement.bind(3, Int64(RowChecksum.ofMetadata(name: name.rawValue, value: value)))
         try statement.run()
     }
 
-    init(reading database: SQLiteConnection) throws(StoreFailure) {
+    init(reading database: SQLiteConnection) throws(FatalStoreError) {
         var values: [String: [UInt8]] = [:]
         let rows = try database.prepare("SELECT name, value, checksum FROM facts")
         while try rows.step() {

@@ -19,7 +19,7 @@ enum PeerWatermarkTable {
     /// `statement` must have been prepared from `upsertSQL`.
     static func save(
         _ acceptor: AcceptorID, _ commitNumber: UInt64, with statement: SQLiteStatement
-    ) throws(StoreFailure) {
+    ) throws(FatalStoreError) {
         let checksum = RowChecksum.ofPeer(acceptor: acceptor.bytes, commitNumber: commitNumber)
         try statement.bind(1, acceptor.bytes)
         try statement.bind(2, Int64(bitPattern: commitNumber))
@@ -27,7 +27,9 @@ enum PeerWatermarkTable {
         try statement.run()
     }
 
-    static func load(from database: SQLiteConnection) throws(StoreFailure) -> [AcceptorID: UInt64] {
+    static func load(from database: SQLiteConnection) throws(FatalStoreError) -> [AcceptorID:
+        UInt64]
+    {
         let rows = try database.prepare("SELECT acceptor, operation, checksum FROM peers")
         var peers: [AcceptorID: UInt64] = [:]
         while try rows.step() {

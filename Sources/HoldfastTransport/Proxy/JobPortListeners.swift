@@ -91,7 +91,7 @@ package final class JobPortListeners {
         self.listen(at: address) { channel in
             try PassedDescriptorDefense.protectReads(of: channel)
             try channel.pipeline.syncOperations.addHandler(
-                ProxyTargetJobLineReader { try self.admit(channel, to: $0, isFramed: true) })
+                ProxyJobKeyReader { try self.admit(channel, to: $0, isFramed: true) })
         }.map { _ in
             // Every user may connect. `admit` checks the policy of the job that the client names.
             if let path = address.pathname { chmod(path, 0o666) }
@@ -122,7 +122,7 @@ package final class JobPortListeners {
             let isAdmitted = try channel.pipeline.syncOperations.withUnsafeTransportIfAvailable(
                 of: CInt.self
             ) { policy.admits($0) }
-            guard isAdmitted == true else { throw PermissionDenied() }
+            guard isAdmitted == true else { throw JobSocketAccessDenied() }
         }
         let endpoint = ProxySocketEndpoint(
             budget: self.proxy.budget,
@@ -140,12 +140,12 @@ package final class JobPortListeners {
 }
 
 /// The error for a client that the access policy of a job's socket rejects.
-private struct PermissionDenied: Error {}
+private struct JobSocketAccessDenied: Error {}
 
 /// Reads the first line from a client, which contains the key of the job to connect to.
 ///
 /// The client waits for the reply before it sends more data.
-private final class ProxyTargetJobLineReader: ChannelInboundHandler, RemovableChannelHandler {
+private final class ProxyJobKeyReader: ChannelInboundHandler, RemovableChannelHandler {
     typealias InboundIn = ByteBuffer
 
     private let onKey: (Key) throws -> Void
@@ -169,7 +169,7 @@ private final class ProxyTargetJobLineReader: ChannelInboundHandler, RemovableCh
             try self.onKey(Key(String(decoding: self.line.dropLast(), as: UTF8.self)))
             context.pipeline.syncOperations.removeHandler(self, promise: nil)
         } catch {
-            let reply = error is PermissionDenied ? "!" : "?"
+            let reply = error is JobSocketAccessDenied ? "!" : "?"
             context.channel.writeAndFlush(ByteBuffer(string: reply), promise: nil)
             context.close(promise: nil)
         }

@@ -57,7 +57,7 @@ final class ProxySocketEndpoint: ChannelDuplexHandler, ProxyStreamEndpoint {
     /// bytes before EOF.
     private var drainSocket: CInt?
     /// The keeper's copy of `drainSocket`, if it has one.
-    private var drainReference: DescriptorDisposalHelper.Reference?
+    private var drainReference: DescriptorDisposalClient.Reference?
 
     /// The flow control window, in bytes.
     ///
@@ -314,7 +314,7 @@ final class ProxySocketEndpoint: ChannelDuplexHandler, ProxyStreamEndpoint {
         if count > 0, self.budget.addSocket(quarters: 3) {
             let duplicate = fcntl(socket, F_DUPFD_CLOEXEC, 0)
             if duplicate >= 0 { self.drainSocket = duplicate } else { self.budget.removeSocket() }
-            self.drainReference = self.drainSocket.flatMap(DescriptorDisposalHelper.reference)
+            self.drainReference = self.drainSocket.flatMap(DescriptorDisposalClient.reference)
         }
         self.hasFailed = count != 0 && self.drainSocket == nil
         return 0

@@ -61,7 +61,7 @@ struct MembershipRouteTests {
             access: APIAuthorizationPolicy(agentUserID: getuid(), operatorGroupID: 8))
         defer { server.stop() }
         try server.apply(["web"])
-        let path = try server.serve(as: PeerCredentials(userID: 7, groupID: 8))
+        let path = try server.serve(as: APIClientIdentity(userID: 7, groupID: 8))
         for target in ["/v1/keys/web/stop", "/v1/hosts/h1/undrain"] {
             #expect(try server.send("POST \(target)", on: path).status == 200, "\(target)")
         }

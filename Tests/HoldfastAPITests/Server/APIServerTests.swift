@@ -199,16 +199,17 @@ struct APIServerTests {
         let access = APIAuthorizationPolicy(agentUserID: 5, adminGroupID: 9, others: .nothing)
         func mayChange(_ user: UInt32, _ group: UInt32, _ supplementary: [UInt32] = []) -> Bool {
             access.mayWrite(
-                PeerCredentials(userID: user, groupID: group, supplementaryGroups: supplementary))
+                APIClientIdentity(userID: user, groupID: group, supplementaryGroups: supplementary))
         }
         #expect(mayChange(0, 0) && mayChange(5, 1) && mayChange(7, 9) && mayChange(7, 1, [3, 9]))
         #expect(!mayChange(7, 1) && !mayChange(7, 5, [3]))
-        #expect(!access.mayRead(PeerCredentials(userID: 7, groupID: 1)))
+        #expect(!access.mayRead(APIClientIdentity(userID: 7, groupID: 1)))
         #expect(
-            APIAuthorizationPolicy(agentUserID: 5).mayRead(PeerCredentials(userID: 7, groupID: 1)))
+            APIAuthorizationPolicy(agentUserID: 5).mayRead(APIClientIdentity(userID: 7, groupID: 1))
+        )
         let both = APIAuthorizationPolicy(agentUserID: 5, adminGroupID: 9, operatorGroupID: 8)
         let (operatorUser, administrator) = (
-            PeerCredentials(userID: 7, groupID: 8), PeerCredentials(userID: 7, groupID: 9)
+            APIClientIdentity(userID: 7, groupID: 8), APIClientIdentity(userID: 7, groupID: 9)
         )
         #expect(both.mayWrite(operatorUser) && !both.mayAdminister(operatorUser))
         #expect(both.mayWrite(administrator) && both.mayAdminister(administrator))

@@ -94,18 +94,18 @@ struct PermissionTests {
             case .everything: Self.state + Self.locks + Self.secrets
             }
         let remoteOperator = Self.state + Self.secrets + Self.changes
-        func remote(_ role: RemoteClientRole?) -> PeerCredentials {
-            PeerCredentials(name: "client", address: "::1", role: role)
+        func remote(_ role: RemoteClientRole?) -> APIClientIdentity {
+            APIClientIdentity(name: "client", address: "::1", role: role)
         }
-        let clients: [(name: String, PeerCredentials, permitted: [String])] = [
-            ("root", PeerCredentials(userID: 0, groupID: 0), Self.all),
-            ("the agent's user", PeerCredentials(userID: 5, groupID: 1), Self.all),
-            ("a local administrator", PeerCredentials(userID: 7, groupID: 9), Self.all),
+        let clients: [(name: String, APIClientIdentity, permitted: [String])] = [
+            ("root", APIClientIdentity(userID: 0, groupID: 0), Self.all),
+            ("the agent's user", APIClientIdentity(userID: 5, groupID: 1), Self.all),
+            ("a local administrator", APIClientIdentity(userID: 7, groupID: 9), Self.all),
             (
-                "a local operator", PeerCredentials(userID: 7, groupID: 8),
+                "a local operator", APIClientIdentity(userID: 7, groupID: 8),
                 remoteOperator + Self.locks
             ),
-            ("another local user", PeerCredentials(userID: 7, groupID: 1), otherUsers),
+            ("another local user", APIClientIdentity(userID: 7, groupID: 1), otherUsers),
             ("a remote administrator", remote(.administer), remoteOperator + Self.administration),
             ("a remote operator", remote(.operate), remoteOperator),
             ("a remote viewer", remote(.view), Self.state),
@@ -144,7 +144,7 @@ struct PermissionTests {
     func browser(header: String) throws {
         let server = try TestServer()
         defer { server.stop() }
-        let peer = PeerCredentials(name: "client", address: "::1", role: .administer)
+        let peer = APIClientIdentity(name: "client", address: "::1", role: .administer)
         let socket = try RawSocket(server.serve(as: peer))
         socket.transmit("GET /v1/status HTTP/1.0\r\n\(header): a\r\n\r\n")
         #expect(socket.receiveAll().hasPrefix("HTTP/1.1 403"))

@@ -262,7 +262,7 @@ struct UserQuotasTests {
 
     @Test("A repeated client fault is reported once and then summarized with a count")
     func throttlesFaultReports() {
-        var reports = ClientFaultThrottle()
+        var reports = ClientIncidentLogThrottle()
         let first = reports.add(.tooManyConnections, by: 7)
         #expect(first?.count == 1)
         for _ in 0..<10_000 { #expect(reports.add(.tooManyConnections, by: 7) == nil) }

@@ -31,7 +31,7 @@ struct CommandEquivalentHintsTests {
 
     @Test("Every suggested command parses, and no hint shadows a real command")
     func hintTableIsValid() throws {
-        let root = try CommandOutline.load()
+        let root = try CommandHelpDump.load()
         for command in CommandEquivalentHints.commands {
             #expect(Self.hint(command.usage) == nil, "\(command.usage)")
             for guess in command.foreignNames {

@@ -6,7 +6,7 @@ import Testing
 struct HelpExampleTests {
     @Test("Every command has examples, and each example parses")
     func examplesParse() throws {
-        Self.checkExamples(try CommandOutline.load(), path: [])
+        Self.checkExamples(try CommandHelpDump.load(), path: [])
     }
 
     @Test("The holdfast invocations in a shell line are extracted correctly")
@@ -15,7 +15,7 @@ struct HelpExampleTests {
         #expect(Self.invocations(in: line) == [["a", "--pid", "1"], ["b", "c d", "1"]])
     }
 
-    private static func checkExamples(_ command: CommandOutline, path: [String]) {
+    private static func checkExamples(_ command: CommandHelpDump, path: [String]) {
         for subcommand in command.subcommands ?? [] where subcommand.commandName != "help" {
             Self.checkExamples(subcommand, path: path + [subcommand.commandName])
         }

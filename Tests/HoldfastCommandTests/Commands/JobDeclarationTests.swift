@@ -115,7 +115,7 @@ struct JobDeclarationTests {
             access: APIAuthorizationPolicy(agentUserID: getuid(), operatorGroupID: 8),
             allowsRoot: false)
         defer { server.stop() }
-        let path = try server.serve(as: PeerCredentials(userID: 7, groupID: 8))
+        let path = try server.serve(as: APIClientIdentity(userID: 7, groupID: 8))
         func status(_ fields: String, on path: String?) throws -> Int {
             let job = #"{"command": ["/bin/true"], "start": "on-demand", \#(fields)}"#
             let body = #"{"jobs": [{"key": "a", "job": \#(job)}]}"#

@@ -16,7 +16,8 @@ import Testing
 struct LockServiceTests {
     private static let nonce = Identifier128(high: 1, low: 2)
     private static var caller: LockClientIdentity {
-        LockClientIdentity(PeerCredentials(userID: getuid(), groupID: getgid()), isOperator: false)
+        LockClientIdentity(
+            APIClientIdentity(userID: getuid(), groupID: getgid()), isOperator: false)
     }
 
     /// Repeats `update` for the service's first lock request until `isDelivered` returns `true`,
@@ -54,7 +55,7 @@ struct LockServiceTests {
                 var isDelivered = false
                 let cancel = locks.lock(
                     key, AcquireLockRequest(pid: getpid(), scope: scope),
-                    by: PeerCredentials(userID: getuid(), groupID: getgid(), processID: getpid())
+                    by: APIClientIdentity(userID: getuid(), groupID: getgid(), processID: getpid())
                 ) { _ in isDelivered = true }
                 Self.deliver(.held(Self.nonce, 7, .group), to: client, until: { isDelivered }) {
                     body(locks, key, cancel, promise)
@@ -85,7 +86,7 @@ struct LockServiceTests {
         let outcome = try Self.withHeldLock(.connection) { locks, key, _, promise in
             var records: [AuditRecord] = []
             let caller = LockClientIdentity(
-                PeerCredentials(userID: getuid() + 1, groupID: 1), isOperator: isOperator,
+                APIClientIdentity(userID: getuid() + 1, groupID: 1), isOperator: isOperator,
                 auditor: Auditor { records.append($0) })
             locks.unlock(key, id: Self.nonce.description, by: caller) { result in
                 guard case .failure(let failure) = result else {
@@ -99,7 +100,7 @@ struct LockServiceTests {
 
     @Test("C13: The agent generates each request's ID, which hides the node's random state")
     func randomIDs() throws {
-        let peer = PeerCredentials(userID: getuid(), groupID: getgid(), processID: getpid())
+        let peer = APIClientIdentity(userID: getuid(), groupID: getgid(), processID: getpid())
         let ids = try (0..<2).map { _ in
             try LockService.validate(
                 Key("k"), AcquireLockRequest(pid: getpid(), scope: .connection), peer
@@ -152,7 +153,7 @@ struct LockServiceTests {
             var isDelivered = false
             let cancel = locks.lock(
                 key, AcquireLockRequest(pid: getpid(), scope: .connection),
-                by: PeerCredentials(userID: getuid(), groupID: getgid(), processID: getpid())
+                by: APIClientIdentity(userID: getuid(), groupID: getgid(), processID: getpid())
             ) { signal in
                 isDelivered = true
                 if case .element(let document) = signal { promise.succeed(document) }

@@ -24,7 +24,7 @@ struct ContainerLaunchTests {
         directories.directories = ["/"]
         shell.shell = false
         for allow in [directories, shell] {
-            let error = #expect(throws: LaunchError.self) {
+            let error = #expect(throws: LaunchPreparationError.self) {
                 try self.prepare("container: app", allow: allow)
             }
             #expect(error?.reason.hasPrefix("containers are not allowed") == true)

@@ -281,7 +281,7 @@ struct JobLimitTests {
             // The last job that fits in the alert text has 4,000 bytes of invalid UTF-8 as its
             // output.
             let output = [updates[16].key: String(repeating: "\u{FFFD}", count: 4000)]
-            let job = AlertHookJob.job(.init(id: "", updates: updates), id: Self.key, output)
+            let job = AlertHookJobBuilder.job(.init(id: "", updates: updates), id: Self.key, output)
             #expect(spec.environment.allSatisfy(job.environment.contains))
             jobs.append(job)
         }

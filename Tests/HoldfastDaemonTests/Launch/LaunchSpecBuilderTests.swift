@@ -15,7 +15,7 @@ struct LaunchSpecBuilderTests {
         _ spec: JobSpec, users: HostConfiguration.AllowedUsers = .agentUser,
         allow: HostConfiguration.JobRestrictions = .init(),
         access: HostConfiguration.AccessControl = .init()
-    ) throws -> Result<LaunchSpec, LaunchError> {
+    ) throws -> Result<LaunchSpec, LaunchPreparationError> {
         let policy = SingleHostCluster.policy {
             ($0.users, $0.allow, $0.access) = (users, allow, access)
         }
@@ -23,7 +23,7 @@ struct LaunchSpecBuilderTests {
         let threads = NIOThreadPool(numberOfThreads: 1)
         threads.start()
         let loop = group.next()
-        let promise = loop.makePromise(of: Result<LaunchSpec, LaunchError>.self)
+        let promise = loop.makePromise(of: Result<LaunchSpec, LaunchPreparationError>.self)
         loop.execute {
             let builder = LaunchSpecBuilder(
                 host: SingleHostCluster.host, policy: policy, threads: threads, loop: loop)
@@ -37,7 +37,7 @@ struct LaunchSpecBuilderTests {
         return result
     }
 
-    private func succeeded(_ result: Result<LaunchSpec, LaunchError>) -> Bool {
+    private func succeeded(_ result: Result<LaunchSpec, LaunchPreparationError>) -> Bool {
         if case .success = result { true } else { false }
     }
 

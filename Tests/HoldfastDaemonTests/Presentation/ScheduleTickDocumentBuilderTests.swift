@@ -145,7 +145,7 @@ struct ScheduleTickDocumentBuilderTests {
                 TickOutcome(
                     first: Self.time(10), last: Self.time(30), count: 3, kind: .missed(.paused)),
             ]
-            state.run = TickRun(tick: Self.time(50))
+            state.run = UnfinishedTick(tick: Self.time(50))
             state.queue = [Self.time(60), Self.time(70)]
         }.history()
         #expect(history.ticks.map(\.outcome) == [.missed, .skipped, .pending, .queued, .queued])
@@ -163,7 +163,7 @@ struct ScheduleTickDocumentBuilderTests {
                     first: Self.time(40), last: Self.time(60), count: 3, kind: .missed(.noHost)),
                 TickOutcome(Self.time(70), .ended(try Self.runResult(.exited(code: 1)))),
             ]
-            state.run = TickRun(tick: Self.time(80))
+            state.run = UnfinishedTick(tick: Self.time(80))
             state.run?.startedAt = Self.time(81)
             state.queue = [Self.time(90)]
         } record: { record in
@@ -246,7 +246,8 @@ struct ScheduleTickDocumentBuilderTests {
         let held = try timer(
             Self.makeBuilder {
                 $0.held = UnacknowledgedLostTick(
-                    run: TickRun(tick: Self.time(80)), result: try Self.runResult(.lost, .fenced))
+                    run: UnfinishedTick(tick: Self.time(80)),
+                    result: try Self.runResult(.lost, .fenced))
             })
         #expect(held.state == .held && held.next == nil)
         #expect(held.note?.contains("'holdfast acknowledge'") == true)
@@ -258,7 +259,7 @@ struct ScheduleTickDocumentBuilderTests {
         #expect(paused.note == "paused until resumed")
         let waiting = try Self.makeBuilder {
             $0.pause = SchedulePause(since: Self.time(91), until: nil, note: "")
-            $0.run = TickRun(tick: Self.time(90))
+            $0.run = UnfinishedTick(tick: Self.time(90))
         }
         #expect(try timer(waiting).state == .paused)
         #expect(waiting.explain(Self.time(90)).text == "waiting for the pause to end")
@@ -319,7 +320,8 @@ struct ScheduleTickDocumentBuilderTests {
         #expect(notes(stopped) == Array(repeating: "the job is stopped", count: 3))
         let held = try Self.makeBuilder {
             $0.held = UnacknowledgedLostTick(
-                run: TickRun(tick: Self.time(80)), result: try Self.runResult(.lost, .fenced))
+                run: UnfinishedTick(tick: Self.time(80)), result: try Self.runResult(.lost, .fenced)
+            )
         }
         #expect(notes(held) == Array(repeating: "an earlier tick is held", count: 3))
     }

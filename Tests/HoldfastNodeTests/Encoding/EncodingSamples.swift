@@ -71,7 +71,7 @@ enum EncodingSamples {
         var moving = full
         moving.destination = Self.host
         moving.definitionToken = 4
-        moving.hostFailures = HostFailures([
+        moving.hostFailures = JobFailuresByHost([
             .init(
                 host: Self.host, count: 3, isAvoided: true, wasTried: false, lastFailedAt: Self.time
             )
@@ -123,13 +123,14 @@ enum EncodingSamples {
         SessionRecord(
             epoch: 3, nonce: nonce,
             phase: .open(
-                SessionDetails(
+                SessionHostMetadata(
                     labels: [SessionLabel(name: "zone", value: "eu")], address: "127.0.0.1:7400",
                     leaseDuration: .seconds(6)))),
         SessionRecord(
             epoch: 3, nonce: nonce,
             phase: .open(
-                SessionDetails(labels: [], address: "", leaseDuration: .seconds(6), release: "1.2"))
+                SessionHostMetadata(
+                    labels: [], address: "", leaseDuration: .seconds(6), release: "1.2"))
         ),
         SessionRecord(epoch: 3, nonce: nonce, phase: .closed(.expired)),
         SessionRecord(epoch: 3, nonce: nonce, phase: .closed(.byHolder)),
@@ -211,7 +212,7 @@ enum EncodingSamples {
         .expire(token: 4, .until, at: time),
     ]
 
-    static let heartbeat = SessionVoter.Heartbeat(
+    static let heartbeat = VoterLeaseTracker.Heartbeat(
         epoch: 3, nonce: nonce, agentNumber: 2, sequence: 99, leaseDuration: .seconds(6))
 
     static let messages =
@@ -260,8 +261,8 @@ enum EncodingSamples {
             .listBallotsResponse(attempt: 32, [], isLast: true),
             .listBallotsResponse(
                 attempt: 33,
-                StoredBallot.Status.allCases.map {
-                    StoredBallot(register: register, ballot: accepted.ballot, status: $0)
+                BallotScanEntry.Status.allCases.map {
+                    BallotScanEntry(register: register, ballot: accepted.ballot, status: $0)
                 }, isLast: false),
             .breakLock(key, 30),
         ]

@@ -168,7 +168,7 @@ struct RecordEncodingTests {
         #expect(throws: WireFormatError.tooLarge) { try SessionRecord(bytes: maximumEpochBytes) }
         record = EncodingSamples.sessionRecords[0]
         record.phase = .open(
-            SessionDetails(labels: [], address: "", leaseDuration: .seconds(1_000_000_000)))
+            SessionHostMetadata(labels: [], address: "", leaseDuration: .seconds(1_000_000_000)))
         let longLeaseBytes = record.bytes
         #expect(throws: WireFormatError.tooLarge) { try SessionRecord(bytes: longLeaseBytes) }
     }

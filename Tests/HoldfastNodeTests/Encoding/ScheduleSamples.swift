@@ -31,7 +31,7 @@ enum ScheduleSamples {
     static var state: ScheduleState {
         var state = ScheduleState(since: now)
         state.decidedThrough = WallTime(milliseconds: now.milliseconds + 1)
-        state.run = TickRun(tick: now, isManual: true)
+        state.run = UnfinishedTick(tick: now, isManual: true)
         state.run?.attempt = 4
         state.run?.losses = 2
         state.run?.token = 8
@@ -41,7 +41,7 @@ enum ScheduleSamples {
         state.run?.lastResult = runResult
         state.trimmedThrough = now
         state.queue = [now, now]
-        state.held = UnacknowledgedLostTick(run: TickRun(tick: now), result: runResult)
+        state.held = UnacknowledgedLostTick(run: UnfinishedTick(tick: now), result: runResult)
         state.pause = SchedulePause(since: now, until: now, note: "for the move")
         state.outcomes = [
             TickOutcome(now, isManual: true, .ended(runResult)),

@@ -210,7 +210,7 @@ struct RegisterChangeBatcherTests {
     @Test("S1 °: A session cannot open in the same ballot that closes its predecessor")
     func openRequiresChosenClose() {
         let nonce = Self.nonce(1)
-        let details = SessionDetails(labels: [], address: "", leaseDuration: .seconds(6))
+        let details = SessionHostMetadata(labels: [], address: "", leaseDuration: .seconds(6))
         let record = SessionRecord(epoch: 3, nonce: nonce, phase: .open(details))
         let closing = PendingChange(
             id: 1, change: .session(.close(epoch: 3, nonce: nonce, .byHolder)), origin: .background,

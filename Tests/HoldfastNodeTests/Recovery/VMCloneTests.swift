@@ -50,7 +50,7 @@ struct VMCloneTests {
             #expect(node.receive(event, at: later).isEmpty)
         }
         #expect(node.receive(.persisted(through: number), at: later) == [.halt(.clonedMachine)])
-        #expect(NodeFailure.clonedMachine.exitStatus == .configuration)
+        #expect(FatalNodeError.clonedMachine.exitStatus == .configuration)
     }
 
     @Test("M4: No agent starts from a cloned data directory, in this boot or a later one")

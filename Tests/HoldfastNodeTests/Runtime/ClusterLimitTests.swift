@@ -90,7 +90,7 @@ struct ClusterLimitTests {
         var node = try #require(cluster.hosts[self.a]?.node)
         let stored = try #require(node.acceptor.read(.session(of: lost)).accepted)
         let closed = try SessionRecord(bytes: stored.value)
-        let heartbeat = SessionVoter.Heartbeat(
+        let heartbeat = VoterLeaseTracker.Heartbeat(
             epoch: closed.epoch, nonce: closed.nonce, agentNumber: 1, sequence: 1,
             leaseDuration: .seconds(6))
         let response = node.sessionVoter.receive(
@@ -188,7 +188,7 @@ struct ClusterLimitTests {
             name: long, founder: voterSlot, leaseDuration: .seconds(6))
         let successor = RegisterID(bucket: RegisterID.configurationBucket, key: "next")
         #expect(result(.nextConfiguration(next), successor) == .refused(.tooLarge))
-        let details = SessionDetails(
+        let details = SessionHostMetadata(
             labels: [], address: long, leaseDuration: .seconds(6), release: "1")
         let nonce = Nonce(high: 0, low: 1)
         #expect(
@@ -229,7 +229,7 @@ struct ClusterLimitTests {
                 last: WallTime(milliseconds: -time.milliseconds), count: .max,
                 kind: .ended(runResult($0)))
         }
-        var run = TickRun(tick: time)
+        var run = UnfinishedTick(tick: time)
         (run.token, run.startedAt, run.lastResult) = (1, time, runResult(0))
         (state.run, state.held) = (run, UnacknowledgedLostTick(run: run, result: runResult(0)))
         state.queue = Array(repeating: time, count: Limits.queuedTickCount)
@@ -248,8 +248,8 @@ struct ClusterLimitTests {
             endedAt: time, duration: .zero, details: details(hasTexts: true))
         record.holder?.statusText = text
         record.definitionToken = .max
-        record.hostFailures = HostFailures(
-            (0..<HostFailures.capacity).map {
+        record.hostFailures = JobFailuresByHost(
+            (0..<JobFailuresByHost.capacity).map {
                 .init(host: host($0), count: 1, isAvoided: true, wasTried: true, lastFailedAt: time)
             })
         record.recentExitTimes = Array(repeating: time, count: 100)

@@ -51,7 +51,7 @@ struct TestCluster {
     private(set) var lockUpdates: [(host: HostName, id: LockID, update: LockUpdate)] = []
     /// The names of the time zones that hosts have requested, in order.
     var zoneReads: [String] = []
-    private(set) var failures: [NodeFailure] = []
+    private(set) var failures: [FatalNodeError] = []
     private(set) var releasedHosts: Set<HostName> = []
     /// The software release of each host that does not run the current one.
     var releaseOverrides: [HostName: String] = [:]

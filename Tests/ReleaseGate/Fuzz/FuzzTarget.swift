@@ -187,7 +187,7 @@ struct FuzzTarget: Sendable {
         },
         .decodeOnly("state of the guard before") { try GuardStateMachine(decoding: $0) },
         FuzzTarget(name: "plan of a runner") { try RunnerPlan(bytes: $0).bytes },
-        .decodeOnly("notification") { RunNotification($0) },
+        .decodeOnly("notification") { SdNotifyMessage($0) },
         .decodeOnly("environment file") { bytes in
             var environment = RunEnvironment([], defaultCount: 0)
             environment.files = [.init(try EnvironmentFileContents(bytes), isTrusted: false)]

@@ -94,8 +94,8 @@ private struct SingleSlotQueueHarness {
     private(set) var slot: KeyRecord?
     private var counter: UInt64 = 0
 
-    private static func name(_ id: String) -> TaskName? {
-        (try? Key(id)).flatMap { TaskName($0, in: MutationTest.key) }
+    private static func name(_ id: String) -> QueuedTaskID? {
+        (try? Key(id)).flatMap { QueuedTaskID($0, in: MutationTest.key) }
     }
 
     func task(_ id: String) -> QueuedTask? {
@@ -121,7 +121,7 @@ private struct SingleSlotQueueHarness {
         var (spec, index) = (JobSpec(command: QueuePolicy.placeholderCommand), TaskIndex())
         spec.queue = QueuePolicy()
         for (entry, record) in self.entries {
-            if let name = TaskName(entry) { index.update(name.id, before: nil, record.task) }
+            if let name = QueuedTaskID(entry) { index.update(name.id, before: nil, record.task) }
         }
         let snapshot = QueueDispatcher.Snapshot(
             queue: JobDefinition(spec: spec, generation: 1, isWanted: true, isTransient: false),
@@ -149,7 +149,7 @@ private struct SingleSlotQueueHarness {
         self.change(.free(nonce: Self.nonce, end))
     }
 
-    private mutating func write(_ task: QueuedTask?, _ name: TaskName) {
+    private mutating func write(_ task: QueuedTask?, _ name: QueuedTaskID) {
         self.counter += 1
         self.entries[name.entry, default: EntryRecord()].token = self.counter
         self.entries[name.entry]?.value = task?.bytes

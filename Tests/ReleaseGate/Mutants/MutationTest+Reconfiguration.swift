@@ -311,7 +311,7 @@ extension MutationTest {
                 .m7HeartbeatAcksReset, "acknowledgments of two versions renew no lease",
                 .noExecutionAfterClose
             ) {
-                var lease = HolderLease(
+                var lease = LeaseholderState(
                     epoch: 1, nonce: Self.nonce(1), agentNumber: 1, settings: .defaults(),
                     voterCount: 3, now: Self.clockReading(0))
                 _ = lease.nextKeepAlive(at: Self.clockReading(0))
@@ -485,7 +485,7 @@ extension SingleNodeHarness {
 
     /// Delivers a heartbeat from `h2`, and returns whether the node acknowledges it.
     fileprivate mutating func acknowledgesHeartbeat() -> Bool {
-        let heartbeat = SessionVoter.Heartbeat(
+        let heartbeat = VoterLeaseTracker.Heartbeat(
             epoch: 1, nonce: MutationTest.nonce(1), agentNumber: 1, sequence: 1,
             leaseDuration: .seconds(6))
         self.receive(.heartbeat(heartbeat), from: 2)

@@ -103,7 +103,7 @@ extension MutationTest {
                 .r8ClaimedTicksAreUnknown, "a tick was waiting for a host", .noRepeatAfterRecovery
             ) {
                 var record = Self.scheduledJobRecord
-                record.schedule?.run = TickRun(tick: Self.recoveryTime)
+                record.schedule?.run = UnfinishedTick(tick: Self.recoveryTime)
                 return record.shouldRun && !Self.recovered(record).shouldRun
             },
             Self.unit(

@@ -54,13 +54,13 @@ extension MutationTest {
                 return true
             },
             Self.unit(.c13UserQuota, "a user has a quota of locks", .liveness) {
-                var (usage, quota) = (LockUsage(), LockQuota())
+                var (usage, quota) = (LockAttemptCounts(), LockQuota())
                 quota.perUser = 2
                 usage.add(3, of: Self.user(1))
                 return usage.check(Self.user(1), against: quota) == .exceeded(.userQuota(2))
             },
             Self.unit(.c13SharedQuota, "all users share a quota of locks", .liveness) {
-                var (usage, quota) = (LockUsage(), LockQuota())
+                var (usage, quota) = (LockAttemptCounts(), LockQuota())
                 quota.allUsers = 2
                 for id: UInt32 in 1...3 { usage.add(1, of: Self.user(id)) }
                 return usage.check(Self.user(1), against: quota) == .exceeded(.sharedQuota(2))
@@ -175,21 +175,21 @@ extension MutationTest {
         return ClockReading(boot: nanoseconds, monotonic: nanoseconds, raw: nanoseconds)
     }
 
-    static let sessionDetails = SessionDetails(
+    static let sessionDetails = SessionHostMetadata(
         labels: [], address: "h0:1", leaseDuration: .seconds(6))
 
     private static func heartbeat(
         _ nonce: Nonce, leaseDuration: Duration = .seconds(6)
-    ) -> SessionVoter.Heartbeat {
-        SessionVoter.Heartbeat(
+    ) -> VoterLeaseTracker.Heartbeat {
+        VoterLeaseTracker.Heartbeat(
             epoch: 1, nonce: nonce, agentNumber: 1, sequence: 1, leaseDuration: leaseDuration)
     }
 
     /// Returns a session voter whose startup quarantine is long over.
     private static func sessionVoter(
         leaseDuration: Duration = .seconds(6), record: SessionRecord? = nil
-    ) -> SessionVoter {
-        SessionVoter(
+    ) -> VoterLeaseTracker {
+        VoterLeaseTracker(
             records: record.map { [Self.host: $0] } ?? [:], startedAt: Self.clockReading(-100_000),
             leaseDuration: leaseDuration)
     }
@@ -248,7 +248,7 @@ extension MutationTest {
                 .s8HolderUsesFasterClock, "a holder's lease elapses while its machine is suspended",
                 .noExecutionAfterClose
             ) {
-                let lease = HolderLease(
+                let lease = LeaseholderState(
                     epoch: 1, nonce: Self.nonce(1), agentNumber: 1, settings: .defaults(),
                     voterCount: 3, now: Self.clockReading(0))
                 var resumed = Self.clockReading(10)

@@ -92,7 +92,7 @@ package final class ConnectionFuzzer {
             if isPage {
                 try self.server.admit(client.channel, to: self.page)
             } else {
-                let peer = PeerCredentials(name: "fuzz", address: "::1", role: .administer)
+                let peer = APIClientIdentity(name: "fuzz", address: "::1", role: .administer)
                 try self.server.admit(client.channel, of: peer)
             }
             client.channel.read()

@@ -175,7 +175,7 @@ package final class TestServer: Sendable {
     /// Starts serving the API on another Unix socket, whose clients all have the identity `peer`.
     ///
     /// - Returns: The path of that socket.
-    package func serve(as peer: PeerCredentials) throws -> String {
+    package func serve(as peer: APIClientIdentity) throws -> String {
         try self.listen { state in { try state.server.admit($0, of: peer) } }
     }
 

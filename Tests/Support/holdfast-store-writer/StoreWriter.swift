@@ -14,7 +14,7 @@ import HoldfastStorage
 @main
 struct StoreWriter {
     static func main() {
-        do throws(StoreFailure) {
+        do throws(FatalStoreError) {
             try Self.run(Array(CommandLine.arguments.dropFirst()))
         } catch {
             Self.print("\(error)\n", to: STDERR_FILENO)
@@ -22,7 +22,7 @@ struct StoreWriter {
         }
     }
 
-    private static func run(_ arguments: [String]) throws(StoreFailure) {
+    private static func run(_ arguments: [String]) throws(FatalStoreError) {
         guard let directory = arguments.first, let host = try? HostName("h1") else { exit(64) }
         var count = UInt64.max
         for (option, value) in zip(arguments.dropFirst(), arguments.dropFirst(2)) {
@@ -46,7 +46,7 @@ struct StoreWriter {
 
     private static func write(
         from first: UInt64, count: UInt64, to store: sending AcceptorStore
-    ) throws(StoreFailure) {
+    ) throws(FatalStoreError) {
         let committer = try GroupCommitter(
             store: store,
             didCommit: { Self.print("\($0.upperBound)\n", to: STDOUT_FILENO) },

@@ -5,7 +5,7 @@ import HoldfastRecords
 
 /// A finite model of two hosts that claim, launch, fence and free one key.
 ///
-/// *Production code:* `Runs`, `HolderLease`, `KeyRecordChange`, `KeyRecord`, `GuardStateMachine` and
+/// *Production code:* `Runs`, `LeaseholderState`, `KeyRecordChange`, `KeyRecord`, `GuardStateMachine` and
 /// `LeaseSettings`.
 ///
 /// *Covered:* Claims that take effect after their agent abandoned them or died. Responses that are

@@ -45,7 +45,7 @@ struct ClaimModelHost: Hashable {
     ///
     /// The voters started their lease timers no later than this tick.
     var lastHeartbeatTick = 0
-    var lease: HolderLease
+    var lease: LeaseholderState
     /// The sequence number of the latest heartbeat, until a majority acknowledges it.
     var unacknowledgedSequence: UInt64?
     var heartbeats = 0
@@ -92,8 +92,10 @@ struct ClaimModelHost: Hashable {
     /// Creates the lease of an epoch.
     ///
     /// All leases in this model are created here.
-    static func makeLease(epoch: Epoch, at now: ClockReading, _ time: ModelClock) -> HolderLease {
-        HolderLease(
+    static func makeLease(epoch: Epoch, at now: ClockReading, _ time: ModelClock)
+        -> LeaseholderState
+    {
+        LeaseholderState(
             epoch: epoch, nonce: Self.nonce(epoch), agentNumber: 1, settings: time.settings,
             voterCount: ModelHosts.voterCount, now: now)
     }

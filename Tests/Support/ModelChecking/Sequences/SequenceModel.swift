@@ -6,7 +6,7 @@ import HoldfastSequences
 ///
 /// Clients request a sequence number from two of them.
 ///
-/// *Production code:* `MembershipViewParticipant`, with its messages in their wire encoding.
+/// *Production code:* `SequenceViewParticipant`, with its messages in their wire encoding.
 ///
 /// *Covered:* Every reordering, loss and duplication of messages. Views that start at any time,
 /// even while another is forming. Client requests at any time.
@@ -190,7 +190,7 @@ package struct SequenceModel: FiniteModel {
             let message = self.messages[number]
             return
                 "\(ModelHosts.names[message.to]) receives from \(ModelHosts.names[message.from]): "
-                + MembershipViewParticipant.describe(message.bytes)
+                + SequenceViewParticipant.describe(message.bytes)
         }
     }
 }

@@ -2,7 +2,7 @@ import HoldfastCore
 import HoldfastPaxos
 import HoldfastSequences
 
-/// A host in the sequence model: a production `MembershipViewParticipant`, with all messages and numbers that it
+/// A host in the sequence model: a production `SequenceViewParticipant`, with all messages and numbers that it
 /// has sent.
 ///
 /// Its writes are durable immediately.
@@ -30,14 +30,14 @@ struct SequenceModelHost: Hashable {
     }
 
     let index: Int
-    var member: MembershipViewParticipant
+    var member: SequenceViewParticipant
     /// The interned IDs of all messages that this host has sent, in ascending order.
     var sent: [UInt32] = []
     var allocations: [Allocation] = []
 
     init(_ index: Int) {
         self.index = index
-        self.member = MembershipViewParticipant(
+        self.member = SequenceViewParticipant(
             host: ModelHosts.names[index], stored: StoredIDSequenceState(),
             incarnation: UInt64(index + 1),
             newDiskID: UInt64(index + 1))

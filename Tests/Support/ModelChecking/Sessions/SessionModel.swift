@@ -6,7 +6,7 @@ package import HoldfastSessions
 /// A finite model of one host's session, with three voters, the leaseholder, and two proposers that
 /// try to expire the session (*closers*).
 ///
-/// *Production code:* `SessionVoter`, `HolderLease`, `SessionChange`, `SessionRecord`, `Acceptor`,
+/// *Production code:* `VoterLeaseTracker`, `LeaseholderState`, `SessionChange`, `SessionRecord`, `Acceptor`,
 /// `Proposer`, `RegisterChangeBatcher` and `LeaseSettings`.
 ///
 /// *Covered:* Every reordering, loss and duplication of heartbeats, acknowledgments and Paxos
@@ -19,7 +19,7 @@ package import HoldfastSessions
 ///
 /// *Omitted:* The pre-vote (S3) and the wait for probes (S9), which only remove behaviors.
 /// `Proposals` and `LocalSession` are omitted because their request numbers and timestamps would
-/// distinguish equivalent states. The model uses their `RegisterChangeBatcher` and `HolderLease` directly.
+/// distinguish equivalent states. The model uses their `RegisterChangeBatcher` and `LeaseholderState` directly.
 package struct SessionModel: FiniteModel {
     /// The limits that keep the session model finite.
     package struct Bounds: Sendable {
@@ -66,7 +66,7 @@ package struct SessionModel: FiniteModel {
         case prepare(ProposerRole, Ballot)
         case promises(ProposerRole, Int, Int)
         case acceptances(Int, Int)
-        case deliverHeartbeat(SessionVoter.Heartbeat, voter: Int)
+        case deliverHeartbeat(VoterLeaseTracker.Heartbeat, voter: Int)
         case deliverPrepare(Ballot, voter: Int)
         case deliverAccept(Accepted, voter: Int)
         case sync(voter: Int)

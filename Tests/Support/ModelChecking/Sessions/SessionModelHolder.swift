@@ -34,11 +34,11 @@ struct SessionModelHolder: Hashable {
 
     var epoch: Epoch = 1
     var phase = Phase.serving
-    var lease: HolderLease
+    var lease: LeaseholderState
     /// The sequence number of the heartbeat at which the lease starts, or 0 if there is no lease.
     var leaseSequence: UInt64 = 0
     var isExecuting = false
-    var heartbeats: [SessionVoter.Heartbeat] = []
+    var heartbeats: [VoterLeaseTracker.Heartbeat] = []
     var lastHeartbeatTick = -1
     var proposer = SessionModelProposer(incarnation: 2)
 
@@ -49,8 +49,10 @@ struct SessionModelHolder: Hashable {
     /// Creates the lease of an epoch.
     ///
     /// All leases in this model are created here.
-    private static func makeLease(epoch: Epoch, at tick: Int, _ time: ModelClock) -> HolderLease {
-        HolderLease(
+    private static func makeLease(epoch: Epoch, at tick: Int, _ time: ModelClock)
+        -> LeaseholderState
+    {
+        LeaseholderState(
             epoch: epoch, nonce: Self.nonce(epoch), agentNumber: 1, settings: time.settings,
             voterCount: ModelHosts.voterCount, now: time.holderReading(at: tick))
     }
@@ -60,7 +62,8 @@ struct SessionModelHolder: Hashable {
     static func openChange(_ epoch: Epoch, _ time: ModelClock) -> SessionChange {
         .open(
             epoch: epoch, nonce: Self.nonce(epoch),
-            SessionDetails(labels: [], address: "", leaseDuration: time.settings.leaseDuration))
+            SessionHostMetadata(labels: [], address: "", leaseDuration: time.settings.leaseDuration)
+        )
     }
 
     /// Returns whether the guard would allow a process to execute at `tick`.

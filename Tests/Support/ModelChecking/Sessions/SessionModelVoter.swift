@@ -7,15 +7,15 @@ struct SessionModelVoter: Hashable {
     enum Event: Hashable {
         case prepare(Ballot, number: UInt32)
         case accept(Accepted, number: UInt32)
-        case heartbeat(SessionVoter.Heartbeat)
+        case heartbeat(VoterLeaseTracker.Heartbeat)
         case synced
         case restarted
     }
 
     var register = PaxosModelVoter()
-    var sessions: SessionVoter
+    var sessions: VoterLeaseTracker
     /// The heartbeats that this voter has acknowledged.
-    var acknowledged: [SessionVoter.Heartbeat] = []
+    var acknowledged: [VoterLeaseTracker.Heartbeat] = []
 
     static let holder = ModelHosts.names[0]
     /// The register of the holder's session, to which proposers apply their changes.
@@ -33,12 +33,12 @@ struct SessionModelVoter: Hashable {
 
     /// Creates the voter's session state.
     ///
-    /// All `SessionVoter` values in this model are created here.
+    /// All `VoterLeaseTracker` values in this model are created here.
     private static func makeSessionVoter(
         _ register: PaxosModelVoter, started: ClockReading, _ time: ModelClock
-    ) -> SessionVoter {
+    ) -> VoterLeaseTracker {
         let record = Self.record(register.acceptor.read(PaxosModelVoter.register).accepted)
-        return SessionVoter(
+        return VoterLeaseTracker(
             records: record.map { [Self.holder: $0] } ?? [:], startedAt: started,
             leaseDuration: time.settings.leaseDuration)
     }
@@ -90,7 +90,7 @@ struct SessionModelVoter: Hashable {
         return violation
     }
 
-    private mutating func handle(_ heartbeat: SessionVoter.Heartbeat, at now: ClockReading)
+    private mutating func handle(_ heartbeat: VoterLeaseTracker.Heartbeat, at now: ClockReading)
         -> String?
     {
         let response = self.sessions.receive(heartbeat, of: Self.holder, at: now)

@@ -30,12 +30,12 @@ extension ModelState {
     }
 }
 
-extension HolderLease {
+extension LeaseholderState {
     /// Returns the next heartbeat.
     ///
     /// If the deadline has passed, a probe is sent first, and two voters respond to it immediately
     /// (S9).
-    mutating func heartbeat(at now: ClockReading) -> SessionVoter.Heartbeat? {
+    mutating func heartbeat(at now: ClockReading) -> VoterLeaseTracker.Heartbeat? {
         switch self.nextKeepAlive(at: now) {
         case .heartbeat(let heartbeat): return heartbeat
         case .probe(let sequence):

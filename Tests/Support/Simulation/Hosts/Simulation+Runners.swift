@@ -127,11 +127,11 @@ extension Simulation {
             guard runner.hasMain else { return nil }
             self[runner: host, name]?.isJobReady = true
             self.checker.supervision.readyRuns.insert(name)
-            return .notified(RunNotification(Array("READY=1\nSTATUS=serving".utf8)))
+            return .notified(SdNotifyMessage(Array("READY=1\nSTATUS=serving".utf8)))
         case .sendWatchdog:
             guard runner.hasMain else { return nil }
             self.schedule(.sendWatchdog, host, name, after: SimulatedRunner.watchdog / 3)
-            return .notified(RunNotification(Array("WATCHDOG=1".utf8)))
+            return .notified(SdNotifyMessage(Array("WATCHDOG=1".utf8)))
         case .finish(let task):
             self.setTask(task, isRunning: false, host, name)
             let hasFailed =
@@ -142,7 +142,7 @@ extension Simulation {
                 }
             if case .stop = task, runner.hasMain { self.signal(host, name) }
             return .taskFinished(
-                task, hasFailed ? RunFailure("failed", status: .exited(code: 1)) : nil)
+                task, hasFailed ? RunStepFailure("failed", status: .exited(code: 1)) : nil)
         }
     }
 

@@ -109,7 +109,7 @@ extension Simulation {
             }
             // Under faults, the good hosts may have been unavailable when the job was abandoned.
             if record.idleReason == .gaveUp, self.settings.isCalm,
-                behavior.badHosts.count < HostFailures.requiredHostCount
+                behavior.badHosts.count < JobFailuresByHost.requiredHostCount
             {
                 self.checker.fail(
                     .jobFindsHost, "\(key) was abandoned before a good host was tried")

@@ -6,7 +6,7 @@ import HoldfastRecords
 /// them.
 struct TaskCheckerState: Sendable {
     struct TrackedTask: Sendable {
-        let name: TaskName
+        let name: QueuedTaskID
         let policy: QueuePolicy
         let isPoison: Bool
         var isAcknowledged = false
@@ -42,7 +42,7 @@ struct TaskCheckerState: Sendable {
     }
 
     /// Adds a task and returns its number.
-    mutating func add(_ name: TaskName, _ policy: QueuePolicy, isPoison: Bool) -> Int {
+    mutating func add(_ name: QueuedTaskID, _ policy: QueuePolicy, isPoison: Bool) -> Int {
         self.all.append(TrackedTask(name: name, policy: policy, isPoison: isPoison))
         return self.all.count - 1
     }

@@ -83,7 +83,7 @@ extension InvariantChecker {
     }
 
     private mutating func updateAttemptLimit(
-        _ key: String, _ run: TickRun?, _ schedules: JobSchedule?...
+        _ key: String, _ run: UnfinishedTick?, _ schedules: JobSchedule?...
     ) {
         guard let run else { return }
         let name = TickClaim.TickID(tick: run.tick, isManual: run.isManual)

@@ -43,7 +43,7 @@ struct SimulatedSequenceDisk: Sendable {
         guard !self.pending.isEmpty else { return }
         for write in self.pending.removeFirst().writes {
             self.rows[write.key] = write.value
-            if StoredSequenceNumbers.isShared(key: write.key) {
+            if DecodedSequenceRow.isShared(key: write.key) {
                 self.shared[write.key] = write.value
             }
             self.index(write)
@@ -66,7 +66,7 @@ struct SimulatedSequenceDisk: Sendable {
     }
 
     private mutating func index(_ write: IDSequenceStoreWrite) {
-        switch StoredSequenceNumbers(write) {
+        switch DecodedSequenceRow(write) {
         case .allocated(let name, let range, let ballot):
             self.allocated[name, default: [:]][write.key] = AllocatedRange(
                 range: range, ballot: ballot)

@@ -11,9 +11,9 @@ struct QueueWorkload: Sendable {
         /// A client that adds the task with this number.
         case adding(Int)
         /// A client that reads a task in order to retry it.
-        case retrying(TaskName)
+        case retrying(QueuedTaskID)
         /// A client that reads a task in order to drop it.
-        case dropping(TaskName)
+        case dropping(QueuedTaskID)
         /// A client that ignores the response.
         case other
     }
@@ -48,7 +48,7 @@ struct QueueWorkload: Sendable {
     private static let idCount = 6
 
     let queues: [SimulatedQueue]
-    let names: [TaskName]
+    let names: [QueuedTaskID]
     /// The keys of the queues and of their slots.
     let keys: [Key]
     var agents: [Int: Agent] = [:]
@@ -63,7 +63,7 @@ struct QueueWorkload: Sendable {
         self.queues = deliveries.map { SimulatedQueue($0, &random) }
         self.names = self.queues.flatMap { queue in
             (0..<Self.idCount).compactMap { index in
-                (try? Key("t\(index)")).flatMap { TaskName($0, in: queue.key) }
+                (try? Key("t\(index)")).flatMap { QueuedTaskID($0, in: queue.key) }
             }
         }
         self.keys = self.queues.flatMap { [$0.key] + $0.slots }

@@ -1,0 +1,16 @@
+internal import Glibc
+internal import HoldfastCore
+
+/// Generates the configuration file for one host of a development cluster.
+enum DevHostConfigGenerator {
+    static func text(_ name: String, port: UInt16, leaseDuration: Duration) -> String {
+        var lines = [
+            "# Written by 'holdfast dev'. Do not change the ports or the lease term.",
+            "name: \(name)", "listen: 127.0.0.1:\(port)", "ports: 127.0.0.\(name.dropFirst())",
+        ]
+        // Only root can launch jobs as any user.
+        if geteuid() == 0 { lines.append("users: any") }
+        lines.append("lease: {term: \(DurationFormat.format(leaseDuration))}")
+        return lines.joined(separator: "\n") + "\n"
+    }
+}

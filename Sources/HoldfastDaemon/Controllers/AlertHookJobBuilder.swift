@@ -1,0 +1,176 @@
+import HoldfastAPI
+import HoldfastControllers
+import HoldfastCore
+import HoldfastGuardCore
+import HoldfastRecords
+import NIOCore
+
+/// Builds the job that sends an alert, with the last log lines of the failed runs.
+///
+/// Confined to the API loop.
+struct AlertHookJobBuilder {
+    /// The maximum number of jobs whose last log lines are included in one message.
+    private static let maxExcerptJobs = 5
+    private static let excerptLines = 10
+    private static let excerptBytes = 4000
+    private static let maxTextBytes = 24_000
+    private static let excerptTimeout = TimeAmount.seconds(3)
+
+    let node: APILoopNodeClient
+    /// The service that reads the logs, or `nil` to omit them.
+    let jobs: JobService?
+
+    /// Reads the logs, and calls `completion` with the job after at most `excerptTimeout`.
+    func build(
+        _ message: AlertPolicy.Message, as key: Key, _ completion: @escaping (JobSpec) -> Void
+    ) {
+        let failures = message.updates.prefix(Self.maxExcerptJobs).filter { !$0.state.isOver }
+        guard !failures.isEmpty else { return completion(Self.job(message, id: key.text, [:])) }
+        var output: [Key: String] = [:]
+        for update in failures {
+            self.fetchExcerpt(update) {
+                output[update.key] = $0
+                guard output.count == failures.count else { return }
+                completion(Self.job(message, id: key.text, output))
+            }
+        }
+    }
+
+    /// Fetches the last log lines of the failed run.
+    private func fetchExcerpt(
+        _ update: AlertPolicy.Update, _ completion: @escaping (String) -> Void
+    ) {
+        let token = update.state.token
+        let key = self.slot(of: update) ?? update.key
+        // The hook runs as the job's user, who must not see the output of runs under another user.
+        guard let jobs = self.jobs,
+            token > self.node.cache.keys[key]?.record.job?.visibleRunFloor ?? .max
+        else {
+            return completion("")
+        }
+        let last = self.node.cache.keys[key]?.record.lastOutcome
+        let lastLine = last?.token == token ? last?.details.lastLine : nil
+        var (bytes, text) = ([UInt8](), LogTextFormatter())
+        func append(_ event: LogStreamEvent) {
+            bytes = (bytes + text.bytes(of: event)).suffix(Self.excerptBytes)
+        }
+        var (isFinished, cancel) = (false, Cancellation?.none)
+        let end = {
+            guard !isFinished else { return }
+            isFinished = true
+            cancel.take()?()
+            let line = lastLine.map { "\nlast output of the probe or hook: \($0)" } ?? ""
+            completion(Self.sanitize(bytes[...] + line.utf8))
+        }
+        self.node.loop.assumeIsolated().scheduleTask(in: Self.excerptTimeout, end)
+        let query = LogQuery(
+            lines: Self.excerptLines, host: update.state.host.flatMap { try? HostName($0) },
+            filter: JobLogReadOptions(runs: token...token))
+        cancel = jobs.logs(key, query, refusal: { _ in nil }) { signal in
+            switch signal {
+            case .opened: break
+            case .element(let event): append(event)
+            case .backlog(let next): while let event = next() { append(event) }
+            case .ended: end()
+            }
+        }
+    }
+
+    /// Returns the slot key under which a queue's failed task ran, or `nil` if the update is not
+    /// about a task.
+    private func slot(of update: AlertPolicy.Update) -> Key? {
+        let cache = self.node.cache
+        guard let id = cache.tasks[update.key]?.newestFailedOrHeld,
+            let name = QueuedTaskID(id, in: update.key),
+            let last = cache.entries[name.entry]?.record.task?.attempts.last,
+            last.outcome.token == update.state.token
+        else { return nil }
+        return TaskAttempt.key(of: last.assignment.slot, in: update.key)
+    }
+
+    /// Replaces control characters with spaces.
+    ///
+    /// An environment variable cannot contain NUL, and escape sequences must not reach a terminal.
+    private static func sanitize(_ bytes: ArraySlice<UInt8>) -> String {
+        let kept = bytes.map { $0 >= 0x20 && $0 != 0x7F || $0 == 0x0A || $0 == 0x09 ? $0 : 0x20 }
+        return String(decoding: kept, as: UTF8.self)
+    }
+
+    /// Returns the job that runs an alert hook.
+    ///
+    /// The hook receives the text on standard input and the details in environment variables.
+    static func job(
+        _ message: AlertPolicy.Message, id: String, _ output: [Key: String]
+    ) -> JobSpec {
+        let (updates, first) = (message.updates, message.updates[0])
+        let subject = updates.count == 1 ? first.key.text : "\(updates.count) jobs"
+        let isRecovery = first.state.isOver
+        let alertVariables = [
+            ("ALERT", isRecovery ? "recovery" : "failure"), ("ALERT_ID", id),
+            ("ALERT_KEYS", updates.prefix(20).map(\.key.text).joined(separator: " ")),
+            ("ALERT_REASON", first.state.reason), ("ALERT_HOST", first.state.host ?? ""),
+            ("ALERT_TOKEN", "\(first.state.token)"),
+            ("ALERT_SUBJECT", isRecovery ? "RESOLVED: \(subject)" : "FAILED: \(subject)"),
+            ("ALERT_TEXT", Self.text(updates, output)),
+        ].map { EnvironmentVariable(name: "HOLDFAST_" + $0.0, value: $0.1) }
+        let spec = first.spec
+        // `Limits.alertCommandBytes` leaves room for the added variables.
+        var environment =
+            spec.environment.filter { !$0.name.hasPrefix("HOLDFAST_ALERT") } + alertVariables
+        // The job's user, directory or environment may itself be the cause of the failure.
+        let hasAccount = ![
+            "unknown user '", "unknown group '", HostJobLaunchPolicy.accountRefusalPrefix,
+        ]
+        .contains(where: first.state.reason.contains)
+        if first.state.reason.contains(HostJobLaunchPolicy.environmentRefusalPrefix) {
+            let strictest = ExecRestrictions(directories: ["/usr/bin"])
+            environment.removeAll { !strictest.permits(entry: "\($0.name)=\($0.value)") }
+        }
+        var job = JobSpec(
+            command: first.command,
+            environment: environment.sorted { ByteEqualString($0.name) < ByteEqualString($1.name) },
+            directory: first.state.reason.contains(LaunchStep.directory.description)
+                ? nil : spec.directory,
+            user: hasAccount ? spec.user : nil, group: hasAccount ? spec.group : nil,
+            // The job's user and programs most likely exist on the hosts where the job may run.
+            placement: Placement(prefer: spec.placement.require),
+            restart: RestartPolicy(
+                condition: .onFailure, delay: .seconds(10), maximumDelay: .seconds(600),
+                limit: .init(count: 20, within: .seconds(86_400))))
+        // An environment file may be the reason why the job failed to start.
+        if hasAccount, !first.state.reason.contains("env_file") {
+            job.plan.environmentFiles = spec.plan.environmentFiles.map {
+                RunPlan.EnvironmentFile(path: $0.path, isOptional: true)
+            }
+        }
+        return job
+    }
+
+    private static func text(_ updates: [AlertPolicy.Update], _ output: [Key: String]) -> String {
+        var text = ""
+        for (index, update) in updates.enumerated() {
+            guard text.utf8.count < Self.maxTextBytes else {
+                text += "… and \(updates.count - index) more\n"
+                break
+            }
+            let location = update.state.host.map { " (run \(update.state.token) on \($0))" } ?? ""
+            let isGivenUp =
+                update.state.kind == KeyAlert.Kind.gaveUp.rawValue && !update.state.isOver
+            text +=
+                "\(update.key): "
+                + "\(update.state.reason)\(location)\(isGivenUp ? "; restart limit reached" : "")\n"
+            for line in (output[update.key] ?? "").split(separator: "\n") {
+                text += "    \(line)\n"
+            }
+        }
+        let (key, state) = (TerminalSanitizer.shellQuote(updates[0].key.text), updates[0].state)
+        if updates[0].spec.queue != nil {
+            return text + "\nFor details, run:\n    holdfast queue ls \(key) --failed\n"
+        }
+        text += "\nFor details, run:\n    holdfast show \(key)\n"
+        if state.host != nil, !state.reason.hasPrefix("failed to start") {
+            text += "    holdfast logs \(key) --run \(state.token)\n"
+        }
+        return text + (updates.count > 1 ? "    holdfast ps --failed\n" : "")
+    }
+}

@@ -1,0 +1,99 @@
+import HoldfastAPI
+import HoldfastAddresses
+import HoldfastControllers
+import HoldfastCore
+import HoldfastNode
+import HoldfastRecords
+
+/// Submits invitations to `InvitationController`, and converts its results into API errors.
+///
+/// Confined to the API loop.
+struct InvitationControllerClient {
+    /// The result of looking up an invitation.
+    enum LookupResult {
+        case found(InvitationRecord)
+        /// The invitation was never created, or it expired longer ago than the retention period.
+        case notFound
+        case failed(APIFailure)
+    }
+
+    private let context: APIServiceContext
+    private var node: APILoopNodeClient { self.context.node }
+
+    init(context: APIServiceContext) { self.context = context }
+
+    /// Stores an invitation.
+    ///
+    /// It also succeeds if the same invitation is already stored.
+    func add(
+        _ invitation: Invitation, _ record: InvitationRecord, lasting duration: Duration,
+        _ completion: @escaping (APIFailure?) -> Void
+    ) {
+        let summary = "cannot create an invitation"
+        let work = ControllerOperation.createInvitation(
+            invitation.number, record, validity: duration)
+        self.node.controllers.submit(work) { result in
+            switch result {
+            case .done: completion(nil)
+            case .failed(let response):
+                completion(self.context.failure(summary, response, checkWith: "holdfast hosts"))
+            default:
+                completion(
+                    APIFailure(
+                        status: 409, summary: summary, why: "another invitation has the same ID",
+                        next: "create a new invitation", exit: .temporary))
+            }
+        }
+    }
+
+    func find(_ number: UInt64, _ completion: @escaping (LookupResult) -> Void) {
+        guard let entry = EntryID(invitation: number) else { return completion(.notFound) }
+        self.node.request(.readEntry(entry, within: nil)) { response in
+            guard case .entry(let found, _) = response else {
+                return completion(.failed(self.context.failure("cannot join", response)))
+            }
+            completion(InvitationRecord(found).map { .found($0) } ?? .notFound)
+        }
+    }
+
+    /// Records that a host joins with an invitation.
+    ///
+    /// The same host may repeat its join.
+    ///
+    /// - Parameters:
+    ///   - guest: The joining host.
+    ///   - number: The ID of the invitation.
+    ///   - completion: Called with the reason for a rejection, if any.
+    func admit(
+        _ guest: InvitationRecord.AdmittedHost, by number: UInt64,
+        _ completion: @escaping (Result<Void, APIFailure>) -> Void
+    ) {
+        self.node.controllers.submit(.useInvitation(number, guest)) { result in
+            let failure: APIFailure
+            switch result {
+            case .done: return completion(.success(()))
+            case .unknownInvitation:
+                failure = Self.refusal("the cluster does not know this invitation")
+            case .invitationRejected(let rejection): failure = Self.refusal(Self.text(rejection))
+            case .failed(let response): failure = self.context.failure("cannot join", response)
+            default: failure = self.context.failure("cannot join", .unknown)
+            }
+            completion(.failure(failure))
+        }
+    }
+
+    private static func refusal(_ why: String) -> APIFailure {
+        APIFailure(
+            status: 403, summary: "cannot join", why: why,
+            next: "run 'holdfast invite' on a member to get a new invitation", exit: .notPermitted)
+    }
+
+    private static func text(_ refusal: InvitationRecord.Rejection) -> String {
+        switch refusal {
+        case .alreadyUsed(let host, let time):
+            "the invitation was already used by \(host) at \(Timestamp.format(time))"
+        case .expired(let time): "the invitation expired at \(Timestamp.format(time))"
+        case .wrongHost(let host): "the invitation is for a host named \(host)"
+        }
+    }
+}

@@ -1,0 +1,55 @@
+import HoldfastCore
+import HoldfastNode
+import HoldfastPaxos
+
+/// Builds the instructions that tell an operator how to recover from a permanent loss of quorum.
+enum QuorumLossAdvice {
+    /// Returns the quoted `holdfast recover` command that excludes the voters in `lost` and all
+    /// unreachable members (R12).
+    static func command(without lost: [HostName], _ status: NodeStatus) -> String {
+        let names = Set(lost + status.unreachableMembers).sorted().map(\.text)
+        return "'holdfast recover --lost \(names.joined(separator: ","))'"
+    }
+
+    /// Returns the instruction to recover without the voters in `lost`, including the host on which
+    /// to run the command.
+    static func steps(without lost: [HostName], _ status: NodeStatus) -> String {
+        let command = Self.command(without: lost, status)
+        guard !status.recoverySources.isEmpty else {
+            return Self.restoreSteps(for: status.configuration?.name ?? "")
+        }
+        let host = status.recoverySources.first(where: \.canRecover)?.host
+        return
+            "run \(command) on \(host?.text ?? "a member whose data directory was not rolled back")"
+    }
+
+    /// Returns the instructions for restoring a backup, which apply if no surviving host has data.
+    static func restoreSteps(for cluster: String) -> String {
+        "restore a backup, because no reachable host has usable data: run "
+            + "'holdfast leave --destroy \(cluster)' on each remaining host, then "
+            + "'holdfast init \(cluster) --from BACKUP' on one of them"
+    }
+
+    /// Returns the hint for a command that needs a quorum, or `nil` if there is a quorum or no
+    /// voter is missing.
+    static func hint(_ status: NodeStatus) -> String? {
+        guard let configuration = status.configuration, !status.quorum.isAvailable else {
+            return nil
+        }
+        // Until a new voter has the rows, the previous voters are needed too.
+        let isChanging =
+            !status.recoverySources.isEmpty && !status.recoverySources.contains(where: \.isVoter)
+        let silent = status.peers.filter {
+            $0.sinceLastMessage.map { $0 >= status.livenessTimeout } ?? true
+        }.map(
+            \.host)
+        var lost = configuration.voters.map(\.host).filter(silent.contains)
+        if lost.isEmpty, isChanging {
+            lost = configuration.previousVoters.map(\.host).filter(silent.contains)
+        }
+        guard !lost.isEmpty else { return nil }
+        let names = Set(lost + status.unreachableMembers).sorted().map(\.text)
+        return "start or reconnect \(names.joined(separator: ", ")); nothing was "
+            + "changed. Only if the loss is permanent, \(Self.steps(without: lost, status))"
+    }
+}

@@ -1,0 +1,100 @@
+internal import HoldfastCore
+
+/// The conversion of timers to schedules.
+///
+/// Source: systemd.timer(5).
+extension SystemdServiceConverter {
+    /// The fields below `schedule` for one trigger of a timer, beginning with the trigger.
+    typealias ScheduleFields = [(name: String, value: String, line: InputLine)]
+
+    /// Returns a schedule for each recurring trigger of the timers.
+    func convertTimers(_ timers: [SystemdUnit]) -> [ScheduleFields] {
+        var schedules: [ScheduleFields] = []
+        for var timer in timers {
+            self.convertConditions(timer.takeAll("Unit.Condition") + timer.takeAll("Unit.Assert"))
+            var shared: ScheduleFields = []
+            self.each(timer.takeAll("Timer.RandomizedDelaySec").suffix(1)) {
+                directive throws(UnconvertibleValue) in
+                guard let delay = try SystemdSyntax.duration(directive.value), delay > .zero
+                else { return }
+                shared.append(("jitter", DurationFormat.format(delay), directive.line))
+            }
+            let persistent = timer.take("Timer.Persistent")
+            let triggers = timer.takeAll("Timer.On")
+            let recurring = triggers.filter {
+                $0.name == "OnCalendar" || $0.name.hasPrefix("OnUnit")
+            }
+            self.each(recurring, isEssential: true) { directive throws(UnconvertibleValue) in
+                guard directive.name == "OnCalendar" else {
+                    return schedules.append([try self.interval(directive)] + shared)
+                }
+                var fields = [
+                    ("calendar", try self.expand(directive.value, directive.line), directive.line)
+                ]
+                if let persistent, SystemdSyntax.boolean(persistent.value) == true {
+                    fields += [
+                        ("missed.run", "once", persistent.line),
+                        ("missed.within", "365d", persistent.line),
+                    ]
+                }
+                schedules.append(fields + shared)
+            }
+            for directive in triggers
+            where !directive.name.hasPrefix("OnUnit") && directive.name != "OnCalendar" {
+                if recurring.contains(where: { $0.name != "OnCalendar" }) {
+                    self.job.note(directive.line, "The first run is at the next tick instead.")
+                } else {
+                    self.job.warn(
+                        directive.line,
+                        "Nothing runs at a time after the boot. A job without a schedule runs "
+                            + "when it is applied. Leave a task for each boot in systemd.")
+                }
+            }
+            if triggers.isEmpty {
+                self.job.disable(timer.origin, "The timer never elapses. Add a 'schedule'.")
+            }
+            self.commentOnRemainingDirectives(of: timer)
+        }
+        return schedules
+    }
+
+    private func interval(_ directive: Directive) throws(UnconvertibleValue)
+        -> ScheduleFields.Element
+    {
+        guard let interval = try SystemdSyntax.duration(directive.value) else {
+            throw UnconvertibleValue("The timer never elapses. Add a 'schedule'.")
+        }
+        if directive.name == "OnUnitInactiveSec" {
+            self.job.warn(
+                directive.line,
+                "'every' counts from one start to the next, so the pause after a run is shorter. "
+                    + "Add the usual run time to it.")
+        }
+        return ("every", DurationFormat.format(interval), directive.line)
+    }
+
+    /// Adds the job to the import, once for each schedule.
+    func addJobs(for schedules: [ScheduleFields]) {
+        guard !schedules.isEmpty else { return self.context.add(self.job) }
+        for (index, fields) in schedules.enumerated() where !self.context.isFull {
+            var job = index == 0 ? self.job : self.job.withoutComments
+            let (trigger, expression, line) = fields[0]
+            let timeout = job.fields["schedule.timeout"]
+            for (name, value, line) in fields { job.set("schedule." + name, value, line) }
+            if let timeout { job.set("schedule.timeout", timeout.value, timeout.line) }
+            // A calendar expression can end with its own time zone.
+            let hasZone =
+                expression.words.dropFirst().last.map { $0.utf8.first?.isLetter == true } == true
+                && !expression.words[0].hasSuffix(",")
+            if trigger == "calendar", !hasZone { self.context.setTimeZone(of: &job, line) }
+            if index > 0 { job.key += "-\(index + 1)" }
+            if schedules.count > 1 {
+                job.warn(
+                    line,
+                    "A job has one schedule, so each trigger is now a job of its own, and their "
+                        + "runs can overlap. Merge the schedules, or use 'holdfast lock'.")
+            }
+            self.context.add(job)
+        }
+    }
+}
