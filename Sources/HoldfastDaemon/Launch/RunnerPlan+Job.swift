@@ -1,5 +1,6 @@
 import Glibc
 import HoldfastCore
+import HoldfastLinux
 import HoldfastRecords
 import HoldfastRunCore
 
@@ -9,7 +10,8 @@ extension RunnerPlan {
     /// - Parameters:
     ///   - spec: The job, whose last `PORT` variable is the port that was assigned to the run.
     ///   - account: The job's user.
-    /// - Throws: `LaunchPreparationError` if the job has a `port` but none was assigned.
+    /// - Throws: `LaunchPreparationError` if the job has a `port` but none was assigned, or has a
+    ///   `socket` that the agent cannot reach.
     init(_ spec: JobSpec, _ account: UserAccount) throws(LaunchPreparationError) {
         let portTimeout = spec.port.map(\.connectTimeout).flatMap { $0 > .zero ? $0 : nil }
         self.init(spec.plan, defaultTimeout: portTimeout ?? ReadinessCheck.defaultTimeout)
@@ -22,6 +24,7 @@ extension RunnerPlan {
             self.listener = .port(port)
         case .socket(let path):
             let start = path.text.hasPrefix("/") ? "" : (spec.directory ?? "") + "/"
+            try Self.checkReachable(start + path.text, in: MountTable(processID: getpid()))
             self.listener = .socket(start + path.text)
             self.proxyUserID = geteuid()
             self.proxyGroupIDs = Self.agentGroups
@@ -38,6 +41,19 @@ extension RunnerPlan {
         self.userStateDirectory =
             Self.path(in: "XDG_STATE_HOME") ?? Self.path(in: "HOME").map { $0 + "/.local/state" }
             ?? ""
+    }
+
+    /// Rejects a socket in a directory that systemd has replaced for the agent (`PrivateTmp=`).
+    ///
+    /// The runner would find the socket and report readiness, but the proxy could never connect.
+    static func checkReachable(_ socket: String, in mounts: MountTable?)
+        throws(LaunchPreparationError)
+    {
+        let location = mounts?.location(of: socket).split(separator: "/") ?? []
+        guard location.contains(where: { $0.hasPrefix("systemd-private-") }) else { return }
+        throw LaunchPreparationError(
+            reason: "the agent cannot reach a socket in /tmp or /var/tmp; put the socket in the "
+                + "job's 'runtime_directory'")
     }
 
     private static var agentGroups: [UInt32] {
