@@ -38,7 +38,7 @@ struct SimulatorTests {
                     \.agreedNumbers,
                 ]
             )
-        case .supervision: ([1], [\.hooksAndProbes, \.runnerFailures, \.frozenRunners])
+        case .supervision: ([1], [\.hooksAndProbes, \.isolations])
         case .members: ([1, 2], [\.admissions, \.removals, \.reconfigurations])
         case .recovery: ([1, 2], [\.backups, \.recoveries, \.restores])
         case .undying: ([2], [\.slowKills])
