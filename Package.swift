@@ -326,7 +326,7 @@ let package = Package(
                 "HoldfastRecords", "HoldfastGuardCore", "HoldfastNode", "HoldfastLinux",
                 "HoldfastSpec",
                 "HoldfastStorage", "HoldfastJSON", "HoldfastAPI", "HoldfastServer",
-                "HoldfastDaemon", "HoldfastSequences",
+                "HoldfastDaemon", "HoldfastSequences", "HoldfastRunCore",
                 "Holdfast", "HoldfastCommand", "HoldfastAPISupport", logging, nioCore, nioPosix,
             ]),
         tests(
