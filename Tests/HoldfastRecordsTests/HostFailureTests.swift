@@ -139,6 +139,19 @@ struct HostFailureTests {
         #expect(try failed.run() == "a")
     }
 
+    @Test("C17: A late start by a dependent does not repeat a job that has finished")
+    func lateStartOnDemand() throws {
+        var job = Job {
+            $0.start = .onDemand
+            $0.restart.condition = .never
+        }
+        job.record.job?.isWanted = false
+        job.apply(.startOnDemand(request: Fixture.nonce(3), at: Fixture.time(0)))
+        #expect(try job.run(2, .exited(code: 0)) == "a")
+        job.apply(.startOnDemand(request: Fixture.nonce(4), at: Fixture.time(0)))
+        #expect(!job.record.shouldRun)
+    }
+
     @Test("C15: Rebalancing does not return a job to a preferred host that it avoids")
     func rebalancing() throws {
         var job = Job()

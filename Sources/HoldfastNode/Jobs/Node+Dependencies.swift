@@ -35,8 +35,9 @@ extension Node {
         for dependency in unmet where dependency.reason == .notStarted {
             let register = RegisterID.key(dependency.key)
             guard !self.proposals.isQueued(.startDependency, at: register) else { continue }
+            let request = self.outbox.randomness.nextIdentifier()
             self.submit(
-                .key(.start(request: self.outbox.randomness.nextIdentifier(), at: self.wall)),
+                .key(.startOnDemand(request: request, at: self.wall)),
                 to: register, for: .startDependency, within: .seconds(2))
         }
         return unmet

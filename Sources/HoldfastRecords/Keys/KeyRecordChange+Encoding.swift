@@ -47,6 +47,9 @@ extension ByteWriter {
         case .requestMove(let host, let request):
             self.writeHeader(14, request)
             self.write(host.text)
+        case .startOnDemand(let request, let now):
+            self.writeHeader(15, request)
+            self.write(now)
         }
     }
 
@@ -92,6 +95,7 @@ extension ByteReader {
             report.hasUntriedHost = try self.bool()
             return .free(nonce: nonce, report)
         case 14: return .requestMove(to: try self.hostName(), request: nonce)
+        case 15: return .startOnDemand(request: nonce, at: try self.wallTime())
         default: throw .unknown
         }
     }

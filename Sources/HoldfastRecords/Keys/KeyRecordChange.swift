@@ -19,6 +19,10 @@ package enum KeyRecordChange: Hashable, Sendable {
     ///
     /// Ticks that were due while it was stopped, through the cluster time `endedAt`, never run.
     case start(request: Nonce, at: WallTime)
+    /// Starts a stopped on-demand job for one of its dependents (C17).
+    ///
+    /// Unlike `start`, it never repeats a job that has finished, or shortens a restart delay.
+    case startOnDemand(request: Nonce, at: WallTime)
     case stop(request: Nonce)
     /// Stops the current run and starts a new one without delay.
     ///
@@ -163,6 +167,12 @@ package enum KeyRecordChange: Hashable, Sendable {
             if !job.isWanted { next.schedule?.restart(at: now) }
             job.isWanted = true
             return Self.write(job, request, &next)
+        case .startOnDemand(let request, let now):
+            guard let job = next.job, job.spec.start == .onDemand, !job.isWanted else {
+                return .keep(.already)
+            }
+            return KeyRecordChange.start(request: request, at: now)
+                .apply(to: record, counter: counter, isClosed: isClosed)
         case .stop(let request):
             guard var job = next.job else { return .keep(.unknownKey) }
             guard job.isWanted else { return .keep(.already) }
@@ -236,7 +246,7 @@ package enum KeyRecordChange: Hashable, Sendable {
     /// Whether the change would rerun the task in a queue's slot, or erase the slot's turn (C11).
     private var isForbiddenForSlot: Bool {
         switch self {
-        case .declare, .remove, .start, .restart, .schedule, .requestMove: true
+        case .declare, .remove, .start, .startOnDemand, .restart, .schedule, .requestMove: true
         case .run(let spec, _): spec.task == nil
         case .stop, .claim, .started, .free, .reap, .lock, .move: false
         }
@@ -248,7 +258,7 @@ package enum KeyRecordChange: Hashable, Sendable {
         switch self {
         case .declare(_, let request), .run(_, let request), .remove(let request),
             .start(let request, _), .stop(let request), .restart(let request, _),
-            .requestMove(_, let request):
+            .startOnDemand(let request, _), .requestMove(_, let request):
             return record.lastRequest == request
         case .claim(_, let nonce, _):
             return record.holder?.nonce == nonce
@@ -276,7 +286,7 @@ package enum KeyRecordChange: Hashable, Sendable {
         switch self {
         case .claim, .started, .free, .reap, .lock, .move: true
         case .schedule(let change): change.request == nil
-        case .declare, .run, .remove, .start, .stop, .restart, .requestMove: false
+        case .declare, .run, .remove, .start, .startOnDemand, .stop, .restart, .requestMove: false
         }
     }
 

@@ -152,7 +152,7 @@ enum EncodingSamples {
             .claim(session: session, nonce: nonce, at: time),
             .started(nonce: nonce, processID: 77, at: time), .reap(at: time),
             .started(nonce: nonce, processID: 77, at: time, isReady: false, text: "loading"),
-            .requestMove(to: host, request: nonce),
+            .requestMove(to: host, request: nonce), .startOnDemand(request: nonce, at: time),
             .lock(.acquire(lockQueueEntry, permits: 512, waits: true)),
             .lock(.acquire(lockQueueEntry, permits: 1, waits: false)),
             .lock(.release(nonce, of: session, at: time)),
