@@ -152,6 +152,20 @@ struct HostFailureTests {
         #expect(!job.record.shouldRun)
     }
 
+    @Test("A new description does not repeat a job that has finished, but a new command does")
+    func finishedJobIsRedefined() throws {
+        var job = Job { $0.restart.condition = .never }
+        try job.run(1, .exited(code: 0))
+        var spec = try #require(job.record.job?.spec)
+        spec.summary = "Migrates the database"
+        job.apply(.declare(spec, request: Fixture.nonce(3)))
+        #expect(job.record.job?.spec == spec)
+        #expect(!job.record.shouldRun)
+        spec.command = ["/bin/two"]
+        job.apply(.declare(spec, request: Fixture.nonce(4)))
+        #expect(job.record.shouldRun)
+    }
+
     @Test("C15: Rebalancing does not return a job to a preferred host that it avoids")
     func rebalancing() throws {
         var job = Job()

@@ -152,6 +152,12 @@ package struct RolloutTracker {
         case .scheduled where document.reason?.hasPrefix("paused") == true:
             return success(Formatting.localizingTimes(document.reason ?? "paused"))
         case .finished:
+            // The change did not start the job again, so its earlier failure stands.
+            if last == nil, let earlier = document.last, earlier.failed {
+                return Outcome(
+                    key: key, isSuccess: false,
+                    text: "is still not running: \(Formatting.outcome(earlier))")
+            }
             return success(
                 document.last.map { "has finished: \(Formatting.outcome($0))" } ?? "has finished")
         case .scheduled, .pending, .backoff:

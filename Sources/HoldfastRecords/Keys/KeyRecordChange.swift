@@ -303,6 +303,9 @@ package enum KeyRecordChange: Hashable, Sendable {
         next.clearOutcomeOfDeletedJob()
         next.prepare(for: spec)
         let isSame = next.job?.spec.isRunEquivalent(to: spec) == true
+        // A change that restarts no running job must not repeat a finished one either.
+        let staysFinished =
+            isSame && !isTransient && next.job?.isTransient == false && next.idleReason == .finished
         let isWanted =
             isTransient
             || (next.job?.isTransient == false ? next.job?.isWanted : nil)
@@ -315,6 +318,7 @@ package enum KeyRecordChange: Hashable, Sendable {
             isTransient: isTransient,
             visibleRunFloor: next.visibleRunFloor(for: spec.user, counter: counter))
         Self.resetRestartState(&next)
+        if staysFinished { next.idleReason = .finished }
         next.lastRequest = request
         return .write(next)
     }
