@@ -119,9 +119,11 @@ extension Node {
             case .guardShutdown: .hostShutdown
             }
         if end.cause == .setupFailed {
+            var details = RunDetails()
+            details.lastLine = end.details.lastLine
             return KeyRecordChange.ExitReport(
                 termination: .refused(end.details.message ?? "cannot prepare its process"),
-                cause: cause, endedAt: now, duration: .zero)
+                cause: cause, endedAt: now, duration: .zero, details: details)
         }
         return KeyRecordChange.ExitReport(
             termination: how, cause: cause, endedAt: now, duration: end.duration,
