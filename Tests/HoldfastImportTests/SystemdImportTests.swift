@@ -88,6 +88,20 @@ struct SystemdImportTests {
         #expect(fixture.result.warningCount == 0)
     }
 
+    @Test(
+        "The stop signal follows the commands of ExecStop=",
+        arguments: [
+            ("ExecStop=/opt/b", "/opt/b && kill -TERM"),
+            ("ExecStop=-/opt/b\nKillSignal=SIGINT", "/opt/b && kill -INT"),
+            ("ExecStop=-/opt/b\nExecStop=/opt/c", "{ /opt/b || true; } && /opt/c && kill -TERM"),
+        ])
+    func stopSignalFollows(lines: String, script: String) throws {
+        let fixture = try ImportFixture(service: "ExecStart=/opt/a\n" + lines)
+        let command = try fixture.job("a").plan.stopCommand
+        #expect(command.last == script + " \"${MAINPID}\" 2>/dev/null")
+        #expect(fixture.result.warningCount == 0, "\(fixture.text)")
+    }
+
     @Test("The commands of a one-shot service run in order, with their prefixes")
     func oneShot() throws {
         let service = """

@@ -64,13 +64,26 @@ extension SystemdServiceConverter {
             }
             if name == "ExecReload" {
                 self.job.fields["reload"] = nil
+                self.job.set(commandPath, .command(Self.combine(commands)), line)
             } else {
                 // The stop continues even if its last command fails.
                 commands[commands.count - 1].prefixes.removeAll { $0 == "-" }
+                self.job.set(commandPath, .command(self.stopCommand(commands, line)), line)
             }
-            self.job.set(commandPath, .command(Self.combine(commands)), line)
             self.warnOfPrivileges(commands.filter { hooksAreRoot || $0.isPrivileged })
         }
+    }
+
+    /// Returns one command that runs `commands` and then sends the stop signal, as systemd does.
+    ///
+    /// Holdfast itself sends the signal only if `stop.command` fails.
+    private func stopCommand(_ commands: [Command], _ line: InputLine) -> ImportedCommand {
+        let signal = self.job.fields["stop.signal"]?.value.texts.first ?? "TERM"
+        let kill = Command(
+            words: [[.text("kill")], [.text("-" + signal)], [.variable("MAINPID")]], prefixes: "",
+            line: line)
+        // The commands may already have ended the main process.
+        return .shell(Self.combine(commands + [kill]).texts[0] + " 2>/dev/null")
     }
 
     private func convertStart(hooksAreRoot: Bool) {
