@@ -85,6 +85,7 @@ extension GuardStateMachine {
         let effects = trial.pendingRequest.map { [run.response(to: $0, .failed(reason))] } ?? []
         guard run.stopState != .killed, run.freezeState == .running else { return effects }
         guard case .valid(let deadlines, _)? = self.served?.lease,
+            // mutant g23ThawNeedsLease: true
             self.mayStartProcess(at: now)
         else {
             // The next renewal thaws the run.

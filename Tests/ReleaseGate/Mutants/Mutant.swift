@@ -490,6 +490,8 @@ package enum Mutant: UInt16, Hashable, Sendable, CaseIterable {
     case g20NotWhileFrozen
     /// A service that becomes a daemon is reported as a success.
     case g21DaemonFails
+    /// The end of a trial freeze thaws the run after the soft deadline.
+    case g23ThawNeedsLease
 
     /// A host claims a key although the holder's session is open.
     case c1HolderIsClosed

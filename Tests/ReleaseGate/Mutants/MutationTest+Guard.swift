@@ -134,6 +134,16 @@ extension MutationTest {
                 ])
                 return Self.reportedExit(in: effects)?.cause == .daemonExited
             },
+            Self.unit(.g23ThawNeedsLease, "no trial thaws after the soft deadline", .defect) {
+                var machine = Self.guardMachine()
+                let freeze = GuardRequest.control(name, request: 1, .freeze(.seconds(10)))
+                let thaw = GuardRequest.control(name, request: 2, .thaw)
+                let started = machine.receive(.request(freeze), at: Self.clockReading(100))
+                _ = machine.receive(.frozen(slot: 0), at: Self.clockReading(101))
+                let ended = machine.receive(.request(thaw), at: Self.clockReading(3700))
+                return started == [.freeze(slot: 0)]
+                    && ended == [.reportFrozen(slot: 0, request: 2)]
+            },
         ]
     }
 
