@@ -20,6 +20,23 @@ extension RecordSamples {
                 $0.recentExitTimes = [self.time(1), self.time(2)]
                 $0.lastRequest = self.identifier
             },
+            self.keyRecord("not-ready") {
+                $0.holder = self.holder(.running(processID: 4321))
+                $0.holder?.isAwaitingReadiness = true
+                $0.holder?.statusText = "loading"
+            },
+            self.keyRecord("ended-with-details") {
+                var details = RunDetails(orphanCount: 2, message: "timed out", lastLine: "busy")
+                details.cpuMilliseconds = 1500
+                details.peakMemoryBytes = 1_048_576
+                details.wasKilledAfterGrace = true
+                $0.lastOutcome = self.runOutcome()
+                $0.lastOutcome?.details = details
+            },
+            self.keyRecord("ended-with-success-code") {
+                $0.lastOutcome = self.runOutcome()
+                $0.lastOutcome?.details.isExitCodeOverridden = true
+            },
             self.keyRecord("moving") { $0.destination = self.otherHost },
             self.keyRecord("failed-on-a-host") {
                 $0.definitionToken = 4
@@ -117,7 +134,65 @@ extension RecordSamples {
                     id: self.key, assignment: .init(slot: 2, turn: 3, entryToken: 4), tokenFloor: 5,
                     timeout: .seconds(60), isCanceled: true)
             },
+        ] + self.supervisedJobs()
+    }
+
+    private func supervisedJobs() -> [EncodedSample] {
+        [
+            self.job("move-never") { $0.restart.moveAfter = nil },
+            self.job("supervised") {
+                $0.restart.moveAfter = 5
+                $0.summary = "Billing"
+                $0.successCodes = [0, 143]
+                $0.dependencies = [self.key]
+                $0.reload = RunControl.signal(1)
+                $0.plan = self.runPlan()
+            },
+            self.job("reload-command") { $0.reload = RunControl.command(["/bin/reload"]) },
+            self.job("ready-tcp") { $0.plan.ready = ReadinessCheck(probe: .tcp(port: 5432)) },
+            self.job("container-minimal") { $0.container = JobContainer(image: "nginx") },
+            self.job("container") {
+                var container = JobContainer(image: "docker.io/library/nginx:1.27")
+                container.command = ["-g", "daemon off;"]
+                container.entrypoint = "nginx"
+                container.user = "www:web"
+                container.directory = "/www"
+                container.volumes = [
+                    JobContainer.Volume(source: "/srv/www", destination: "/www", options: ["ro"])
+                ]
+                container.ports = [
+                    JobContainer.Port(host: nil, container: 8080),
+                    JobContainer.Port(address: "127.0.0.1", host: 5353, container: 53, isUDP: true),
+                ]
+                container.hasInit = false
+                $0.command = JobContainer.hostCommand
+                $0.container = container
+            },
         ]
+    }
+
+    /// Returns a plan in which no field has its default value.
+    private func runPlan() -> RunPlan {
+        var health = HealthCheck(probe: .command(["/bin/check"]), watchdog: .seconds(30))
+        health.interval = .seconds(7)
+        health.timeout = .seconds(2)
+        health.retries = 4
+        var plan = RunPlan()
+        plan.ready = ReadinessCheck(
+            waitsForNotification: true, probe: .http(path: "/ready", port: 8080),
+            after: .seconds(1), timeout: .seconds(20))
+        plan.health = health
+        plan.environmentFiles = [RunPlan.EnvironmentFile(path: "/etc/app.env", isOptional: true)]
+        plan.preStart = [RunPlan.PreStartHook(command: ["/bin/prepare"], runsAsRoot: true)]
+        plan.stopCommand = ["/bin/stop"]
+        plan.pidFile = "/run/app/pid"
+        plan.runtimeDirectory = "app"
+        plan.stateDirectory = "app-state"
+        plan.ulimits = [RunPlan.Ulimit(.nofile, soft: 1024, hard: 4096)]
+        plan.limits = RunPlan.ResourceLimits(memoryBytes: 1_048_576, milliCPUs: 500, pids: 64)
+        plan.capabilities = ["net_bind_service"]
+        plan.protections = [.tmp, .privileges]
+        return plan
     }
 
     func schedules() throws -> [EncodedSample] {
