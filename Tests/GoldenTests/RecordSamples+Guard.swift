@@ -3,7 +3,7 @@ import HoldfastGuard
 import HoldfastGuardCore
 import HoldfastLinux
 
-/// Samples of the state that a guard serializes before it re-executes itself.
+/// Samples of the guard's messages, and of the state that it keeps when it re-executes itself.
 extension RecordSamples {
     func guardStates() throws -> [EncodedSample] {
         try Containment.allCases.map { containment in
@@ -12,6 +12,44 @@ extension RecordSamples {
                 try SerializedGuardState(decoding: $0)
             }
         }
+    }
+
+    /// Returns the messages about the status and control of a run.
+    ///
+    /// During an upgrade, they pass between different versions of the agent, guard and runner.
+    func guardFrames() throws -> [EncodedSample] {
+        let run = RunID(key: "a", token: 7)
+        let status = RunStatus(processID: 4321, isReady: true, text: "serving")
+        let controls: [(String, RunControl)] = [
+            ("signal", .signal(1)), ("command", .command(["/bin/reload"])),
+            ("freeze", .freeze(.seconds(5))), ("thaw", .thaw),
+        ]
+        let results: [(String, RunControl.Result)] = [
+            ("done", .done), ("refused", .refused(.busy)), ("failed", .failed("no")),
+            ("frozen", .frozen(cpuMicroseconds: 1500)),
+        ]
+        var reports: [(String, GuardReport)] = [("status", .status(run, status))]
+        for (name, result) in results {
+            reports.append(("controlled-\(name)", GuardReport.controlled(run, request: 9, result)))
+        }
+        let runnerReports: [(String, RunnerReport)] = [
+            ("status", .status(status)), ("executing", .executing),
+            ("failed", .failed(.unhealthy, RunDetails(message: "timed out", lastLine: "busy"))),
+            ("exited", .exited(.exited(code: 3))), ("controlled", .controlled(request: 9, .done)),
+        ]
+        var samples: [EncodedSample] = []
+        for (name, control) in controls {
+            let bytes = try GuardFrame.encode(GuardRequest.control(run, request: 9, control))
+            samples.append(EncodedSample("control-\(name)", bytes))
+        }
+        for (name, report) in reports {
+            let frames: [[UInt8]] = try GuardFrame.encode(report)
+            samples.append(EncodedSample(name, Array(frames.joined())))
+        }
+        for (name, report) in runnerReports {
+            samples.append(EncodedSample("runner-\(name)", report.bytes))
+        }
+        return samples
     }
 
     private func guardState(_ containment: Containment) -> SerializedGuardState {
@@ -50,6 +88,8 @@ extension RecordSamples {
 
     /// Returns a guard state machine with a lease, a live run, an attachment and an unacknowledged
     /// exit.
+    ///
+    /// The live run has a runner, and is in a trial freeze.
     private func guardMachine(_ containment: Containment) -> GuardStateMachine {
         let session = GuardSession(
             epoch: 3, nonce: self.nonce, owner: self.identifier, fencingBudget: .seconds(4),
@@ -60,15 +100,19 @@ extension RecordSamples {
             .request(.renew(epoch: 3, sequence: 1, deadlines)),
         ]
         for (slot, key) in ["a", "b"].enumerated() {
-            let order = LaunchSpec(
+            var order = LaunchSpec(
                 name: RunID(key: key, token: 1), epoch: 3, executable: "/bin/true",
                 arguments: ["true"], environment: ["A=b"], directory: "/", userID: 1000,
                 groupID: 1001, supplementaryGroups: [1002], stopSignal: 15, stopGrace: .seconds(10),
                 onDeadline: .freeze, freezeLimit: .seconds(60))
+            if slot == 0 { order.plan = [1] }
             events += [
                 .request(.launch(order)), .launched(slot: slot, processID: Int32(100 + slot)),
             ]
         }
+        events.append(.runner(slot: 0, .status(RunStatus(processID: 103, isReady: true))))
+        let freeze = RunControl.freeze(.seconds(5))
+        events.append(.request(.control(RunID(key: "a", token: 1), request: 8, freeze)))
         let attachment = ProcessAttachmentSpec(
             attachment: self.identifier, key: "c", processID: 102, startTicks: 99,
             mode: .processOnly,

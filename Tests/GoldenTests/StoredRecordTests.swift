@@ -17,7 +17,7 @@ struct StoredRecordTests {
             "configuration": try samples.configurations(), "members": samples.members(),
             "sequence-ledger": try samples.sequenceRows(), "store": try samples.storeRows(),
             "backup": samples.backup(), "log-index": try samples.logIndex(),
-            "saved-guard": try samples.guardStates(),
+            "saved-guard": try samples.guardStates(), "guard-frames": try samples.guardFrames(),
         ]
         var texts: [String: String] = [:]
         for (name, samples) in files {
