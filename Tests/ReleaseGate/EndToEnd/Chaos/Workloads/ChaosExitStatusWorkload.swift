@@ -52,7 +52,7 @@ final class ChaosExitStatusWorkload: ChaosWorkload {
         switch last.exitReason {
         case .exited: isValid = last.code == expected
         case .signaled, .stopped, .lost, .neverStarted: isValid = true
-        case .coreDumped, .failedToStart: isValid = false
+        case .coreDumped, .failedToStart, .unknown: isValid = false
         }
         guard isValid else {
             throw HarnessError("'\(Self.key)' exits with \(expected), but reports \(last)")
