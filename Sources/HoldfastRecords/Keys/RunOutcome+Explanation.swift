@@ -11,7 +11,7 @@ extension RunOutcome.Cause {
 
     /// Returns the words with which all output explains why a run ended.
     ///
-    /// Every user may read them. An example is "unhealthy: GET /health returned status 503".
+    /// Every user may read them. An example is "unhealthy: the HTTP probe returned status 503".
     ///
     /// - Returns: `nil` if `termination` explains the end by itself.
     package func explanation(_ termination: RunOutcome.Termination, _ details: RunDetails)

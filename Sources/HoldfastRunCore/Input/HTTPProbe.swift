@@ -60,8 +60,8 @@ package struct HTTPProbe: Sendable {
     /// The reason that the probe has failed if the response ends here, or `nil` if it has passed.
     package var failure: RunStepFailure? {
         if let status = self.status, status >= 200, status < 400 { return nil }
-        // A query may contain a credential.
-        let request = "GET " + self.path.fields(separatedBy: "?", keepingEmpty: true)[0]
+        // Every user can read the message, and the path may contain a credential.
+        let request = "the HTTP probe"
         if let status = self.status, status >= 400, status < 1000 {
             return RunStepFailure("\(request) returned status \(status)")
         }
