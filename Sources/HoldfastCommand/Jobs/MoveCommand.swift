@@ -35,6 +35,8 @@ struct MoveCommand: ParsableCommand {
 
     /// The longest time for which a run that is stopping or starting extends the default wait.
     private static let extensionLimit = Duration.seconds(3600)
+    /// The longest time for which the extended wait continues while no host holds the key.
+    private static let gapLimit = Duration.seconds(5)
     private static let pollIntervalMicroseconds: useconds_t = 200_000
 
     @Argument(help: "The job's name.", completion: .keys, transform: Key.argument)
@@ -70,12 +72,16 @@ struct MoveCommand: ParsableCommand {
         guard self.waitOptions.wait == nil, !self.waitOptions.noWait else { return document }
         // The job's own timeouts bound how long it stops and starts.
         let start = ContinuousClock.now
-        while document.token != nil, !document.hasSettled(afterMoveOf: token, to: self.host),
+        // No host holds the key for a moment between the old run and the new one.
+        var heldAt = start
+        while heldAt.duration(to: .now) < Self.gapLimit,
+            !document.hasSettled(afterMoveOf: token, to: self.host),
             start.duration(to: .now) < Self.extensionLimit
         {
             usleep(Self.pollIntervalMicroseconds)
             document = try client.send(
                 EndpointRequest(.getKey, self.key.text).with(.wait, .seconds(1)))
+            if document.token != nil { heldAt = .now }
         }
         return document
     }
