@@ -81,7 +81,7 @@ struct RunnerInputTests {
         #expect(
             message("HTTP/1.1 103 Hints\r\nA: b\r\n\r\n", "HTTP/1.1 503\r\n")
                 == "the HTTP probe returned status 503")
-        #expect(message("-ERR 200\r\n") == "GET /up got a response that is not HTTP")
+        #expect(message("-ERR 200\r\n") == "the HTTP probe got a response that is not HTTP")
         #expect(HTTPProbe(path: "/a\r\n").request(port: nil).starts(with: "GET /a%0D%0A ".utf8))
     }
 
