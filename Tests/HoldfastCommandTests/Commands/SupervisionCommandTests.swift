@@ -13,7 +13,7 @@ struct SupervisionCommandTests {
         let server = try TestServer()
         defer { server.stop() }
         try server.apply(["web"], #"{"command":["/bin/sleep","60"],\#(fields)}"#)
-        try TestServer.poll(for: "the launch") { try server.call(.getKey, "web").pid != nil }
+        try TestServer.poll(for: "the launch") { server.fakeGuard.isRunning("web") }
         try body(server) { try CommandOutput.runCLI($0, socket: server.socket) }
     }
 

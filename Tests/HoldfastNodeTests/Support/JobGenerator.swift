@@ -121,6 +121,13 @@ struct JobGenerator {
             ]
             spec.port = self.pick(endpoints).map { JobPort($0) }
         }
+        if bytes <= 2000, spec.orphanPolicy == nil, spec.port == nil, self.oneIn(6) {
+            var container = JobContainer(image: "localhost/app:1")
+            container.command = self.command(bytes, limit: 100)
+            container.volumes = [.init(source: "/srv/a", destination: "/a", options: ["ro"])]
+            (spec.container, spec.command) = (container, JobContainer.hostCommand)
+            return spec
+        }
         if bytes <= 2000, spec.schedule == nil, self.oneIn(3) {
             self.setSupervisionFields(&spec, bytes: bytes)
             return spec

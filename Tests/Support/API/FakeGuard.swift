@@ -62,6 +62,11 @@ package final class FakeGuard: NodeGuardInterface {
     /// Makes all jobs ignore their stop signal, so that they keep stopping until `exit` is called.
     package func ignoreStops() { self.state.withLock { $0.ignoresStops = true } }
 
+    /// Returns whether a job has been launched and has not ended.
+    package func isRunning(_ key: String) -> Bool {
+        self.state.withLock { $0.processes.values.contains { $0.key == key } }
+    }
+
     /// Sends a report as the runner of a job would.
     package func report(_ key: String, _ report: RunnerReport) {
         self.step {
