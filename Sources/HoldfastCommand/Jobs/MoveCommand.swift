@@ -93,7 +93,7 @@ struct MoveCommand: ParsableCommand {
         let key = TerminalSanitizer.shellQuote(self.key.text)
         if let last = document.last, last.token > token, last.failed {
             throw CommandFailure(
-                summary: "job '\(self.key)' failed on \(last.host)", why: Formatting.outcome(last),
+                summary: "cannot move job '\(self.key)'", why: Formatting.outcome(last),
                 next: document.state == .failed
                     ? "fix the error, then run 'holdfast start \(key)'"
                     : "the job is restarted automatically; see 'holdfast history \(key)'",

@@ -28,7 +28,8 @@ extension RunDocument {
                 + "file in which it writes its PID"
         case nil: return nil
         case _ where self.killedAfterGrace == true:
-            return "set 'stop.signal' to the signal that stops the program, or raise 'stop.grace'"
+            return "set 'stop.signal' to the signal that stops the program, or raise 'stop.grace'; "
+                + "a 'stop.command' replaces the signal, so it must end the program itself"
         default: return nil
         }
     }
