@@ -75,7 +75,8 @@ extension SystemdServiceConverter {
         ),
         (
             "RestartPreventExitStatus RestartForceExitStatus", true,
-            "Only 'success_codes' decides which statuses are failures. List them there."
+            "List the statuses that prevent a restart in 'success_codes', and set "
+                + "'restart: on-failure'."
         ),
         (
             "SendSIGKILL FinalKillSignal", true,

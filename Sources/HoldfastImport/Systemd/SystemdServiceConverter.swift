@@ -213,7 +213,9 @@ final class SystemdServiceConverter {
                 if path == "user" { self.user = value }
                 if path == "directory", let optional = value.after("-") {
                     value = optional
-                    self.job.note(directive.line, "The directory must exist on every host.")
+                    self.job.warn(
+                        directive.line,
+                        "The directory is no longer optional. Create it on every host.")
                 }
                 if path == "directory", value == "~" {
                     guard let home = self.user.flatMap(self.context.host.home) else {
