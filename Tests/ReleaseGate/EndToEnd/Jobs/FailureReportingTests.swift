@@ -75,7 +75,7 @@ extension EndToEndTests {
                         + " --timeout 2s", status: 1, prints: "no available host matches")
                 try cluster.expectCommand(
                     Self.applyCommand("typo: {command: [/opt/nope], schedule: {cron: 0 3 1 1 *}}"),
-                    prints: "/opt/nope does not exist")
+                    prints: "'/opt/nope' does not exist")
                 try cluster.expectCommand(
                     Self.applyCommand(
                         "idle: {shell: id, start: on-demand, expect: 1s, \(alertHook)}, stranger: {shell: id, user: no-such-user, on_failure: cat > $PWD/other}"
