@@ -2,7 +2,8 @@ import Glibc
 
 /// The job's environment, prepared so that no value appears in an argument list.
 ///
-/// Podman does not inherit it, because variables such as `CONTAINER_HOST` would redirect Podman.
+/// Podman inherits only the variables that a file cannot express, because variables such as
+/// `CONTAINER_HOST` would redirect Podman.
 struct ContainerEnvironment {
     /// The contents of the file for `--env-file`.
     private(set) var fileContents = ""

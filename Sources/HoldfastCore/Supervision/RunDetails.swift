@@ -4,7 +4,7 @@ package struct RunDetails: Hashable, Sendable {
     package var cpuMilliseconds: UInt64?
     /// The peak memory use of the run, if it is known.
     package var peakMemoryBytes: UInt64?
-    /// The explanation of the cause, such as "GET /health returned status 503".
+    /// The explanation of the cause, such as "the HTTP probe returned status 503".
     ///
     /// Every user can read it, so it never quotes a command, a variable's value or the job's output.
     package var message: String?
