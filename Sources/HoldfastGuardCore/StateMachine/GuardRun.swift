@@ -165,7 +165,7 @@ struct GuardRun: Hashable, Sendable {
                     : "holdfast-run was killed by signal \(signal) before it started the job"
             }
         }
-        // Nothing supervises a job whose runner died, so the run must not go on.
+        // Nothing supervises a job whose runner died, so the run must end.
         if self.jobID != self.processID, self.runner?.jobExit == nil {
             self.waitsForOrphans = false
         }

@@ -12,7 +12,7 @@ struct ManagedDirectory {
 
     /// The directory below /run and /var/lib in which any name is harmless.
     ///
-    /// Many names directly below them are not: whoever owns /run/tmpfiles.d can become root.
+    /// Many names directly below them are not: the owner of /run/tmpfiles.d can become root.
     static let confinedName = "holdfast-run"
     /// The entry of that directory that holds the notification sockets.
     static let socketsName = ".notify"
