@@ -6,8 +6,15 @@ import HoldfastSimulation
 /// The mutants of moves, readiness, dependencies and the order of a drain (C15 to C18).
 extension MutationTest {
     static let supervisionTests: [MutationTest] = [
-        Self.randomized(
-            .supervision, .g3HooksFreezeWithJob, violates: [.hooksStayInRun], maxSeeds: 60),
+        Self.supervised(.g3HooksFreezeWithJob, "a host is cut off in a probe", .hooksStayInRun) {
+            $0.declare(1, on: 0, .init(.hangs, on: [0])) {
+                var health = HealthCheck(probe: .command(["probe"]))
+                (health.interval, health.timeout) = (.milliseconds(100), .seconds(60))
+                $0.plan.health = health
+            }
+            $0.simulation.isolate(0, for: .seconds(15))
+            $0.simulation.run(for: .seconds(16))
+        },
         Self.randomized(
             .supervision, .g3FrozenJobIsNotJudged, violates: [.truthfulSupervision], maxSeeds: 60),
         Self.randomized(.supervision, .c16ReadyIsReported, violates: [.truthfulSupervision]),
