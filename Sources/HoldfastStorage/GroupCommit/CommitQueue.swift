@@ -41,10 +41,12 @@ final class CommitQueue: Sendable {
             state.lastTicket = ticket
             guard !state.isClosed, !state.hasFailed else { return false }
             state.pendingCount += 1
-            if let batch = state.pending {
-                state.pending?.writes.append(contentsOf: writes)
-                state.pending?.tickets = batch.tickets.lowerBound...ticket
-                state.pending?.submissionCount += 1
+            // Take the batch, because a second reference would make each append copy all writes.
+            if var batch = state.pending.take() {
+                batch.writes.append(contentsOf: writes)
+                batch.tickets = batch.tickets.lowerBound...ticket
+                batch.submissionCount += 1
+                state.pending = batch
             } else {
                 state.pending = Batch(writes: writes, tickets: ticket...ticket, submissionCount: 1)
             }
