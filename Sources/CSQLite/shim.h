@@ -5,7 +5,7 @@
 
 /*
  * What Swift cannot reach in sqlite3.h by itself: a macro that casts a number to a function
- * pointer, and a variadic function. No policy, no state.
+ * pointer, and variadic functions. No policy, no state.
  */
 
 /* Binds `length` bytes, which SQLite copies. Returns an SQLite result code. */
@@ -19,6 +19,11 @@ static inline int holdfast_sqlite_bind_bytes(
 /* Keeps sqlite3_close from writing: no checkpoint, no removal of the write-ahead log. */
 static inline int holdfast_sqlite_leave_log_on_close(sqlite3 *connection) {
     return sqlite3_db_config(connection, SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1, (int *)0);
+}
+
+/* Turns off the memory statistics. It has no effect once SQLite has opened a database. */
+static inline void holdfast_sqlite_disable_memory_statistics(void) {
+    (void)sqlite3_config(SQLITE_CONFIG_MEMSTATUS, 0);
 }
 
 #endif

@@ -35,12 +35,7 @@ extension AcceptorStore {
             CREATE TABLE facts (name BLOB PRIMARY KEY, value BLOB NOT NULL,
                 checksum INTEGER NOT NULL) STRICT, WITHOUT ROWID
             """)
-        try database.run(
-            """
-            CREATE TABLE registers (bucket BLOB NOT NULL, key BLOB NOT NULL,
-                counter INTEGER NOT NULL, incarnation INTEGER NOT NULL, value BLOB NOT NULL,
-                checksum INTEGER NOT NULL, PRIMARY KEY (bucket, key)) STRICT, WITHOUT ROWID
-            """)
+        try database.run(RegisterTable.createSQL)
         try database.run(PeerWatermarkTable.createSQL)
         let save = try database.prepare(MetadataTable.upsertSQL)
         try MetadataTable.save(.acceptor, acceptor.bytes, with: save)

@@ -9,14 +9,14 @@ package import HoldfastPaxos
 /// exit the process after a failure.
 ///
 /// The `facts` table holds metadata, such as the acceptor ID, host name, file identity, promise
-/// ceiling, configuration, commit number and VM generation. The `registers` table holds the
+/// ceiling, configuration and VM generation. The `registers` table holds the
 /// accepted values. The `peers` table holds the watermarks of other acceptors (D4). Every row has a
 /// checksum.
 package final class AcceptorStore {
     /// The version of the on-disk format.
     ///
     /// It is incremented when older releases can no longer read the file.
-    package static let formatVersion: Int64 = 2
+    package static let formatVersion: Int64 = 3
 
     /// The acceptor ID, which identifies this data directory (M4).
     ///
@@ -38,7 +38,8 @@ package final class AcceptorStore {
     private var ceiling: UInt64
     /// The number of the latest commit on disk.
     ///
-    /// Each commit updates it in the same transaction (D4).
+    /// Each commit stores it in the same transaction (D4): in the rows that it writes to
+    /// `registers`, or else in `facts`. The highest number in these two tables counts.
     package private(set) var commitNumber: UInt64
     private var failure: FatalStoreError?
     /// Whether the next commit adopts this copied data directory as the original (M4).
@@ -108,20 +109,13 @@ package final class AcceptorStore {
         self.isAdopting = adopting
         self.acceptor = metadata.acceptor
         self.ceiling = metadata.ceiling
-        self.commitNumber = metadata.commitNumber
+        self.commitNumber = try metadata.latestCommitNumber(in: database)
         self.database = database
         self.begin = try database.prepare("BEGIN IMMEDIATE")
         self.commit = try database.prepare("COMMIT")
         self.saveMetadata = try database.prepare(MetadataTable.upsertSQL)
         self.savePeer = try database.prepare(PeerWatermarkTable.upsertSQL)
-        self.saveRegister = try database.prepare(
-            """
-            INSERT INTO registers (bucket, key, counter, incarnation, value, checksum)
-            VALUES (?1, ?2, ?3, ?4, ?5, ?6)
-            ON CONFLICT (bucket, key) DO UPDATE SET counter = excluded.counter,
-                incarnation = excluded.incarnation, value = excluded.value,
-                checksum = excluded.checksum
-            """)
+        self.saveRegister = try database.prepare(RegisterTable.replaceSQL)
         self.deleteRegister = try database.prepare(
             "DELETE FROM registers WHERE bucket = ?1 AND key = ?2")
         self.deleteAllRegisters = try database.prepare("DELETE FROM registers")
@@ -143,8 +137,8 @@ package final class AcceptorStore {
             let metadata = try MetadataTable(reading: self.database)
             var state = DurableAcceptorState(
                 acceptor: metadata.acceptor, configuration: metadata.configuration,
-                ceiling: metadata.ceiling, registers: try self.loadRegisters(),
-                commitNumber: metadata.commitNumber)
+                ceiling: metadata.ceiling, registers: try RegisterTable.load(from: self.database),
+                commitNumber: self.commitNumber)
             state.members = metadata.members
             state.activeConfiguration = metadata.activeConfiguration
             state.completenessMark = metadata.dataMark
@@ -154,9 +148,9 @@ package final class AcceptorStore {
             state.nonVotingWrites = metadata.nonVotingWrites
             state.vmGeneration = metadata.vmGeneration
             state.isCloned = metadata.isCopy
-            if let watermark = self.watermarkFile.read(), watermark > metadata.commitNumber {
+            if let watermark = self.watermarkFile.read(), watermark > self.commitNumber {
                 state.lostWrites = LostWriteEvidence(
-                    expectedCommitNumber: watermark, storedCommitNumber: metadata.commitNumber,
+                    expectedCommitNumber: watermark, storedCommitNumber: self.commitNumber,
                     evidenceFile: self.watermarkFile.path)
             }
             return state
@@ -179,11 +173,17 @@ package final class AcceptorStore {
             guard !writes.isEmpty else { return }
             try self.checkpointIfDue()
             var ceiling = self.ceiling
+            let commitNumber = max(commitNumber, self.commitNumber)
+            // Whether a row in `registers` is certain to have the new commit number.
+            var isNumberStored = false
             try self.begin.run()
             if self.isAdopting { try self.adoptCopy() }
             for write in writes {
                 switch write {
-                case .accepted(let register, let accepted): try self.save(register, accepted)
+                case .accepted(let register, let accepted):
+                    try RegisterTable.save(
+                        register, accepted, commitNumber: commitNumber, with: self.saveRegister)
+                    isNumberStored = true
                 case .ceiling(let counter):
                     guard counter > ceiling else { continue }
                     ceiling = counter
@@ -201,9 +201,11 @@ package final class AcceptorStore {
                     try self.deleteRegister.bind(1, register.bucket)
                     try self.deleteRegister.bind(2, register.key)
                     try self.deleteRegister.run()
+                    isNumberStored = false
                     self.needsVacuum = true
                 case .cleared:
                     try self.deleteAllRegisters.run()
+                    isNumberStored = false
                     self.needsVacuum = true
                 case .peerWatermark(let acceptor, let commitNumber):
                     try PeerWatermarkTable.save(acceptor, commitNumber, with: self.savePeer)
@@ -216,8 +218,10 @@ package final class AcceptorStore {
                 case .cloned: try MetadataTable.save(.copy, [], with: self.saveMetadata)
                 }
             }
-            let commitNumber = max(commitNumber, self.commitNumber)
-            try MetadataTable.save(.operation, commitNumber.bigEndianBytes, with: self.saveMetadata)
+            if !isNumberStored {
+                try MetadataTable.save(
+                    .operation, commitNumber.bigEndianBytes, with: self.saveMetadata)
+            }
             try self.commit.run()
             self.isAdopting = false
             self.ceiling = ceiling
@@ -265,42 +269,6 @@ package final class AcceptorStore {
             try self.commit.run()
         }
         return self.needsVacuum
-    }
-
-    private func save(_ register: RegisterID, _ accepted: Accepted) throws(FatalStoreError) {
-        let checksum = RowChecksum.ofRegister(
-            bucket: register.bucket, key: register.key, accepted: accepted)
-        try self.saveRegister.bind(1, register.bucket)
-        try self.saveRegister.bind(2, register.key)
-        try self.saveRegister.bind(3, Int64(bitPattern: accepted.ballot.counter))
-        try self.saveRegister.bind(4, Int64(bitPattern: accepted.ballot.incarnation))
-        try self.saveRegister.bind(5, accepted.value)
-        try self.saveRegister.bind(6, Int64(checksum))
-        try self.saveRegister.run()
-    }
-
-    private func loadRegisters() throws(FatalStoreError) -> [RegisterID: Accepted] {
-        let rows = try self.database.prepare(
-            "SELECT bucket, key, counter, incarnation, value, checksum FROM registers")
-        var registers: [RegisterID: Accepted] = [:]
-        while try rows.step() {
-            let register = RegisterID(bucket: rows.text(0), key: rows.text(1))
-            let accepted = Accepted(
-                ballot: Ballot(
-                    counter: UInt64(bitPattern: rows.integer(2)),
-                    incarnation: UInt64(bitPattern: rows.integer(3))),
-                value: rows.bytes(4))
-            let checksum = RowChecksum.ofRegister(
-                bucket: register.bucket, key: register.key, accepted: accepted)
-            guard Int64(checksum) == rows.integer(5) else {
-                throw .corrupt(
-                    path: self.database.path, detail: "checksum mismatch in row \(register)")
-            }
-            guard registers.updateValue(accepted, forKey: register) == nil else {
-                throw .corrupt(path: self.database.path, detail: "duplicate row \(register)")
-            }
-        }
-        return registers
     }
 
     /// Runs `body` and permanently records its failure, if any.

@@ -26,6 +26,33 @@ extension StorageTests {
             try store.commit([.ceiling(3)], commitNumber: 1 << 62)
         }
 
+        @Test("D4: The commit number survives the deletion of the rows that stored it")
+        func deletedRows() throws {
+            let dropped = DurableAcceptorWrite.dropped(RegisterID(bucket: ".keys", key: "b"))
+            let batches: [[DurableAcceptorWrite]] = [
+                [.accepted("a", 1, [1])], [.accepted("b", 2, [2])], [dropped],
+                [.accepted("b", 3, [3]), dropped], [dropped, .accepted("b", 4, [4])],
+                [.accepted("c", 5, [5]), .cleared], [.cleared, .accepted("a", 6, [6])],
+                [.ceiling(0)], [.accepted("a", 6, [6])],
+            ]
+            // The numbers cross 2^63, where SQLite's signed integers wrap around.
+            for (number, batch) in zip((UInt64(1) << 63 - 1)..., batches) {
+                try self.fixture.open().commit(batch, commitNumber: number)
+                let state = try self.fixture.load()
+                #expect(state.commitNumber == number && state.lostWrites == nil, "\(batch)")
+            }
+            #expect(StoreSummary(directory: self.fixture.dataDirectory)?.isUnused == true)
+        }
+
+        @Test("A commit that replaces one small row writes one page to the log")
+        func pagesPerCommit() throws {
+            let store = try self.fixture.open()
+            for counter in 1...UInt64(50) { try store.commit([.accepted("k", counter, [1])]) }
+            let size = try FileManager.default.attributesOfItem(atPath: self.fixture.walPath)[.size]
+            // The log has a header of 32 bytes, and each page has one of 24 bytes.
+            #expect(size as? Int == 32 + 50 * (24 + 4096))
+        }
+
         @Test("D4: The highest watermark of each peer and the amnesia state are persisted")
         func peerWatermarks() throws {
             let other = AcceptorID(high: 1, low: 1)

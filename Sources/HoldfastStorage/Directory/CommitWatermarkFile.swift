@@ -9,7 +9,7 @@ internal import SystemPackage
 /// One flipped bit therefore silently discards all later commits. This file shows that they
 /// existed.
 ///
-/// The file is written after each commit but never synced, so a write takes about a microsecond. It
+/// The file is written after each commit but never synced, so a write takes a few microseconds. It
 /// is never ahead of the durable state. It can lag after a power failure, in which case a small
 /// loss goes undetected. A missing or unreadable file is ignored.
 struct CommitWatermarkFile: ~Copyable {
@@ -37,19 +37,18 @@ struct CommitWatermarkFile: ~Copyable {
     }
 
     borrowing func write(_ commitNumber: UInt64) throws(FatalStoreError) {
-        do {
-            try self.file.writeAll(toAbsoluteOffset: 0, Self.bytes(of: commitNumber))
-        } catch {
-            throw FatalStoreError(.writeStore, self.path, error)
+        // `writeAll` is generic, and takes more instructions than the write itself.
+        let count = try FatalStoreError.attempt(.writeStore, self.path) { [file = self.file] in
+            try Self.bytes(of: commitNumber).withUnsafeBytes {
+                try file.write(toAbsoluteOffset: 0, $0)
+            }
         }
+        guard count == Self.size else { throw .diskFull(path: self.path) }
     }
 
     private static func bytes(of commitNumber: UInt64) -> [UInt8] {
         var sum = CRC32C()
         sum.add(commitNumber)
-        return commitNumber.bigEndianBytes
-            + stride(from: 24, through: 0, by: -8).map {
-                UInt8(truncatingIfNeeded: sum.value >> UInt32($0))
-            }
+        return commitNumber.bigEndianBytes + withUnsafeBytes(of: sum.value.bigEndian) { Array($0) }
     }
 }

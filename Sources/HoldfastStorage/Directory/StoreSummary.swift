@@ -27,7 +27,8 @@ package struct StoreSummary: Sendable {
             self.host = metadata.host
             self.members = metadata.configuration == nil ? nil : metadata.members
             self.isUnused =
-                metadata.configuration == nil && hasLog && watermark <= metadata.commitNumber
+                metadata.configuration == nil && hasLog
+                && (try? metadata.latestCommitNumber(in: database)).map { watermark <= $0 } == true
         } catch {
             return nil
         }

@@ -17,6 +17,12 @@ final class SQLiteConnection {
     /// SQLite's WAL hook updates it.
     private let logPages: UnsafeMutablePointer<CInt>
 
+    /// Turns off SQLite's memory statistics, once and before the first connection is opened.
+    ///
+    /// They make every allocation take a process-wide lock. The committer has real-time priority,
+    /// and must not wait for a thread that writes to another database.
+    private static let disableMemoryStatistics: Void = holdfast_sqlite_disable_memory_statistics()
+
     convenience init(in directory: DataDirectory) throws(FatalStoreError) {
         try self.init(at: directory.storePath, keeping: directory)
     }
@@ -24,6 +30,7 @@ final class SQLiteConnection {
     init(at path: String, keeping directory: DataDirectory?) throws(FatalStoreError) {
         self.path = path
         self.directory = directory
+        Self.disableMemoryStatistics
         var handle: OpaquePointer?
         let flags = SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_NOMUTEX
         let code = sqlite3_open_v2(path, &handle, flags, nil)

@@ -1,8 +1,6 @@
 extension UInt64 {
     /// The value as eight big-endian bytes.
-    var bigEndianBytes: [UInt8] {
-        stride(from: 56, through: 0, by: -8).map { UInt8(truncatingIfNeeded: self >> UInt64($0)) }
-    }
+    var bigEndianBytes: [UInt8] { withUnsafeBytes(of: self.bigEndian) { Array($0) } }
 
     /// Decodes eight big-endian bytes.
     ///

@@ -18,7 +18,8 @@ struct MetadataTable {
     var members: [UInt8]?
     var activeConfiguration: ActiveConfiguration?
     var dataMark: ReplicaFreshnessMark?
-    var commitNumber: UInt64
+    /// The number of the latest commit that did not store its number in `RegisterTable`.
+    private var commitNumber: UInt64
     var amnesia: Amnesia?
     var nonVotingWrites: PreVotingCommitRange?
     var vmGeneration: VMGeneration?
@@ -39,6 +40,11 @@ struct MetadataTable {
         try statement.bind(2, value)
         try statement.bind(3, Int64(RowChecksum.ofMetadata(name: name.rawValue, value: value)))
         try statement.run()
+    }
+
+    /// Returns the number of the latest commit in the database that this metadata was read from.
+    func latestCommitNumber(in database: SQLiteConnection) throws(FatalStoreError) -> UInt64 {
+        max(self.commitNumber, try RegisterTable.latestCommitNumber(in: database))
     }
 
     init(reading database: SQLiteConnection) throws(FatalStoreError) {

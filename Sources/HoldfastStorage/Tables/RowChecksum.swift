@@ -6,12 +6,15 @@ internal import HoldfastPaxos
 /// Each variable-length field is prefixed with its length, so moving bytes between fields changes
 /// the checksum.
 enum RowChecksum {
-    static func ofRegister(bucket: String, key: String, accepted: Accepted) -> UInt32 {
+    static func ofRegister(
+        _ register: RegisterID, _ accepted: Accepted, commitNumber: UInt64
+    ) -> UInt32 {
         var sum = CRC32C()
-        Self.add(bucket.utf8, to: &sum)
-        Self.add(key.utf8, to: &sum)
+        Self.add(register.bucket.utf8, to: &sum)
+        Self.add(register.key.utf8, to: &sum)
         sum.add(accepted.ballot.counter)
         sum.add(accepted.ballot.incarnation)
+        sum.add(commitNumber)
         Self.add(accepted.value, to: &sum)
         return sum.value
     }
