@@ -61,8 +61,9 @@ package final class PeerNetwork {
     private var isStopped = false
     private var delegate: (any PeerNetworkDelegate)?
 
-    private struct Peer {
-        var link: OutboundPeerConnection
+    /// A class, because every frame looks its peer up, and copying the fields would be slow.
+    private final class Peer {
+        let link: OutboundPeerConnection
         /// The peer's entry in the latest member list.
         var info: PeerInfo
         var inbound: (any Channel)?
@@ -78,6 +79,11 @@ package final class PeerNetwork {
         /// Whether the newest connection was opened while no connection existed in the other
         /// direction.
         var isOneWay = false
+
+        init(link: OutboundPeerConnection, info: PeerInfo) {
+            self.link = link
+            self.info = info
+        }
     }
 
     /// Creates a peer network.
@@ -149,8 +155,9 @@ package final class PeerNetwork {
                 self.removePeer(peer.host)
             }
             if let existing = self.peers[peer.host] {
-                self.peers[peer.host]?.info = peer
-                guard let address = peer.address, address != existing.info.address else { continue }
+                let previousAddress = existing.info.address
+                existing.info = peer
+                guard let address = peer.address, address != previousAddress else { continue }
                 existing.link.updateAdvertisedAddress(to: address)
             } else {
                 let addresses = AddressCandidates(
@@ -244,6 +251,9 @@ package final class PeerNetwork {
 
     /// Sends a frame to a peer, or drops it if the peer is disconnected or its backlog is full.
     ///
+    /// Each call writes to the socket and wakes a thread on the peer, so the caller should combine
+    /// its messages into few frames.
+    ///
     /// - Parameters:
     ///   - frame: The payload, of 1 to `Limits.peerFrameBytes` bytes. A frame of any other size is
     ///     dropped.
@@ -251,14 +261,6 @@ package final class PeerNetwork {
     package func send(_ frame: [UInt8], to host: HostName) {
         self.loop.preconditionInEventLoop()
         self.peers[host]?.link.send(frame)
-    }
-
-    /// Sends a frame that may be delayed by a few milliseconds to be batched with others.
-    ///
-    /// Batching saves work, because each separate write wakes a thread on the receiving host.
-    package func sendBatched(_ frame: [UInt8], to host: HostName) {
-        self.loop.preconditionInEventLoop()
-        self.peers[host]?.link.send(frame, isUrgent: false)
     }
 
     /// Sends one frame of a large transfer at low priority.
@@ -356,7 +358,7 @@ extension PeerNetwork {
         _ hello: PeerHello, key: TLSPeerPublicKey, from channel: any Channel
     ) -> PeerHelloStatus {
         guard hello.receiver == self.localHost else { return .wrongReceiver }
-        guard var peer = self.peers[hello.sender] else {
+        guard let peer = self.peers[hello.sender] else {
             return self.removed.contains(hello.sender) ? .removed : .unknownSender
         }
         guard peer.info.directoryID == hello.directoryID else { return .removed }
@@ -374,7 +376,6 @@ extension PeerNetwork {
             local: channel.localAddress.flatMap(PeerAddress.init(socket:)),
             fallback: hello.fallback)
         peer.isOneWay = !peer.link.isUp
-        self.peers[hello.sender] = peer
         self.removeFromAwaitingHello(channel)
         previous?.close(promise: nil)
         peer.link.setGuessedAddress(
@@ -417,10 +418,9 @@ extension PeerNetwork {
     func inboundDidClose(_ channel: any Channel, of host: HostName?) {
         self.removeFromAwaitingHello(channel)
         self.pendingRequests[ObjectIdentifier(channel)] = nil
-        guard let host, var peer = self.peers[host], peer.inbound === channel else { return }
+        guard let host, let peer = self.peers[host], peer.inbound === channel else { return }
         (peer.inbound, peer.inboundRoute, peer.isOneWay) = (nil, nil, false)
         peer.link.setGuessedAddress(nil)
-        self.peers[host] = peer
         self.reportRoute(of: host)
     }
 

@@ -40,10 +40,10 @@ extension TransportTests {
             let b = try await PeerTestHost("b", port: portB, peers: [("a", portA)])
             try await eventually("b is up") { a.recorder.events.contains(.up("b")) }
             let invalid = [[], [UInt8](repeating: 7, count: Limits.peerFrameBytes + 1)]
-            try await a.send(invalid, to: "b", batched: invalid)
+            try await a.send(invalid, to: "b")
             try await a.sendBulk(invalid + [[1]], to: "b", then: [])
             try await eventually("the valid frame arrives") { b.recorder.frames == [[1]] }
-            #expect(try await a.droppedFrameCount(to: "b") == 6)
+            #expect(try await a.droppedFrameCount(to: "b") == 4)
             #expect(!a.recorder.events.contains(.down("b")) && b.recorder.rejections.isEmpty)
             try await a.stop()
             try await b.stop()
@@ -72,32 +72,6 @@ extension TransportTests {
             try await a.send([[1], [2]], to: "b")
             #expect(try await a.droppedFrameCount(to: "b") == dropped + 2)
             #expect(a.recorder.rejections.isEmpty)
-            try await a.stop()
-        }
-
-        @Test("Batched frames are sent in order with the next frame, or alone after a short delay")
-        func batchedFrames() async throws {
-            let (portA, portB) = try RawSocket.freePorts()
-            let a = try await PeerTestHost("a", port: portA, peers: [("b", portB)])
-            for round in UInt64(1)...2 {
-                let b = try await PeerTestHost(
-                    "b", port: portB, incarnation: round, peers: [("a", portA)])
-                try await eventually("up") { a.recorder.events.count { $0 == .up("b") } == round }
-                try await a.send([[1]], to: "b", batched: [[2], [3]])
-                try await eventually("all come") { b.recorder.frames == [[1], [2], [3]] }
-                try await a.send([], to: "b", batched: [[4]])
-                try await eventually("it comes alone") { b.recorder.frames.last == [4] }
-                try await a.send([], to: "b", batched: [[5]])
-                try await a.send([[6]], to: "b")
-                try await eventually("in order") { b.recorder.frames.suffix(2) == [[5], [6]] }
-                // A batched frame that is pending when the connection closes is dropped, and does
-                // not block the next connection.
-                try await a.send([], to: "b", batched: [[7]])
-                try await b.stop()
-                try await eventually("down") {
-                    a.recorder.events.count { $0 == .down("b") } == round
-                }
-            }
             try await a.stop()
         }
 
@@ -296,6 +270,22 @@ extension TransportTests {
             // Of the 20 MB sent, only 8 MiB plus the socket buffers may be queued.
             #expect(try await a.droppedFrameCount(to: "b") > 60)
             try await eventually("given up") { a.recorder.events.contains(.down("b")) }
+            withExtendedLifetime(connection) {}
+            try await a.stop()
+        }
+
+        @Test("Small frames for a peer that never reads count toward the same bound")
+        func slowReaderOfSmallFrames() async throws {
+            let listener = try RawSocket(listeningAt: 0)
+            let a = try await PeerTestHost("a", port: 0, peers: [("b", listener.port)])
+            let connection = try TLSSocket(accepting: listener, as: "b")
+            try connection.stopReading()
+            connection.send(PeerWireBytes.helloReply(0))
+            try await eventually("up") { a.recorder.events.contains(.up("b")) }
+            let frame = [UInt8](repeating: 1, count: 10_000)
+            // One task sends all 15 MB, so no frame is dropped because the connection has closed.
+            try await a.send(Array(repeating: frame, count: 1500), to: "b")
+            #expect(try await a.droppedFrameCount(to: "b") > 200)
             withExtendedLifetime(connection) {}
             try await a.stop()
         }

@@ -110,7 +110,7 @@ final class InboundPeerHandler: ChannelInboundHandler {
             self.handleHello(frame, key: key, context: context)
             return true
         case .receiving(let host):
-            guard self.network.isCurrent(context.channel, of: host),
+            guard self.decoder.hasPartialFrame, self.network.isCurrent(context.channel, of: host),
                 let frame = try self.decoder.next(limit: Limits.peerFrameBytes)
             else { return false }
             self.network.handleFrame(frame, from: host)

@@ -37,16 +37,10 @@ final class OutboundPeerConnection {
     private var phase = Phase.idle
     private var attempt: UInt64 = 0
     private var backoff = Backoff()
-    /// The frames queued in the current event loop iteration, which are written together at its
-    /// end.
-    ///
-    /// Writing ten frames at once takes a quarter of the time of ten separate writes, and adds 1 µs
-    /// for a single frame. Non-urgent frames are written with them, in order.
-    private var writeBuffer = ByteBuffer()
-    /// Whether `writeBuffer` will be flushed at the end of the current event loop iteration.
-    private var isFlushDue = false
-    private var isDelayedFlushScheduled = false
     /// The number of bytes queued on the current connection that the socket has not accepted yet.
+    ///
+    /// It excludes small frames that were written while the channel was writable. The channel's
+    /// high watermark limits those to 64 KiB.
     private var unsentByteCount = 0
     /// Low-priority frames, which are sent in order and only while little other data is unsent.
     ///
@@ -54,11 +48,12 @@ final class OutboundPeerConnection {
     private var bulkFrames: [[UInt8]] = []
     private var nextBulkIndex = 0
     private var bulkByteCount = 0
+    private var isBulkWriteScheduled = false
 
     /// How long a connection must stay up before the reconnect backoff is reset.
     private static let minimumStableUptime = TimeAmount.seconds(1)
-    /// The maximum time for which a non-urgent frame waits to be batched with others.
-    private static let flushDelay = TimeAmount.milliseconds(2)
+    /// The size up to which a frame is not counted in `unsentByteCount`, in bytes.
+    private static let smallFrameBytes = 16 * 1024
     private static let connectTimeout = TimeAmount.seconds(1)
     /// The time after which a pending connection attempt has probably lost its first packet.
     private static let stalledDialThreshold = TimeAmount.milliseconds(200)
@@ -147,36 +142,27 @@ final class OutboundPeerConnection {
         self.dial()
     }
 
-    func send(_ frame: [UInt8], isUrgent: Bool = true) {
+    /// Writes a frame to the socket immediately, or drops it.
+    func send(_ frame: [UInt8]) {
         let size = FrameDecoder.headerBytes + frame.count
-        // The receiver would close the connection after an empty or oversized frame.
-        guard case .up = self.phase, (1...Limits.peerFrameBytes).contains(frame.count),
+        guard case .up(let channel, _) = self.phase, Self.hasValidSize(frame),
             self.unsentByteCount + size <= Limits.peerBacklogBytes
         else {
             self.droppedFrameCount += 1
             return
         }
-        self.unsentByteCount += size
-        self.writeBuffer.writeFrame(frame)
-        let attempt = self.attempt
-        if isUrgent, !self.isFlushDue {
-            self.isFlushDue = true
-            self.loop.assumeIsolated().execute {
-                if attempt == self.attempt { self.flush() }
-            }
-        } else if !isUrgent, !self.isFlushDue, !self.isDelayedFlushScheduled {
-            self.isDelayedFlushScheduled = true
-            self.loop.assumeIsolated().scheduleTask(in: Self.flushDelay) {
-                guard attempt == self.attempt else { return }
-                self.isDelayedFlushScheduled = false
-                if !self.isFlushDue { self.flush() }
-            }
+        var bytes = ByteBufferAllocator().buffer(capacity: size)
+        bytes.writeFrame(frame)
+        // Counting needs a promise, which costs as much as the encryption of a small frame.
+        guard size <= Self.smallFrameBytes, channel.isWritable else {
+            return self.writeCounted(bytes, to: channel)
         }
+        channel.pipeline.syncOperations.writeAndFlush(NIOAny(bytes), promise: nil)
     }
 
     /// Queues one frame of a large transfer at low priority, so that other frames can overtake it.
     func sendBulk(_ frame: [UInt8]) {
-        guard case .up = self.phase,
+        guard case .up = self.phase, Self.hasValidSize(frame),
             self.bulkByteCount + frame.count <= Limits.peerBacklogBytes
         else {
             self.droppedFrameCount += 1
@@ -184,39 +170,56 @@ final class OutboundPeerConnection {
         }
         self.bulkFrames.append(frame)
         self.bulkByteCount += frame.count
-        self.drainBulkFrames()
+        self.scheduleBulkWrite()
     }
 
-    private func drainBulkFrames() {
+    /// Returns whether the receiver accepts the frame, instead of closing the connection.
+    private static func hasValidSize(_ frame: [UInt8]) -> Bool {
+        !frame.isEmpty && frame.count <= Limits.peerFrameBytes
+    }
+
+    private var canWriteBulkFrame: Bool {
+        self.nextBulkIndex < self.bulkFrames.count && self.unsentByteCount < Self.maxUnsentBulkBytes
+    }
+
+    /// Writes bulk frames in a later task, so that the caller's other frames go first.
+    private func scheduleBulkWrite() {
+        guard self.canWriteBulkFrame, !self.isBulkWriteScheduled else { return }
+        self.isBulkWriteScheduled = true
+        self.loop.assumeIsolated().execute {
+            self.isBulkWriteScheduled = false
+            self.writeBulkFrames()
+        }
+    }
+
+    private func writeBulkFrames() {
+        guard case .up(let channel, _) = self.phase, self.canWriteBulkFrame else { return }
+        var bytes = ByteBuffer()
         while self.nextBulkIndex < self.bulkFrames.count,
-            self.unsentByteCount < Self.maxUnsentBulkBytes
+            self.unsentByteCount + bytes.readableBytes < Self.maxUnsentBulkBytes
         {
             let frame = self.bulkFrames[self.nextBulkIndex]
             self.bulkFrames[self.nextBulkIndex] = []
             self.nextBulkIndex += 1
             self.bulkByteCount -= frame.count
-            self.send(frame)
+            bytes.writeFrame(frame)
         }
         // Compact the array rarely, because compaction moves all remaining frames.
-        guard self.nextBulkIndex == self.bulkFrames.count || self.nextBulkIndex >= 1024 else {
-            return
+        if self.nextBulkIndex == self.bulkFrames.count || self.nextBulkIndex >= 1024 {
+            self.bulkFrames.removeFirst(self.nextBulkIndex)
+            self.nextBulkIndex = 0
         }
-        self.bulkFrames.removeFirst(self.nextBulkIndex)
-        self.nextBulkIndex = 0
+        self.writeCounted(bytes, to: channel)
     }
 
-    private func flush() {
-        self.isFlushDue = false
-        guard case .up(let channel, _) = self.phase, self.writeBuffer.readableBytes > 0 else {
-            return
-        }
-        let bytes = self.writeBuffer
-        self.writeBuffer = ByteBuffer()
-        let attempt = self.attempt
+    /// Writes bytes, and counts them in `unsentByteCount` until the socket has accepted them.
+    private func writeCounted(_ bytes: ByteBuffer, to channel: any Channel) {
+        let (attempt, size) = (self.attempt, bytes.readableBytes)
+        self.unsentByteCount += size
         channel.writeAndFlush(bytes).assumeIsolated().whenComplete { _ in
             guard attempt == self.attempt else { return }
-            self.unsentByteCount -= bytes.readableBytes
-            self.drainBulkFrames()
+            self.unsentByteCount -= size
+            self.scheduleBulkWrite()
         }
     }
 
@@ -348,12 +351,9 @@ extension OutboundPeerConnection {
     private func dropUnsent() {
         self.droppedFrameCount += UInt64(self.bulkFrames.count - self.nextBulkIndex)
         self.unsentByteCount = 0
-        self.writeBuffer = ByteBuffer()
         self.bulkFrames = []
         self.nextBulkIndex = 0
         self.bulkByteCount = 0
-        self.isFlushDue = false
-        self.isDelayedFlushScheduled = false
     }
 
     /// Handles the end of a connection or connection attempt, and schedules the next attempt.

@@ -156,12 +156,11 @@ struct PeerTestHost {
             .get()
     }
 
-    func send(_ frames: [[UInt8]], to host: String, batched others: [[UInt8]] = []) async throws {
+    func send(_ frames: [[UInt8]], to host: String) async throws {
         let name = try HostName(host)
         let network = self.network
         try await self.loop.submit {
             for frame in frames { network.value.send(frame, to: name) }
-            for frame in others { network.value.sendBatched(frame, to: name) }
         }.get()
     }
 
