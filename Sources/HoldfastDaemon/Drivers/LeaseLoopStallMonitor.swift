@@ -32,15 +32,16 @@ package struct LeaseLoopStallMonitor {
     }
 
     private(set) var statistics = Statistics()
-    private let threshold: Duration
-    private var lastEndNanoseconds: Int64?
+    /// The delay above which a step is reported.
+    let thresholdNanoseconds: Int64
+    private var longestNanoseconds: Int64 = 0
     private var lastCPUNanoseconds: Int64 = 0
     /// The end of the last reported delay.
     ///
     /// Timers that were due earlier are late for the same reason and are not reported.
     private var reportedThroughNanoseconds: Int64 = .min
 
-    init(threshold: Duration) { self.threshold = threshold }
+    init(threshold: Duration) { self.thresholdNanoseconds = threshold.wholeNanoseconds }
 
     /// Records the timing of a step.
     ///
@@ -49,29 +50,28 @@ package struct LeaseLoopStallMonitor {
     ///   - name: Returns the name of the step's event. It is called only if the step was slow.
     /// - Returns: The delay to report, if it exceeded the threshold.
     mutating func record(_ step: Step, _ name: () -> String) -> Delay? {
-        defer {
-            self.lastEndNanoseconds = step.endNanoseconds
-            self.lastCPUNanoseconds = step.cpuNanoseconds
+        // This runs for every step, so it computes with integers instead of `Duration`.
+        let used = step.cpuNanoseconds - self.lastCPUNanoseconds
+        self.lastCPUNanoseconds = step.cpuNanoseconds
+        let worked = step.endNanoseconds - step.startNanoseconds
+        let waited = max(0, step.startNanoseconds - (step.dueNanoseconds ?? step.startNanoseconds))
+        if max(worked, waited) > self.longestNanoseconds {
+            self.longestNanoseconds = max(worked, waited)
+            self.statistics.longest = .nanoseconds(self.longestNanoseconds)
         }
-        let worked = Duration.nanoseconds(step.endNanoseconds - step.startNanoseconds)
-        let waited = Duration.nanoseconds(
-            max(0, step.startNanoseconds - (step.dueNanoseconds ?? step.startNanoseconds)))
-        self.statistics.longest = max(self.statistics.longest, worked, waited)
         let cause: String
-        if worked > self.threshold {
-            let used = Duration.nanoseconds(step.cpuNanoseconds - self.lastCPUNanoseconds)
+        if worked > self.thresholdNanoseconds {
             cause = used * 2 < worked ? Self.starvationCause : "busy with \(name())"
-        } else if waited > self.threshold, let due = step.dueNanoseconds,
+        } else if waited > self.thresholdNanoseconds, let due = step.dueNanoseconds,
             due > self.reportedThroughNanoseconds
         {
             // Between steps, the loop mostly reads sockets.
-            let used = Duration.nanoseconds(step.cpuNanoseconds - self.lastCPUNanoseconds)
             cause = used * 2 < waited ? Self.starvationCause : "busy with connections"
         } else {
             return nil
         }
         self.reportedThroughNanoseconds = step.endNanoseconds
-        let delay = Delay(at: step.wall, duration: max(worked, waited), cause: cause)
+        let delay = Delay(at: step.wall, duration: .nanoseconds(max(worked, waited)), cause: cause)
         self.statistics.last = delay
         return delay
     }

@@ -14,9 +14,13 @@ package import NIOCore
 /// Executes the effects of a `Node`: disk writes, peer messages and requests to the guard.
 ///
 /// Confined to the lease loop, which runs the node and the peer connections but no work that can
-/// block on a user. The effects of an event are started before the next event is handled. A reply
-/// never overtakes the write that it depends on, because the node withholds it until the write is
-/// durable (P4).
+/// block on a user.
+///
+/// The driver works in turns. A turn consists of the events that are ready in one iteration of the
+/// loop. Each event is one step of the node. Effects that wake another thread or process wait for
+/// the end of the turn, so that a busy host pays for one wake-up instead of one for each event. A
+/// reply never overtakes the write that it depends on, because the node withholds it until the
+/// write is durable (P4).
 package final class NodeDriver {
     package let loop: any EventLoop
     private let logger: Logger
@@ -61,19 +65,22 @@ package final class NodeDriver {
     private var processorTime: (used: Int64, read: Int64) = (0, 0)
     /// An estimate of when the oldest write that is not yet durable was submitted.
     private var writingSince: ClockReading?
+    /// The writes of the current turn, or `nil` if it has none.
+    private var pendingWrites: [DurableAcceptorWrite]?
     private var newestTicket: UInt64 = 0
     private var durableTicket: UInt64?
-    private var commitCount: UInt64 = 0
+    /// The number of commits since the agent started.
+    package private(set) var commitCount: UInt64 = 0
     private var slowCommit: (duration: Duration, ended: ClockReading, number: UInt64)?
     private var isDiskStalled = false
     private var isStallCheckScheduled = false
     private let stallTimeout: Duration
     private var isStopped = false
+    private var isEndOfTurnScheduled = false
     /// The requests that have not been sent to the guard yet, in order.
     private var pendingGuardRequests: [GuardRequest] = []
     /// Whether a wake-up of the API loop is scheduled for buffered notifications.
     private var isNotificationFlushScheduled = false
-    private var isGuardFlushScheduled = false
     private var malformedFrameCount: UInt64 = 0
 
     package init(
@@ -117,16 +124,45 @@ package final class NodeDriver {
         EventTime(clocks: Clocks.read(), wall: WallClock.read())
     }
 
-    /// Passes one event to the node and executes the resulting effects in order.
+    /// Passes one event to the node, and executes or queues the resulting effects in order.
     package func step(_ event: NodeEvent) {
         self.loop.preconditionInEventLoop()
         guard !self.isStopped else { return }
+        self.scheduleEndOfTurn()
+        // Each step reads the clocks, because a lease timer must not start before its heartbeat
+        // has arrived (S4).
         let now = Self.now()
-        let effects = self.node.receive(self.checkForClone(before: event), at: now)
-        for effect in effects { self.perform(effect, now) }
-        guard !self.isStopped else { return }
-        self.scheduleGuardFlush()
+        let effects =
+            self.detectClone()
+            ? self.node.receive(.machineCloned, at: now) : self.node.receive(event, at: now)
+        for index in effects.indices { self.perform(effects[index], now) }
         self.checkLag(event, now)
+    }
+
+    /// Ends the turn once the loop has served the sockets and tasks that are ready now.
+    private func scheduleEndOfTurn() {
+        guard !self.isEndOfTurnScheduled else { return }
+        self.isEndOfTurnScheduled = true
+        self.loop.assumeIsolated().execute { self.endTurn() }
+    }
+
+    /// Executes the effects that were queued during the turn, and sets the timer.
+    ///
+    /// Frames for peers go first, because a peer's commit takes longer than the local one by a
+    /// round trip. The guard goes last, because it has the highest scheduling priority. On a
+    /// machine with few CPUs, it preempts this thread as soon as it is woken.
+    private func endTurn() {
+        self.isEndOfTurnScheduled = false
+        guard !self.isStopped else { return }
+        let now = Self.now()
+        if let writes = self.pendingWrites.take() {
+            self.committer.submit(writes, ticket: self.newestTicket)
+        }
+        if !self.pendingGuardRequests.isEmpty {
+            let requests = self.pendingGuardRequests
+            self.pendingGuardRequests = []
+            for request in requests { self.guardChannel?.send(request) }
+        }
         self.wakeUp.set(after: self.node.nextWakeUp(after: now), from: now)
     }
 
@@ -178,9 +214,10 @@ package final class NodeDriver {
 
     /// Logs a warning if a step of the lease loop was late, because that delays lease renewal.
     private func checkLag(_ event: NodeEvent, _ now: EventTime) {
-        let ended = Clocks.read().monotonicNanoseconds
-        // Reading the thread's CPU time costs a system call, and millisecond accuracy is enough.
-        if ended - self.processorTime.read > 1_000_000 {
+        let ended = Int64(NIODeadline.now().uptimeNanoseconds)
+        // Reading the thread's CPU time costs a system call. It only explains a delay that exceeds
+        // the threshold, so a small fraction of the threshold is accurate enough.
+        if ended - self.processorTime.read > self.lagMonitor.thresholdNanoseconds / 16 {
             self.processorTime = (Clocks.threadCPUNanoseconds(), ended)
         }
         let step = LeaseLoopStallMonitor.Step(
@@ -194,34 +231,15 @@ package final class NodeDriver {
             metadata: ["seconds": "\(delay.duration.inSeconds)", "cause": "\(delay.cause)"])
     }
 
-    /// Sends the pending guard requests at the end of this loop iteration, after the frames for
-    /// peers.
+    /// Returns `true` once if this virtual machine was cloned.
     ///
-    /// The guard has the highest scheduling priority. On a machine with few CPUs, it preempts this
-    /// thread as soon as it is woken.
-    private func scheduleGuardFlush() {
-        guard !self.pendingGuardRequests.isEmpty, !self.isGuardFlushScheduled else { return }
-        self.isGuardFlushScheduled = true
-        let bound = NIOLoopBound(self, eventLoop: self.loop)
-        self.loop.execute {
-            let driver = bound.value
-            let requests = driver.pendingGuardRequests
-            driver.isGuardFlushScheduled = false
-            driver.pendingGuardRequests = []
-            guard !driver.isStopped else { return }
-            for request in requests { driver.guardChannel?.send(request) }
-        }
-    }
-
-    /// Replaces the event with `machineCloned` if this virtual machine was cloned, because a clone
-    /// must not act (M4).
-    ///
+    /// The step's event is then replaced with `machineCloned`, because a clone must not act (M4).
     /// The check runs after all inputs of the step were read. If the machine is cloned after the
     /// check, both copies do the same, and peers receive one message twice.
-    private func checkForClone(before event: NodeEvent) -> NodeEvent {
-        guard self.vmClock?.isCloned == true else { return event }
+    private func detectClone() -> Bool {
+        guard self.vmClock?.isCloned == true else { return false }
         self.vmClock = nil
-        return .machineCloned
+        return true
     }
 
     /// Executes a command from the API loop.
@@ -313,7 +331,7 @@ package final class NodeDriver {
     private func perform(_ effect: NodeEffect, _ now: EventTime) {
         switch effect {
         case .write(let writes, let number): self.write(writes, number, now)
-        case .send(let envelope, let host):
+        case .send(let envelope, let host), .sendBatched(let envelope, let host):
             guard let frame = self.frame(envelope, for: host) else { return }
             // Bulk data for users must not delay lease traffic.
             if envelope.message.isBulk {
@@ -321,9 +339,6 @@ package final class NodeDriver {
             } else {
                 self.network?.send(frame, to: host)
             }
-        case .sendBatched(let envelope, let host):
-            guard let frame = self.frame(envelope, for: host) else { return }
-            self.network?.sendBatched(frame, to: host)
         case .sendToGuard(let request): self.pendingGuardRequests.append(request)
         case .launch(let name, let epoch, let spec):
             let launch = PendingLaunch(name: name, epoch: epoch, spec: spec)
@@ -385,7 +400,11 @@ package final class NodeDriver {
             self.writingSince = now.clocks
             if !self.isStallCheckScheduled { self.scheduleStallCheck(after: self.stallTimeout) }
         }
-        self.committer.submit(writes, ticket: number)
+        if self.pendingWrites == nil {
+            self.pendingWrites = writes
+        } else {
+            self.pendingWrites?.append(contentsOf: writes)
+        }
     }
 
     /// Handles the committer's report that all writes through `number` are durable.
@@ -510,7 +529,7 @@ package final class NodeDriver {
             switch result.flatMap(self.checkGuardSupport) {
             case .success(let spec):
                 self.pendingGuardRequests.append(.launch(spec))
-                self.scheduleGuardFlush()
+                self.scheduleEndOfTurn()
             case .failure(let failure):
                 // The node must not be called from within the step that requested the launch.
                 let bound = NIOLoopBound(self, eventLoop: self.loop)

@@ -10,7 +10,20 @@ final class WakeUpTimer {
     private(set) var dueNanoseconds: Int64?
     private let loop: any EventLoop
     private let wake: () -> Void
-    private var task: Scheduled<Void>?
+    /// The scheduled wake-up.
+    ///
+    /// A callback costs less than a scheduled task, because it has no promise.
+    private var task: NIOScheduledCallback?
+
+    private struct Handler: NIOScheduledCallbackHandler, Sendable {
+        let timer: NIOLoopBound<WakeUpTimer>
+
+        func handleScheduledCallback(eventLoop: some EventLoop) {
+            let timer = self.timer.value
+            timer.task = nil
+            timer.wake()
+        }
+    }
 
     init(loop: any EventLoop, wake: @escaping () -> Void) {
         self.loop = loop
@@ -32,14 +45,13 @@ final class WakeUpTimer {
         if self.task != nil, let planned = self.dueNanoseconds, planned <= due { return }
         self.task?.cancel()
         self.dueNanoseconds = due
-        let bound = NIOLoopBound(self, eventLoop: self.loop)
         // A minimum delay lets the loop handle pending I/O first, however many steps follow each
         // other.
         let clampedDelay = max(delay, .nextLoopIteration)
-        self.task = self.loop.scheduleTask(in: .nanoseconds(clampedDelay.wholeNanoseconds)) {
-            bound.value.task = nil
-            bound.value.wake()
-        }
+        // Scheduling fails only after the loop has shut down.
+        self.task = try? self.loop.scheduleCallback(
+            at: .now() + .nanoseconds(clampedDelay.wholeNanoseconds),
+            handler: Handler(timer: NIOLoopBound(self, eventLoop: self.loop)))
     }
 
     func cancel() {

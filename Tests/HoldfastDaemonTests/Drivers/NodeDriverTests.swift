@@ -17,6 +17,24 @@ struct NodeDriverTests {
         if case .chosen = response { true } else { false }
     }
 
+    @Test("D3: The writes of one turn share a commit")
+    func commitsPerTurn() throws {
+        let host = try SingleHostCluster()
+        let keys = try (0..<100).map { try Key("k\($0)") }
+        let before = try host.runTurn(
+            keys.enumerated().map {
+                .requested(1_000_000 + UInt64($0), .change($1, Self.definition("first")))
+            })
+        // This change waits for the earlier change of its key.
+        let response: NodeResponse = try host.run { client, promise in
+            client.request(.change(keys[99], Self.definition("second"))) { promise.succeed($0) }
+        }
+        #expect(Self.isChosen(response))
+        // The limit leaves room for a ceiling, and for the records that a new cluster writes.
+        #expect(try host.runTurn([]) - before <= 6)
+        try host.shutDown()
+    }
+
     @Test("M4: An agent whose virtual machine is cloned stops responding and exits")
     func clonedMachine() throws {
         let path = "/tmp/holdfast-daemon-clock.\(getpid())"

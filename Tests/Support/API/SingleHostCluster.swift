@@ -152,6 +152,17 @@ package final class SingleHostCluster: Sendable {
         self.loop.execute { self.client.value?.request(request, completion) }
     }
 
+    /// Passes `events` to the node in one turn of its driver.
+    ///
+    /// - Returns: The number of commits before that turn.
+    @discardableResult
+    package func runTurn(_ events: [NodeEvent]) throws -> UInt64 {
+        try self.driverLoop.submit {
+            for event in events { self.driver.value?.step(event) }
+            return self.driver.value?.commitCount ?? 0
+        }.wait()
+    }
+
     /// Stops the node, so that it ignores all later requests.
     func stopNode() throws {
         try self.driverLoop.submit {
