@@ -41,30 +41,78 @@ package struct ClusterConfiguration: Hashable, Sendable {
         }
     }
 
-    package var cluster: ClusterID
+    private struct Fields: Hashable, Sendable {
+        var cluster: ClusterID
+        var name: String
+        var version: UInt64
+        var voters: [Voter]
+        var leaseDuration: Duration
+        var desiredVoterCount: Int
+        var longestLeaseDuration: Duration
+        var previousVoters: [Voter]
+        var origin: RecoveryOrigin?
+        var replacementDelay: Duration?
+    }
+
+    /// The fields, as the only element of an array, which serves as a copy-on-write box.
+    ///
+    /// The node reads its configuration several times for each message, and each read copies it.
+    private var storage: [Fields]
+
+    package var cluster: ClusterID {
+        get { self.storage[0].cluster }
+        set { self.storage[0].cluster = newValue }
+    }
     /// The operator-chosen name of the cluster.
-    package var name: String
+    package var name: String {
+        get { self.storage[0].name }
+        set { self.storage[0].name = newValue }
+    }
     /// The configuration version, which starts at 1 and increases by one with each reconfiguration.
-    package var version: UInt64
+    package var version: UInt64 {
+        get { self.storage[0].version }
+        set { self.storage[0].version = newValue }
+    }
     /// The voters, sorted by host name.
-    package var voters: [Voter]
+    package var voters: [Voter] {
+        get { self.storage[0].voters }
+        set { self.storage[0].voters = newValue }
+    }
     /// The lease duration (T).
-    package var leaseDuration: Duration
+    package var leaseDuration: Duration {
+        get { self.storage[0].leaseDuration }
+        set { self.storage[0].leaseDuration = newValue }
+    }
     /// The number of voters that the cluster should have once it has enough hosts.
-    package var desiredVoterCount: Int
+    package var desiredVoterCount: Int {
+        get { self.storage[0].desiredVoterCount }
+        set { self.storage[0].desiredVoterCount = newValue }
+    }
     /// The longest lease duration that this cluster has ever used, which bounds every outstanding
     /// lease (M8).
-    package var longestLeaseDuration: Duration
+    package var longestLeaseDuration: Duration {
+        get { self.storage[0].longestLeaseDuration }
+        set { self.storage[0].longestLeaseDuration = newValue }
+    }
     /// The voters of the previous version, which are the sources of state transfer (M5).
     ///
     /// Version 1 has none.
-    package var previousVoters: [Voter]
+    package var previousVoters: [Voter] {
+        get { self.storage[0].previousVoters }
+        set { self.storage[0].previousVoters = newValue }
+    }
     /// The recovery that created this cluster, or `nil` if the cluster was never recovered.
-    package var origin: RecoveryOrigin?
+    package var origin: RecoveryOrigin? {
+        get { self.storage[0].origin }
+        set { self.storage[0].origin = newValue }
+    }
     /// How long a voter may be down before a non-voter replaces it (M13).
     ///
     /// If `nil`, voters are never replaced automatically.
-    package var replacementDelay: Duration? = Self.defaultReplacementDelay
+    package var replacementDelay: Duration? {
+        get { self.storage[0].replacementDelay }
+        set { self.storage[0].replacementDelay = newValue }
+    }
 
     package static let defaultReplacementDelay = Duration.seconds(300)
 
@@ -75,14 +123,13 @@ package struct ClusterConfiguration: Hashable, Sendable {
         cluster: ClusterID, name: String, version: UInt64, voters: [Voter], leaseDuration: Duration,
         desiredVoterCount: Int? = nil
     ) {
-        self.cluster = cluster
-        self.name = name
-        self.version = version
-        self.voters = voters
-        self.leaseDuration = leaseDuration
-        self.desiredVoterCount = desiredVoterCount ?? voters.count
-        self.longestLeaseDuration = leaseDuration
-        self.previousVoters = []
+        self.storage = [
+            Fields(
+                cluster: cluster, name: name, version: version, voters: voters,
+                leaseDuration: leaseDuration, desiredVoterCount: desiredVoterCount ?? voters.count,
+                longestLeaseDuration: leaseDuration, previousVoters: [], origin: nil,
+                replacementDelay: Self.defaultReplacementDelay)
+        ]
     }
 
     /// Returns the configuration that `holdfast init` creates, with one voter and a target of
