@@ -35,6 +35,19 @@ struct ByteEqualStringTests {
         #expect(sorted.map { Array($0.utf8) } == byBytes.map { Array($0.utf8) })
     }
 
+    @Test("A difference at any position of a long string decides the order")
+    func longStrings() {
+        let base = String(repeating: "m", count: 25)
+        for index in 0..<25 {
+            var bytes = Array(base.utf8)
+            // The later bytes sort the other way.
+            bytes[index...] = [0x61] + repeatElement(0x7A, count: 24 - index)
+            let lower = ByteEqualString(String(decoding: bytes, as: UTF8.self))
+            #expect(lower < ByteEqualString(base) && lower != ByteEqualString(base))
+            #expect(ByteEqualString(String(base.prefix(index))) < ByteEqualString(base))
+        }
+    }
+
     @Test("A register ID depends on where the bucket ends and the key begins")
     func bucketKeyBoundary() {
         let left = RegisterID(bucket: "ab", key: "c")

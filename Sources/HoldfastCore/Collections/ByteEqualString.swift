@@ -9,6 +9,7 @@ package struct ByteEqualString: Hashable, Comparable, Sendable {
         self.text = text
     }
 
+    @inline(__always)
     package static func == (left: Self, right: Self) -> Bool {
         left.text.utf8.count == right.text.utf8.count && left.compare(to: right) == 0
     }
@@ -18,24 +19,46 @@ package struct ByteEqualString: Hashable, Comparable, Sendable {
     /// Compares two strings bytewise, like memcmp(3).
     ///
     /// The result is negative if this string sorts first and positive if `other` does.
+    @inline(__always)
     func compare(to other: Self) -> Int {
-        // Compare contiguous buffers for speed, because every message searches sorted collections.
-        var (lhs, other) = (self.text, other.text)
-        return lhs.withUTF8 { lhs in
-            other.withUTF8 { other in
-                for index in 0..<min(lhs.count, other.count) where lhs[index] != other[index] {
-                    return Int(lhs[index]) - Int(other[index])
+        // Copies of one string, and equal strings of up to 15 bytes, have the same representation.
+        self.text._isIdentical(to: other.text) ? 0 : Self.compare(self.text, other.text)
+    }
+
+    private static func compare(_ left: String, _ right: String) -> Int {
+        left.utf8.span.withUnsafeBytes { left in
+            right.utf8.span.withUnsafeBytes { right in
+                let count = min(left.count, right.count)
+                var index = 0
+                // Keys often share a long prefix, which is skipped eight bytes at a time.
+                while index + 8 <= count,
+                    left.loadUnaligned(fromByteOffset: index, as: UInt64.self)
+                        == right.loadUnaligned(fromByteOffset: index, as: UInt64.self)
+                {
+                    index += 8
                 }
-                return lhs.count - other.count
+                while index < count, left[index] == right[index] { index += 1 }
+                return index < count
+                    ? Int(left[index]) - Int(right[index]) : left.count - right.count
             }
         }
     }
 
     package func hash(into hasher: inout Hasher) {
-        // Hash one contiguous buffer for speed, because every message looks up registers.
-        var text = self.text
-        text.withUTF8 { hasher.combine(bytes: UnsafeRawBufferPointer($0)) }
+        self.text.utf8.span.withUnsafeBytes { hasher.combine(bytes: $0) }
         hasher.combine(UInt8(0))
+    }
+}
+
+extension String {
+    /// Returns whether every UTF-8 byte satisfies `predicate`.
+    ///
+    /// This is several times faster than `utf8.allSatisfy`, which validates an index for each byte.
+    @inlinable
+    package func allBytesSatisfy(_ predicate: (UInt8) -> Bool) -> Bool {
+        let bytes = self.utf8.span
+        for index in bytes.indices where !predicate(bytes[index]) { return false }
+        return true
     }
 }
 

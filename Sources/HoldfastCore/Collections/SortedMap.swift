@@ -126,18 +126,21 @@ package struct SortedMap<Key: Hashable & Comparable & Sendable, Value: Sendable>
         guard !self.chunks.isEmpty else { return Position(chunk: 0, index: 0, isOccupied: false) }
         // Find the last chunk whose first key is not greater than the key.
         var (low, high) = (0, self.chunks.count)
+        // A span lends its elements, where an array would retain and release each one.
+        let chunks = self.chunks.span
         while high - low > 1 {
             let middle = (low + high) / 2
-            if key < self.chunks[middle].keys[0] { high = middle } else { low = middle }
+            if key < chunks[middle].keys[0] { high = middle } else { low = middle }
         }
         let chunk = low
-        (low, high) = (0, self.chunks[chunk].keys.count)
+        let array = chunks[chunk].keys
+        let keys = array.span
+        (low, high) = (0, keys.count)
         while low < high {
             let middle = (low + high) / 2
-            if self.chunks[chunk].keys[middle] < key { low = middle + 1 } else { high = middle }
+            if keys[middle] < key { low = middle + 1 } else { high = middle }
         }
-        let isOccupied =
-            low < self.chunks[chunk].keys.count && self.chunks[chunk].keys[low] == key
+        let isOccupied = low < keys.count && keys[low] == key
         return Position(chunk: chunk, index: low, isOccupied: isOccupied)
     }
 

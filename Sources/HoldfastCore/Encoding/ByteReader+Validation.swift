@@ -50,6 +50,7 @@ extension ByteReader {
         return duration
     }
 
+    @inlinable
     package mutating func integer<Integer: FixedWidthInteger>(
         in range: ClosedRange<Integer>
     ) throws(WireFormatError) -> Integer {
@@ -68,6 +69,7 @@ extension ByteReader {
     }
 
     /// Reads a one-byte tag and returns the enum case with that raw value.
+    @inlinable
     package mutating func tag<Tag: RawRepresentable<UInt8>>(
         _ type: Tag.Type = Tag.self
     ) throws(WireFormatError) -> Tag {

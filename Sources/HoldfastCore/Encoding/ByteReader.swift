@@ -1,4 +1,5 @@
 /// An error that occurs when binary data cannot be decoded.
+@usableFromInline
 package enum WireFormatError: Error, Hashable, Sendable {
     case truncated
     /// The input continues after the end of the encoded value.
@@ -15,6 +16,10 @@ package enum WireFormatError: Error, Hashable, Sendable {
 ///
 /// Malformed input throws `WireFormatError` and never traps. Time and memory are linear in the size
 /// of the input. The guard relies on both properties.
+///
+/// The generic methods are inlinable, because other modules would otherwise call them through
+/// witness tables.
+@usableFromInline
 package struct ByteReader {
     private let bytes: ArraySlice<UInt8>
     private var position: Int
@@ -38,12 +43,14 @@ package struct ByteReader {
         guard self.remaining == 0 else { throw .trailing }
     }
 
+    @usableFromInline
     package mutating func byte() throws(WireFormatError) -> UInt8 {
         guard self.position < self.bytes.endIndex else { throw .truncated }
         defer { self.position += 1 }
         return self.bytes[self.position]
     }
 
+    @usableFromInline
     package mutating func bool() throws(WireFormatError) -> Bool {
         switch try self.byte() {
         case 0: return false
@@ -52,23 +59,27 @@ package struct ByteReader {
         }
     }
 
+    @inlinable
     package mutating func integer<Integer: FixedWidthInteger>(
         _ type: Integer.Type = Integer.self
     ) throws(WireFormatError) -> Integer {
-        // Every integer type is read as UInt64. Unspecialized generic arithmetic would cost one
-        // function call for each byte.
         Integer(truncatingIfNeeded: try self.bits(MemoryLayout<Integer>.size))
     }
 
-    /// Reads `size` bytes, at most eight, as a little-endian integer.
-    private mutating func bits(_ size: Int) throws(WireFormatError) -> UInt64 {
+    /// Reads `size` bytes, from one to eight, as a little-endian integer.
+    @usableFromInline
+    mutating func bits(_ size: Int) throws(WireFormatError) -> UInt64 {
+        let start = self.position
         guard self.remaining >= size else { throw .truncated }
-        var value: UInt64 = 0
-        for offset in 0..<size {
-            value |= UInt64(self.bytes[self.position + offset]) << UInt64(8 * offset)
+        defer { self.position = start + size }
+        guard self.remaining >= 8 else {
+            return self.bytes[start..<start + size].reversed().reduce(0) { $0 << 8 | UInt64($1) }
         }
-        self.position += size
-        return value
+        let offset = start - self.bytes.startIndex
+        let word = self.bytes.withUnsafeBytes {
+            $0.loadUnaligned(fromByteOffset: offset, as: UInt64.self)
+        }
+        return UInt64(littleEndian: word) & (UInt64.max &>> UInt64(64 - 8 * size))
     }
 
     /// Reads a variable-length integer (LEB128).
@@ -90,6 +101,7 @@ package struct ByteReader {
     /// Reads the element count of a collection.
     ///
     /// Each element takes at least one byte, so the count cannot exceed the remaining input.
+    @usableFromInline
     package mutating func count(limit: Int) throws(WireFormatError) -> Int {
         let value = try self.varint()
         guard value <= UInt64(clamping: limit) else { throw .tooLarge }
@@ -117,8 +129,12 @@ package struct ByteReader {
     }
 
     package mutating func text(limit: Int) throws(WireFormatError) -> String {
-        let bytes = try self.blob(limit: limit)
-        guard let text = String(validating: bytes, as: UTF8.self) else { throw .badText }
+        let text = try self.raw(count: try self.count(limit: limit)).withUnsafeBufferPointer {
+            // ASCII is always valid, and `String(validating:)` is several times slower.
+            $0.allSatisfy { $0 < 0x80 }
+                ? String(decoding: $0, as: UTF8.self) : String(validating: $0, as: UTF8.self)
+        }
+        guard let text else { throw .badText }
         return text
     }
 
@@ -127,12 +143,14 @@ package struct ByteReader {
         do { return try HostName(text) } catch { throw .badText }
     }
 
+    @inlinable
     package mutating func optional<Value>(
         _ body: (inout ByteReader) throws(WireFormatError) -> Value
     ) throws(WireFormatError) -> Value? {
         try self.bool() ? try body(&self) : nil
     }
 
+    @inlinable
     package mutating func list<Value>(
         limit: Int, _ body: (inout ByteReader) throws(WireFormatError) -> Value
     ) throws(WireFormatError) -> [Value] {

@@ -21,7 +21,8 @@ package enum PercentEncoding {
     /// UTF-8.
     package static func decode(_ text: Substring) -> String? {
         // Most strings contain no escapes.
-        guard text.utf8.contains(UInt8(ascii: "%")) else { return String(text) }
+        let text = String(text)
+        if text.allBytesSatisfy({ $0 != UInt8(ascii: "%") }) { return text }
         var bytes: [UInt8] = []
         var remaining = text.utf8[...]
         while let byte = remaining.popFirst() {

@@ -14,7 +14,11 @@ package struct Key: Hashable, Comparable, Sendable, CustomStringConvertible {
             throw InvalidName(
                 text: text, reason: "a key must be 1 to \(Limits.keyBytes) bytes long, not \(size)")
         }
-        guard !text.unicodeScalars.contains(where: Self.isControl) else {
+        // Most keys are printable ASCII, which needs no decoding.
+        guard
+            text.allBytesSatisfy({ (0x20...0x7E).contains($0) })
+                || !text.unicodeScalars.contains(where: Self.isControl)
+        else {
             throw InvalidName(text: text, reason: "a key cannot contain control characters")
         }
         self.text = text

@@ -41,8 +41,8 @@ package struct RegisterID: Hashable, Comparable, Sendable, CustomStringConvertib
     }
 
     package static func == (left: Self, right: Self) -> Bool {
-        ByteEqualString(left.bucket) == ByteEqualString(right.bucket)
-            && ByteEqualString(left.key) == ByteEqualString(right.key)
+        ByteEqualString(left.key) == ByteEqualString(right.key)
+            && ByteEqualString(left.bucket) == ByteEqualString(right.bucket)
     }
 
     package func hash(into hasher: inout Hasher) {
@@ -61,13 +61,19 @@ package enum StableHash {
     /// Returns the 64-bit FNV-1a hash of the strings, joined by NUL bytes.
     ///
     /// The SplitMix64 finalizer then mixes the result, so that short strings affect all bits.
-    package static func of(_ texts: String...) -> UInt64 {
-        var hash: UInt64 = 0xCBF2_9CE4_8422_2325
-        for (index, text) in texts.enumerated() {
-            if index > 0 { hash = hash &* 0x100_0000_01B3 }
-            for byte in text.utf8 { hash = (hash ^ UInt64(byte)) &* 0x100_0000_01B3 }
-        }
+    package static func of(_ first: String, _ others: String...) -> UInt64 {
+        var hash = Self.add(first, to: 0xCBF2_9CE4_8422_2325)
+        for text in others { hash = Self.add(text, to: hash &* Self.prime) }
         return Self.mix(hash)
+    }
+
+    private static var prime: UInt64 { 0x100_0000_01B3 }
+
+    private static func add(_ text: String, to start: UInt64) -> UInt64 {
+        var hash = start
+        let bytes = text.utf8.span
+        for index in bytes.indices { hash = (hash ^ UInt64(bytes[index])) &* Self.prime }
+        return hash
     }
 
     package static func mix(_ value: UInt64) -> UInt64 {

@@ -57,12 +57,7 @@ package struct ClockReading: Hashable, Sendable {
 extension Duration {
     /// The duration in whole nanoseconds, clamped to the range of `Int64` (292 years).
     package var wholeNanoseconds: Int64 {
-        let (seconds, attoseconds) = self.components
-        let (scaled, overflow) = seconds.multipliedReportingOverflow(by: 1_000_000_000)
-        guard !overflow else { return seconds < 0 ? .min : .max }
-        let (sum, overflowed) = scaled.addingReportingOverflow(attoseconds / 1_000_000_000)
-        guard !overflowed else { return seconds < 0 ? .min : .max }
-        return sum
+        Int64(clamping: self.attoseconds / 1_000_000_000)
     }
 
     /// The duration in seconds, for display.

@@ -33,7 +33,7 @@ enum PrerequisiteMessage: Equatable {
         return Array(
             prerequisites.prefix(Self.pageCount).prefix { prerequisite in
                 defer { out.write(prerequisite) }
-                return out.bytes.count < Self.pageBytes
+                return out.count < Self.pageBytes
             })
     }
 

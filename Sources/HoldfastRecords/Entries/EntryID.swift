@@ -37,7 +37,9 @@ package struct BucketName: Hashable, Comparable, Sendable, CustomStringConvertib
     /// Validates the bucket name of a register, and also accepts the internal buckets that contain
     /// entries.
     init(ofRegister text: String) throws(InvalidName) {
-        if let bucket = Self.internalBuckets.first(where: { $0.text == text }) {
+        if text.utf8.first == UInt8(ascii: "."),
+            let bucket = Self.internalBuckets.first(where: { $0.text == text })
+        {
             self = bucket
         } else {
             try self.init(text)
@@ -56,7 +58,7 @@ package struct BucketName: Hashable, Comparable, Sendable, CustomStringConvertib
                 reason: "a bucket name must be 1 to \(Limits.keyBytes) bytes long, not \(size)")
         }
         _ = try Key(text)
-        guard !text.utf8.contains(UInt8(ascii: "/")) else {
+        guard text.allBytesSatisfy({ $0 != UInt8(ascii: "/") }) else {
             throw InvalidName(text: text, reason: "a bucket name cannot contain '/'")
         }
         guard text.utf8.first != UInt8(ascii: ".") else {
@@ -106,7 +108,7 @@ package struct EntryID: Hashable, Comparable, Sendable, CustomStringConvertible 
     }
 
     package static func < (left: Self, right: Self) -> Bool {
-        (left.bucket, left.key) < (right.bucket, right.key)
+        left.register < right.register
     }
 
     package var description: String { "\(self.bucket)/\(self.key)" }
