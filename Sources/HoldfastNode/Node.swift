@@ -26,6 +26,8 @@ package struct Node: Sendable {
     /// At most one timer is set for each name.
     enum TimerName: Hashable, Sendable {
         case ballotTimeout(UInt64)
+        /// Sends a request to the remaining voters, because the first ones are late (P16).
+        case hedge(UInt64)
         case retryProposal(RegisterID)
         case readTimeout(UInt64)
         case forwardTimeout(UInt64)
@@ -87,6 +89,8 @@ package struct Node: Sendable {
     let settings: NodeSettings
     /// The pending effects, outgoing messages and timers.
     var outbox: Outbox
+    /// The messages that wait for the end of the turn, or for a later one.
+    var peerQueues = PeerQueues()
 
     // Identity and cluster membership.
     var membership: Membership
@@ -211,7 +215,14 @@ package struct Node: Sendable {
         self.ttlTracker = TTLTracker(startedAt: now.clocks)
     }
 
-    /// Processes one event, and returns the resulting effects.
+    /// Processes one event as a turn of its own, and returns the effects of `step` and `endTurn`.
+    package mutating func receive(_ event: NodeEvent, at now: EventTime) -> [NodeEffect] {
+        self.step(event, at: now) + self.endTurn(at: now)
+    }
+
+    /// Processes one event, and returns the resulting effects other than messages to peers.
+    ///
+    /// The driver passes all events that are ready, and then calls `endTurn` for the messages.
     ///
     /// Each step does a bounded amount of work regardless of the number of keys, because the same
     /// loop renews the lease. Longer operations continue in later steps, at the time that
@@ -221,7 +232,7 @@ package struct Node: Sendable {
     ///   - event: The event to process.
     ///   - now: The time of the event. It must never decrease.
     /// - Returns: The effects that the driver must execute, in order.
-    package mutating func receive(_ event: NodeEvent, at now: EventTime) -> [NodeEffect] {
+    package mutating func step(_ event: NodeEvent, at now: EventTime) -> [NodeEffect] {
         self.outbox.now = now
         guard self.cloneState == .original else { return self.cloneEffects(for: event) }
         switch event {
@@ -256,30 +267,21 @@ package struct Node: Sendable {
         return self.popEffects()
     }
 
-    /// Removes and returns the effects of the current step, with each message wrapped in an
-    /// envelope.
+    /// Queues the messages of the current step, and removes and returns its other effects.
     mutating func popEffects() -> [NodeEffect] {
-        let items = self.outbox.popItems()
-        for case .message(let message, let host, _) in items where message.expectsResponse {
-            self.failureDetector.recordRequest(to: host, at: self.now.clocks)
-        }
-        return items.map { item in
-            switch item {
-            case .effect(let effect): effect
-            case .message(let message, let host, isUrgent: true):
-                .send(self.envelope(of: message, to: host), to: host)
-            case .message(let message, let host, isUrgent: false):
-                .sendBatched(self.envelope(of: message, to: host), to: host)
-            }
-        }
+        if !self.outbox.messages.isEmpty { self.queueMessages() }
+        return self.outbox.popEffects()
     }
 
     /// Returns the time until the driver must deliver the next timer event, or `nil` if no timer is
     /// set.
+    ///
+    /// Call it after `endTurn`.
     package mutating func nextWakeUp(after now: EventTime) -> Duration? {
-        self.outbox.timers.earliestNanoseconds.map {
-            .nanoseconds(max(0, $0 - now.clocks.monotonicNanoseconds))
-        }
+        let due = min(
+            self.outbox.timers.earliestNanoseconds ?? .max, self.peerQueues.earliestNanoseconds)
+        let time = now.clocks.monotonicNanoseconds
+        return due == .max ? nil : .nanoseconds(max(due, time) - time)
     }
 
     // MARK: Within one step
@@ -314,6 +316,7 @@ package struct Node: Sendable {
     private mutating func fire(_ timer: TimerName) {
         switch timer {
         case .ballotTimeout(let id): self.attemptTimedOut(id)
+        case .hedge(let id): self.outbox.sendToRemainingVoters(attempt: id)
         case .retryProposal(let register): self.propose(to: register)
         case .readTimeout(let id): self.readTimedOut(id)
         case .forwardTimeout(let id): self.forwardTimedOut(id)
@@ -366,19 +369,6 @@ package struct Node: Sendable {
     var now: EventTime { self.outbox.now }
 
     var configuration: ClusterConfiguration? { self.membership.configuration }
-
-    private func envelope(of message: PeerMessage, to host: HostName) -> Envelope {
-        // mutant d4WatermarkIsDurable: self.acceptor.newestWrite
-        let commitNumber = self.rollbackDetector.reportedCommitNumber(
-            durable: self.acceptor.durableWrite)
-        let receiver = self.receiver(of: message, at: host)
-        return Envelope(
-            cluster: self.configuration?.cluster, version: self.configuration?.version ?? 0,
-            acceptor: self.membership.acceptor, commitNumber: commitNumber,
-            receiverWatermark: receiver.map { self.rollbackDetector.watermark(of: $0) } ?? 0,
-            receiver: receiver,
-            message: message)
-    }
 
     mutating func sendToVoters(_ message: PeerMessage) {
         self.outbox.send(message, toVotersOf: self.configuration)

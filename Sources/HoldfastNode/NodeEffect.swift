@@ -13,12 +13,10 @@ package enum NodeEffect: Equatable, Sendable {
     /// Persist these writes in order in one transaction, and then report that commit `number` is
     /// durable.
     case write([DurableAcceptorWrite], number: UInt64)
-    /// Send a message to a peer.
+    /// Send an envelope to a peer.
     ///
     /// The network may lose, duplicate, delay or reorder it.
     case send(Envelope, to: HostName)
-    /// Send a message that may be delayed by a few milliseconds, to batch it with other messages.
-    case sendBatched(Envelope, to: HostName)
     case sendToGuard(GuardRequest)
     /// Resolve the job's user, command and directory, and then ask the guard to launch it.
     ///

@@ -81,7 +81,7 @@ package struct LeaseLoopStallMonitor {
     /// Returns the name of an event's kind, without any user-supplied data.
     static func name(of event: NodeEvent) -> String {
         guard case .received(let envelope, let host) = event else { return Self.caseName(event) }
-        return "\(Self.caseName(envelope.message)) from \(host)"
+        return "\(Self.caseName(envelope.messages[0])) from \(host)"
     }
 
     private static func caseName(_ value: Any) -> String {

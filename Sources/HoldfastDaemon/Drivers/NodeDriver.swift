@@ -134,7 +134,7 @@ package final class NodeDriver {
         let now = Self.now()
         let effects =
             self.detectClone()
-            ? self.node.receive(.machineCloned, at: now) : self.node.receive(event, at: now)
+            ? self.node.step(.machineCloned, at: now) : self.node.step(event, at: now)
         for index in effects.indices { self.perform(effects[index], now) }
         self.checkLag(event, now)
     }
@@ -155,6 +155,7 @@ package final class NodeDriver {
         self.isEndOfTurnScheduled = false
         guard !self.isStopped else { return }
         let now = Self.now()
+        for effect in self.node.endTurn(at: now) { self.perform(effect, now) }
         if let writes = self.pendingWrites.take() {
             self.committer.submit(writes, ticket: self.newestTicket)
         }
@@ -331,10 +332,10 @@ package final class NodeDriver {
     private func perform(_ effect: NodeEffect, _ now: EventTime) {
         switch effect {
         case .write(let writes, let number): self.write(writes, number, now)
-        case .send(let envelope, let host), .sendBatched(let envelope, let host):
+        case .send(let envelope, let host):
             guard let frame = self.frame(envelope, for: host) else { return }
             // Bulk data for users must not delay lease traffic.
-            if envelope.message.isBulk {
+            if envelope.messages[0].isBulk {
                 self.network?.sendBulk(frame, to: host)
             } else {
                 self.network?.send(frame, to: host)

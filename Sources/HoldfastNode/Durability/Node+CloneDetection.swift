@@ -37,6 +37,7 @@ extension Node {
         let commitNumber = self.acceptor.nextWrite()
         self.cloneState = .persistingMarker(commitNumber: commitNumber)
         self.outbox.clear()
+        self.peerQueues = PeerQueues()
         self.outbox.add(.write([.cloned], number: commitNumber))
     }
 

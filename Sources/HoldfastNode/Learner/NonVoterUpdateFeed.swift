@@ -69,7 +69,7 @@ struct NonVoterUpdateFeed: Sendable {
         guard !self.subscribers.isEmpty, register.isKeyOrEntry else { return }
         self.subscribers = self.subscribers.filter { !outbox.hasExpired($0.value) }
         for host in self.subscribers.keys.sorted() {
-            outbox.sendBatched(.chosen(register, accepted), to: host)
+            outbox.sendDeferred(.chosen(register, accepted), to: host)
         }
     }
 

@@ -23,6 +23,8 @@ struct Membership: Sendable {
     private(set) var configuration: ClusterConfiguration?
     /// All hosts that are members or still vote, including this host, sorted by name.
     private(set) var members: [Member]
+    /// A counter that increases whenever the member list is rebuilt.
+    private(set) var revision: UInt64 = 0
     /// The names of the members.
     private(set) var hosts: [HostName] = []
     private var acceptors: [HostName: AcceptorID] = [:]
@@ -121,6 +123,7 @@ struct Membership: Sendable {
             members[host]?.address = address
         }
         self.members = members.values.sorted { $0.host < $1.host }
+        self.revision += 1
         self.hosts = self.members.map(\.host)
         self.acceptors = members.mapValues(\.acceptor)
     }

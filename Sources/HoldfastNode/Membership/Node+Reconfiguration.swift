@@ -131,10 +131,9 @@ extension Node {
     }
 
     private mutating func restartQuorumRequests() {
-        guard let configuration = self.configuration else { return }
         self.keyScans.restartAll(&self.outbox)
         // mutant m7ReadsRestart: ()
-        self.reads.restartAll(configuration, &self.outbox)
+        self.reads.restartAll(self.localView, &self.outbox)
     }
 
     // MARK: State transfer (M5)

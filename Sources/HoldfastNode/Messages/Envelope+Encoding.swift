@@ -7,10 +7,10 @@ import HoldfastSessions
 ///
 /// Each frame contains exactly one envelope.
 extension Envelope {
-    private static let format: UInt8 = 4
+    private static let format: UInt8 = 5
 
     package var bytes: [UInt8] {
-        var out = ByteWriter(reserving: 256)
+        var out = ByteWriter(reserving: 128 + 256 * self.messages.count)
         out.write(Self.format)
         out.write(self.cluster) { $0.write($1) }
         out.write(self.version)
@@ -18,7 +18,7 @@ extension Envelope {
         out.write(self.commitNumber)
         out.write(self.receiverWatermark)
         out.write(self.receiver) { $0.write($1) }
-        out.write(self.message)
+        out.write(list: self.messages) { $0.write($1) }
         return out.bytes
     }
 
@@ -35,8 +35,13 @@ extension Envelope {
             version: try input.integer(), acceptor: try input.identifier(),
             commitNumber: try input.counter(), receiverWatermark: try input.counter(),
             receiver: try input.optional { (r) throws(WireFormatError) in try r.identifier() },
-            message: try input.message())
+            messages: try input.list(limit: Self.messageLimit) { (r) throws(WireFormatError) in
+                try r.message()
+            })
         try input.finish()
+        guard !self.messages.isEmpty,
+            self.messages.count == 1 || self.messages.allSatisfy({ $0.sharedEnvelopeBytes != nil })
+        else { throw .unknown }
     }
 }
 
@@ -48,6 +53,8 @@ private enum PeerMessageTag: UInt8 {
     case forward, forwardResponse
     case relay = 21
     case watermarkRequest, watermarkResponse
+    case chosenBallot = 32
+    case acceptChosen
     case clock = 48
     case forwardEntry = 64
     case preExpire, preExpireResponse
@@ -88,6 +95,14 @@ extension ByteWriter {
             self.writeHeader(.readResponse, attempt)
             self.write(accepted) { $0.write($1) }
             self.write(isCopy)
+        case .chosenBallot(let register, let ballot):
+            self.write(PeerMessageTag.chosenBallot.rawValue)
+            self.write(register)
+            self.write(ballot)
+        case .acceptChosen(let attempt, let register, let accepted):
+            self.writeHeader(.acceptChosen, attempt)
+            self.write(register)
+            self.write(accepted)
         case .chosen, .digest, .inventory: self.writeLearnerMessage(message)
         case .heartbeat, .heartbeatAcknowledged, .heartbeatRefused, .probe, .probeResponse,
             .preClose, .preCloseResponse:
@@ -321,6 +336,10 @@ extension ByteReader {
                 attempt: try self.integer(), accepted: try self.optionalAccepted(),
                 isCopy: try self.bool())
         case .chosen: return .chosen(try self.register(), try self.accepted())
+        case .chosenBallot: return .chosenBallot(try self.register(), try self.ballot())
+        case .acceptChosen:
+            return .acceptChosen(
+                attempt: try self.integer(), try self.register(), try self.accepted())
         case .digest:
             return .digest(
                 try self.list(limit: 256) { (r) throws(WireFormatError) in try r.integer() })

@@ -5,14 +5,17 @@ import HoldfastSessions
 
 /// Validates and dispatches peer messages, and responds to them as a voter.
 extension Node {
-    /// Handles a peer's message after checking its cluster, configuration version and data
+    /// Handles a peer's messages after checking their cluster, configuration version and data
     /// directory (M1, M3, M4).
+    ///
+    /// The checks run once for the envelope. Every message that they treat specially is the only
+    /// one in its envelope (P15).
     mutating func receive(_ envelope: Envelope, from host: HostName) {
         guard host != self.settings.host else { return }
         guard let configuration = self.configuration else { return }
         // mutant m1OneCluster: true
         guard envelope.cluster == configuration.cluster else {
-            if case .configuration(let remote) = envelope.message, let origin = remote.origin,
+            if case .configuration(let remote) = envelope.messages[0], let origin = remote.origin,
                 origin.cluster == configuration.cluster, remote.cluster != origin.cluster,
                 !self.membership.isPermanentlyRemoved(host, envelope.acceptor)
             {
@@ -22,7 +25,7 @@ extension Node {
                 return self.outbox.send(.configuration(configuration), to: host)
             }
             // R1: the sender has no quorum, and must not conclude that this host is lost.
-            if case .replica(.survey) = envelope.message {
+            if case .replica(.survey) = envelope.messages[0] {
                 self.outbox.send(.configuration(configuration), to: host)
             }
             self.peerLiveness.recordForeignMessage(
@@ -31,7 +34,7 @@ extension Node {
                 of: host, "rejecting messages from \(host): it is in a different cluster")
             return
         }
-        if case .configuration(let remote) = envelope.message {
+        if case .configuration(let remote) = envelope.messages[0] {
             // M4: a permanently removed host receives newer configurations, but its own are
             // ignored.
             let isRemoved =
@@ -52,12 +55,13 @@ extension Node {
             // `activated` is itself a response to a configuration. If an old and a new data
             // directory run under one name, responding to it would create an endless loop of
             // messages.
-            if case .activated = envelope.message { return }
+            if case .activated = envelope.messages[0] { return }
             return self.outbox.send(.configuration(configuration), to: host)
         }
         guard self.authorize(envelope, from: host) else { return }
+        let voter = configuration.voter(host)
         self.peerLiveness.recordMessage(
-            from: host, isVoter: configuration.voter(host)?.acceptor == envelope.acceptor,
+            from: host, isVoter: voter?.acceptor == envelope.acceptor,
             at: self.now.clocks)
         self.failureDetector.recordMessage(from: host, at: self.now.clocks)
         self.rollbackDetector.recordWatermark(envelope.commitNumber, of: envelope.acceptor)
@@ -66,27 +70,38 @@ extension Node {
         let isForLocalDirectory = envelope.receiver.map { $0 == self.membership.acceptor } ?? true
         let watermark = isForLocalDirectory ? envelope.receiverWatermark : 0
         self.checkForRollback(watermark)
-        switch envelope.message {
-        case .watermarkRequest: self.rollbackDetector.requesters[host] = envelope.acceptor
-        // M16: two data directories may use one host name, and only the intended one counts.
-        case .watermarkResponse:
-            // mutant m16WatermarkFromVoter: true
-            let isVoter = configuration.voter(host)?.acceptor == envelope.acceptor
-            guard isForLocalDirectory, isVoter else { return }
-        case .prefetchStatus:
-            // mutant m16PrefetchFromNextVoter: true
-            let isNextVoter = self.voterChange.next?.voter(host)?.acceptor == envelope.acceptor
-            guard isNextVoter else { return }
-        case .prepare(_, _, let ballot): guard ballot.isProposable else { return }
-        case .accept(_, _, let proposal, _): guard proposal.ballot.isProposable else { return }
-        // P1: only a voter's response counts toward a quorum.
-        case .promise, .accepted, .nack, .readResponse, .heartbeatAcknowledged, .probeResponse,
-            .preCloseResponse, .preExpireResponse:
-            guard configuration.voter(host) != nil else { return }
-        case .amnesic: return self.voterChange.recordAmnesia(envelope.acceptor, of: host)
-        default: break
+        let revision = self.membership.revision
+        for index in envelope.messages.indices {
+            // A response can complete a change of the members, which may remove the sender.
+            guard self.membership.revision == revision else {
+                var remainder = envelope
+                remainder.messages.removeFirst(index)
+                return self.receive(remainder, from: host)
+            }
+            let message = envelope.messages[index]
+            switch message {
+            case .watermarkRequest: self.rollbackDetector.requesters[host] = envelope.acceptor
+            // M16: two data directories may use one host name, and only the intended one counts.
+            case .watermarkResponse:
+                // mutant m16WatermarkFromVoter: true
+                let isVoter = voter?.acceptor == envelope.acceptor
+                guard isForLocalDirectory, isVoter else { continue }
+            case .prefetchStatus:
+                // mutant m16PrefetchFromNextVoter: true
+                let isNextVoter = self.voterChange.next?.voter(host)?.acceptor == envelope.acceptor
+                guard isNextVoter else { continue }
+            case .prepare(_, _, let ballot): guard ballot.isProposable else { continue }
+            case .accept(_, _, let proposal, _), .acceptChosen(_, _, let proposal):
+                guard proposal.ballot.isProposable else { continue }
+            // P1: only a voter's response counts toward a quorum.
+            case .promise, .accepted, .nack, .readResponse, .heartbeatAcknowledged, .probeResponse,
+                .preCloseResponse, .preExpireResponse:
+                guard voter != nil else { continue }
+            case .amnesic: return self.voterChange.recordAmnesia(envelope.acceptor, of: host)
+            default: break
+            }
+            self.dispatch(message, from: host, watermark: watermark)
         }
-        self.dispatch(envelope.message, from: host, watermark: watermark)
     }
 
     /// Returns whether the sender's membership status permits this message.
@@ -100,13 +115,13 @@ extension Node {
         case .leaving:
             // M12: a removed voter's vote counts until another host takes its slot, but its session
             // is not renewed.
-            if case .heartbeat = envelope.message { return false }
+            if case .heartbeat = envelope.messages[0] { return false }
             return true
         case .removed(let since):
-            if case .removed = envelope.message { return false }
+            if case .removed = envelope.messages[0] { return false }
             // M5: a removed host may still have the rows that this host needs to activate. After a
             // restart, it serves them only once it has verified its disk (D4).
-            switch envelope.message {
+            switch envelope.messages[0] {
             case .transferPage where self.reconfiguration.transfer != nil: return true
             case .watermarkRequest where self.reconfiguration.transfer != nil: return true
             // R11: the removed host's rows may be the only ones left if the next voters are lost.
@@ -155,7 +170,17 @@ extension Node {
                 self.acceptor.prepare(register, ballot: ballot), attempt, register, to: host)
         case .accept(let attempt, let register, let proposal, let promiseNext):
             self.handleAccept(attempt, register, proposal, promiseNext: promiseNext, from: host)
+        case .acceptChosen(let attempt, let register, let accepted):
+            // mutant p17OnlyVotingHostsAccept: !self.session.isDiskStalled
+            if self.mayVote && !self.session.isDiskStalled {
+                self.handleAccept(
+                    attempt, register, accepted, promiseNext: true, isChosen: true, from: host)
+            }
+            self.handleChosen(register, accepted)
         case .read(let attempt, let register):
+            if host != self.settings.host {
+                self.proposals.recordPeerRead(of: register, at: self.now.clocks)
+            }
             let (accepted, afterWrite) = self.acceptor.read(register)
             self.reply(
                 .readResponse(
@@ -165,6 +190,13 @@ extension Node {
         case .readResponse(let attempt, let accepted, let isCopy):
             self.handleReadResponse(attempt, accepted, isCopy: isCopy, from: host)
         case .chosen(let register, let accepted): self.handleChosen(register, accepted)
+        case .chosenBallot(let register, let ballot):
+            // Any other record is found by the read that its acceptance scheduled.
+            guard let accepted = self.acceptor.read(register).accepted,
+                // mutant p17BallotMustMatch: ballot.counter > 0
+                accepted.ballot == ballot
+            else { return }
+            self.handleChosen(register, accepted)
         case .digest(let digest): self.handleDigest(digest, from: host)
         case .inventory(let buckets, let known, let isResponse):
             self.handleInventory(buckets, known, isResponse: isResponse, from: host)
@@ -258,10 +290,10 @@ extension Node {
     /// Handles an accept request (Paxos phase 2).
     ///
     /// A session expiry is first checked against the lease timer, and an accepted session record
-    /// takes effect immediately (S2).
+    /// takes effect immediately (S2). If `isChosen` is true, the proposer needs no vote (P17).
     private mutating func handleAccept(
         _ attempt: UInt64, _ register: RegisterID, _ proposal: Accepted, promiseNext: Bool,
-        from host: HostName
+        isChosen: Bool = false, from host: HostName
     ) {
         let session = self.proposedSession(register, proposal)
         if let (owner, record) = session, case .closed(.expired) = record.phase,
@@ -289,7 +321,7 @@ extension Node {
                 // C5: the TTL of a value also starts now.
                 self.ttlTracker.didAccept(record, over: before, of: register, at: self.now.clocks)
             }
-            if self.learner.ballot(of: register).map({ $0 < proposal.ballot }) ?? true {
+            if !isChosen, self.learner.ballot(of: register).map({ $0 < proposal.ballot }) ?? true {
                 self.antiEntropy.scheduleRead(
                     of: register,
                     dueNanoseconds: self.outbox.deadline(after: Self.announcementTimeout))
@@ -299,7 +331,8 @@ extension Node {
         // mutant m1AnnouncedOnceChosen:
         //   if let next = try? ClusterConfiguration(bytes: proposal.value) {
         //       self.seal(for: next) }
-        self.sendAcceptorResponse(response, attempt, register, to: host, at: proposal.ballot)
+        self.sendAcceptorResponse(
+            response, attempt, register, to: host, at: proposal.ballot, needsVote: !isChosen)
     }
 
     /// Returns whether a row came from state transfer and is not known to be chosen, so that it is
@@ -341,7 +374,7 @@ extension Node {
     private mutating func sendAcceptorResponse(
         _ response: Acceptor.PendingReply, _ attempt: UInt64, _ register: RegisterID,
         to host: HostName,
-        at ballot: Ballot? = nil
+        at ballot: Ballot? = nil, needsVote: Bool = true
     ) {
         invariant(self.mayVote, "D4, M4: only an unsealed voter with a verified disk votes")
         if !response.writes.isEmpty {
@@ -352,7 +385,9 @@ extension Node {
         case .promise(let accepted):
             message = .promise(
                 attempt: attempt, accepted: accepted, isCopy: self.isCopy(register, accepted))
-        case .accepted: message = .accepted(attempt: attempt)
+        case .accepted:
+            guard needsVote else { return }
+            message = .accepted(attempt: attempt)
         case .nack(let promised): message = .nack(attempt: attempt, promised: promised)
         case .mismatch:
             if let ballot { self.haltForConflictingValues(register, ballot) }

@@ -24,6 +24,12 @@ package enum PeerMessage: Hashable, Sendable {
 
     /// Announces a chosen record (P10).
     case chosen(RegisterID, Accepted)
+    /// Announces that the record that the receiver accepted at this ballot is chosen (P17).
+    case chosenBallot(RegisterID, Ballot)
+    /// Announces a chosen record to a voter that was not sent the accept request (P17).
+    ///
+    /// The voter handles it as that request, but responds only with a rejection.
+    case acceptChosen(attempt: UInt64, RegisterID, Accepted)
     /// Summarizes the sender's cache of chosen records as one hash per bucket (P10).
     case digest([UInt64])
     /// Lists the ballots of the sender's cached records in the given buckets.
@@ -135,6 +141,28 @@ package enum PeerMessage: Hashable, Sendable {
     case clock(WallTime, [TimeZoneFingerprint], wantsResponse: Bool)
 }
 
+extension PeerMessage {
+    /// An upper bound on the encoded size in bytes, or `nil` if the message needs its own envelope.
+    ///
+    /// Only frequent messages that take little work share an envelope (P15).
+    var sharedEnvelopeBytes: Int? {
+        // This covers the tag, the attempt, a ballot, and all lengths and flags.
+        let overhead = 64
+        switch self {
+        case .prepare(_, let register, _), .read(_, let register), .chosenBallot(let register, _):
+            return register.isKeyOrEntry ? overhead + register.nameBytes : nil
+        case .accept(_, let register, let accepted, _), .chosen(let register, let accepted),
+            .acceptChosen(_, let register, let accepted):
+            return register.isKeyOrEntry
+                ? overhead + register.nameBytes + accepted.value.count : nil
+        case .promise(_, let accepted, _), .readResponse(_, let accepted, _):
+            return overhead + (accepted?.value.count ?? 0)
+        case .accepted, .nack: return overhead
+        default: return nil
+        }
+    }
+}
+
 /// A hash of one host's rules for a time zone, used to detect differing tzdata versions.
 package struct TimeZoneFingerprint: Hashable, Sendable {
     package var name: String
@@ -193,30 +221,34 @@ package enum ForwardedChangeOutcome: Hashable, Sendable {
     case notProposed
 }
 
-/// A peer message with the header that identifies the sender's cluster, configuration and data
+/// Peer messages with the header that identifies the sender's cluster, configuration and data
 /// directory (M1, M4).
 package struct Envelope: Hashable, Sendable {
+    /// The maximum number of messages, which bounds the work of the step that receives them (P15).
+    package static let messageLimit = 64
+
     /// The sender's cluster, or `nil` if the sender has not joined one yet.
     package var cluster: ClusterID?
     /// The version of the sender's configuration, or 0 if it has none.
     package var version: UInt64
     /// The sender's data directory.
     package var acceptor: AcceptorID
-    /// The sender's latest durable commit number, which covers all state that the message reflects
+    /// The sender's latest durable commit number, which covers all state that the messages reflect
     /// (D4).
     package var commitNumber: UInt64
     /// The highest commit number that the sender has seen from the receiver's data directory, or 0
     /// if it has seen none (D4).
     package var receiverWatermark: UInt64
-    /// The data directory that the message is intended for.
+    /// The data directory that the messages are intended for.
     ///
     /// Another directory may have taken over the host name.
     package var receiver: AcceptorID?
-    package var message: PeerMessage
+    /// One message of any kind, or up to `messageLimit` messages that may share an envelope.
+    package var messages: [PeerMessage]
 
     package init(
         cluster: ClusterID?, version: UInt64, acceptor: AcceptorID, commitNumber: UInt64 = 0,
-        receiverWatermark: UInt64 = 0, receiver: AcceptorID? = nil, message: PeerMessage
+        receiverWatermark: UInt64 = 0, receiver: AcceptorID? = nil, messages: [PeerMessage]
     ) {
         self.cluster = cluster
         self.version = version
@@ -224,6 +256,6 @@ package struct Envelope: Hashable, Sendable {
         self.commitNumber = commitNumber
         self.receiverWatermark = receiverWatermark
         self.receiver = receiver
-        self.message = message
+        self.messages = messages
     }
 }

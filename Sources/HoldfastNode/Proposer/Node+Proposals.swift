@@ -117,12 +117,12 @@ extension Node {
     mutating func read(_ register: RegisterID, for origin: ProposalOrigin, within timeout: Duration)
     {
         self.visitCount += 1
-        guard let configuration = self.configuration else {
-            return self.deliverOutcome(origin, .notProposed)
-        }
+        guard self.configuration != nil else { return self.deliverOutcome(origin, .notProposed) }
+        // A record that is accepted but not learned shows that a write is in flight.
+        let isContended = self.antiEntropy.isReadPending(register)
         self.reads.start(
             register, for: origin, cached: self.learner.ballot(of: register), within: timeout,
-            configuration, &self.outbox)
+            isContended: isContended, self.localView, &self.outbox)
     }
 
     mutating func handleReadResponse(

@@ -87,6 +87,11 @@ struct Proposals: Sendable {
             .append(change)
     }
 
+    /// Records that another host has read a register, which makes it contended (P16).
+    mutating func recordPeerRead(of register: RegisterID, at now: ClockReading) {
+        self.states[register]?.lastPeerReadNanoseconds = now.monotonicNanoseconds
+    }
+
     /// Makes the next prepare phase of a register use a counter above `counter` (P7).
     mutating func raiseCounter(to counter: UInt64, at register: RegisterID) {
         var state = self.states[register] ?? ProposerState(counter: self.counterFloor)
@@ -156,7 +161,9 @@ struct Proposals: Sendable {
             incarnation: self.settings.incarnation)
         let proposer = Proposer(ballot: ballot, voterCount: size)
         self.startAttempt(id, register, state, proposer, nil, &outbox)
-        outbox.send(.prepare(attempt: id, register, ballot), toVotersOf: configuration)
+        outbox.sendToQuorum(
+            .prepare(attempt: id, register, ballot), attempt: id, of: register,
+            isContended: state.failures > 0, view)
         return []
     }
 
@@ -303,6 +310,7 @@ struct Proposals: Sendable {
             // P7: the next ballot must exceed the ballot that won at that voter.
             // mutant p7RetryAboveRejection: ()
             self.recordLateNack(attempt, promised)
+            outbox.sendToRemainingVoters(attempt: attempt)
             return self.advance(attempt, view, &outbox) {
                 // mutant p7RetryAboveRejection: $0.rejected(by: host, promised: nil)
                 $0.rejected(by: host, promised: promised)
@@ -472,9 +480,10 @@ struct Proposals: Sendable {
         let proposal = attempt.proposer.propose(draft.value)
         state.recordProposal(of: attempt, basedOn: found)
         self.states[register] = state
-        outbox.send(
+        outbox.sendToQuorum(
             .accept(attempt: attempt.id, register, proposal, promiseNext: true),
-            toVotersOf: view.configuration)
+            attempt: attempt.id, of: register,
+            isContended: state.isContended(proposal, over: found, at: outbox.now.clocks), view)
         return []
     }
 
@@ -488,16 +497,7 @@ struct Proposals: Sendable {
         state.failures = 0
         state.counter = max(state.counter, attempt.proposer.highestNack?.counter ?? 0)
         self.states[register] = state
-        let isUrgent = view.affectsOtherHosts(register, accepted, excluding: self.settings.host)
-        // mutant p10Broadcast: []
-        for host in view.recipients(of: register, accepted) where host != self.settings.host {
-            let message = PeerMessage.chosen(register, accepted)
-            if isUrgent {
-                outbox.send(message, to: host)
-            } else {
-                outbox.sendBatched(message, to: host)
-            }
-        }
+        outbox.announce(accepted, of: register, chosenBy: attempt, on: self.settings.host, view)
         return [.learned(register, accepted), .resume(.complete(register, accepted))]
     }
 
@@ -536,6 +536,7 @@ struct Proposals: Sendable {
             state.lastAttempt = attempt.id
             state.lastEndNanoseconds = outbox.now.clocks.monotonicNanoseconds
             outbox.timers.cancel(.ballotTimeout(attempt.id))
+            outbox.cancelRequest(attempt: attempt.id)
         }
         state.attempt = nil
         self.states[register] = state

@@ -202,12 +202,21 @@ struct ProposerState: Equatable, Sendable {
     var failures = 0
     /// The monotonic time at which the last attempt ended.
     var lastEndNanoseconds: Int64 = 0
+    /// The monotonic time at which another host last read the register.
+    var lastPeerReadNanoseconds = Int64.min
     /// The counter of the last ballot under which this host proposed a value.
     private var proposedCounter: UInt64 = 0
 
     init(counter: UInt64 = 0) { self.counter = counter }
 
     var isIdle: Bool { self.queue.isEmpty && self.attempt == nil }
+
+    /// Returns whether the last ballot failed, another host wrote `found`, or another host has
+    /// read the register in the last second (P16).
+    func isContended(_ proposal: Accepted, over found: Accepted?, at now: ClockReading) -> Bool {
+        self.failures > 0 || self.lastPeerReadNanoseconds > now.monotonicNanoseconds - 1_000_000_000
+            || found.map { $0.ballot.incarnation != proposal.ballot.incarnation } ?? false
+    }
 
     /// Records that `attempt` proposes a value that is derived from `found`.
     mutating func recordProposal(of attempt: Attempt, basedOn found: Accepted?) {

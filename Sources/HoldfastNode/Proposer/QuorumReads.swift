@@ -27,31 +27,31 @@ struct QuorumReads: Sendable {
 
     mutating func start(
         _ register: RegisterID, for origin: ProposalOrigin, cached: Ballot?,
-        within timeout: Duration,
-        _ configuration: ClusterConfiguration, _ outbox: inout Outbox
+        within timeout: Duration, isContended: Bool, _ view: NodeStateView, _ outbox: inout Outbox
     ) {
+        guard let voterCount = view.configuration?.voters.count else { return }
         let id = outbox.nextID()
         self.reads[id] = Read(
             register: register, origin: origin, cached: cached,
             deadlineNanoseconds: outbox.deadline(after: timeout),
             startNanoseconds: outbox.now.clocks.monotonicNanoseconds,
-            quorum: QuorumRead(voterCount: configuration.voters.count))
+            quorum: QuorumRead(voterCount: voterCount))
         outbox.setTimer(.readTimeout(id), after: Self.timeout)
-        outbox.send(.read(attempt: id, register), toVotersOf: configuration)
+        outbox.sendToQuorum(
+            .read(attempt: id, register), attempt: id, of: register, isContended: isContended, view)
     }
 
     /// Restarts all reads with the voters of a new configuration.
     ///
     /// Responses from different versions never form a quorum (M7).
-    mutating func restartAll(_ configuration: ClusterConfiguration, _ outbox: inout Outbox) {
+    mutating func restartAll(_ view: NodeStateView, _ outbox: inout Outbox) {
         for id in self.reads.keys.sorted() {
             guard let read = self.remove(id, &outbox) else { continue }
             let remaining = Duration.nanoseconds(
                 read.deadlineNanoseconds - outbox.now.clocks.monotonicNanoseconds)
             self.start(
                 read.register, for: read.origin, cached: read.cached, within: remaining,
-                configuration,
-                &outbox)
+                isContended: false, view, &outbox)
         }
     }
 
@@ -65,14 +65,20 @@ struct QuorumReads: Sendable {
         _ outbox: inout Outbox
     ) -> Result? {
         let step = self.reads[id]?.quorum.reported(by: host, accepted, isCopy: isCopy)
-        // mutant p14ReadSkipsSilent: false
-        if let read = self.reads[id], read.quorum.isStalled {
+        guard let read = self.reads[id] else { return nil }
+        guard let step else {
+            guard read.quorum.isStalled else { return nil }
+            // mutant p16DisagreementAsksAll: ()
+            outbox.sendToRemainingVoters(attempt: id)
             let wait = view.remainingWait(
                 since: read.startNanoseconds, at: outbox.now.clocks,
                 hasResponded: read.quorum.hasReport)
+            // mutant p14ReadSkipsSilent: ()
             outbox.setTimer(.readTimeout(id), within: wait)
+            return nil
         }
-        guard let step, let read = self.remove(id, &outbox) else { return nil }
+        outbox.finishRequest(attempt: id, view, hasResponded: read.quorum.hasReport)
+        _ = self.remove(id, &outbox)
         switch step {
         case .agreed(let accepted): return .agreed(read, accepted)
         case .disagreed: return .disagreed(read)
@@ -82,6 +88,7 @@ struct QuorumReads: Sendable {
     /// Removes and returns a read, or returns `nil` if it is not in flight.
     mutating func remove(_ id: UInt64, _ outbox: inout Outbox) -> Read? {
         outbox.timers.cancel(.readTimeout(id))
+        outbox.cancelRequest(attempt: id)
         return self.reads.removeValue(forKey: id)
     }
 }

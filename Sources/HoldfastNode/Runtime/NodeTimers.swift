@@ -48,7 +48,8 @@ extension Node.TimerName {
             .livenessCheck,
             .stateTransfer, .snapshot:
             true
-        case .ballotTimeout, .retryProposal, .readTimeout, .forwardTimeout, .claim, .reconcile,
+        case .ballotTimeout, .hedge, .retryProposal, .readTimeout, .forwardTimeout, .claim,
+            .reconcile,
             .lockAttempt, .advanceLock,
             .tick,
             .runTimeout, .clockBroadcast, .clockTimeout, .reloadTimeZones, .digest, .readUnlearned,

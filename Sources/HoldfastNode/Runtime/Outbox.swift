@@ -7,10 +7,12 @@ import HoldfastPaxos
 /// The outbox is the only state that the node's components share. Each component receives it as a
 /// parameter, and returns the outputs that concern other components.
 package struct Outbox: Sendable {
-    package enum Item: Sendable {
-        case effect(NodeEffect)
-        /// A peer message, which is wrapped in an envelope at the end of the step.
-        case message(PeerMessage, to: HostName, isUrgent: Bool)
+    /// A message to a peer, which is queued at the end of the step (P15).
+    struct Message: Sendable {
+        let message: PeerMessage
+        let host: HostName
+        /// Whether the message is sent at the end of this turn, instead of being deferred.
+        let isUrgent: Bool
     }
 
     private struct WaitingReply: Sendable {
@@ -34,7 +36,9 @@ package struct Outbox: Sendable {
     var now: EventTime
     var randomness: SeededRandom
     var timers = NodeTimers()
-    private var items: [Item] = []
+    var thriftyRequests: ThriftyRequests
+    private var effects: [NodeEffect] = []
+    private(set) var messages: [Message] = []
     /// The messages from this host to itself, which are delivered within the step that sent them.
     private var loopback: [PeerMessage] = []
     /// The replies that wait for a write to become durable (P4).
@@ -53,6 +57,7 @@ package struct Outbox: Sendable {
 
     package init(host: HostName, randomness: SeededRandom, now: EventTime) {
         self.host = host
+        self.thriftyRequests = ThriftyRequests(host: host)
         self.randomness = randomness
         self.now = now
         self.lastID = self.randomness.next() >> 1
@@ -60,7 +65,7 @@ package struct Outbox: Sendable {
 
     // MARK: Effects and messages
 
-    mutating func add(_ effect: NodeEffect) { self.items.append(.effect(effect)) }
+    mutating func add(_ effect: NodeEffect) { self.effects.append(effect) }
 
     /// Reports a broken rule of supervision, if there is one.
     mutating func report(_ violation: InvariantViolation?) {
@@ -71,7 +76,7 @@ package struct Outbox: Sendable {
         if host == self.host {
             self.loopback.append(message)
         } else {
-            self.items.append(.message(message, to: host, isUrgent: true))
+            self.messages.append(Message(message: message, host: host, isUrgent: true))
         }
     }
 
@@ -79,9 +84,9 @@ package struct Outbox: Sendable {
         for voter in configuration?.voters ?? [] { self.send(message, to: voter.host) }
     }
 
-    /// Sends a message that may be delayed by a few milliseconds, to batch it with other messages.
-    mutating func sendBatched(_ message: PeerMessage, to host: HostName) {
-        self.items.append(.message(message, to: host, isUrgent: false))
+    /// Sends a message with the next urgent one to that host, or after `PeerQueues.maximumDelay`.
+    mutating func sendDeferred(_ message: PeerMessage, to host: HostName) {
+        self.messages.append(Message(message: message, host: host, isUrgent: false))
     }
 
     /// Sends a reply once write `number` is durable, or immediately if `number` is 0.
@@ -126,17 +131,23 @@ package struct Outbox: Sendable {
         return self.loopback
     }
 
-    /// Removes and returns the effects and messages that were added since the last call.
-    package mutating func popItems() -> [Item] {
-        defer { self.items = [] }
-        return self.items
+    /// Removes and returns the effects that were added since the last call.
+    package mutating func popEffects() -> [NodeEffect] {
+        defer { self.effects = [] }
+        return self.effects
+    }
+
+    /// Removes the messages to peers, after they were queued.
+    mutating func removeMessages() {
+        self.messages.removeAll(keepingCapacity: self.messages.count <= 256)
     }
 
     /// Discards all pending effects, messages, replies and timers.
     mutating func clear() {
         self.discardReplies()
         self.timers = NodeTimers()
-        self.items = []
+        self.effects = []
+        self.messages = []
         self.loopback = []
     }
 

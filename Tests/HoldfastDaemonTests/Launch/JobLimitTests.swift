@@ -297,7 +297,7 @@ struct JobLimitTests {
         let accepted = Accepted(
             ballot: Ballot(counter: Limits.counter, incarnation: 1), value: record.bytes)
         let envelope = Envelope(
-            cluster: id, version: 1, acceptor: id, message: .chosen(register, accepted))
+            cluster: id, version: 1, acceptor: id, messages: [.chosen(register, accepted)])
         #expect(try Envelope(bytes: envelope.bytes) == envelope)
 
         let directory = try TemporaryTestDirectory.make("limits")

@@ -229,6 +229,7 @@ enum EncodingSamples {
             .nack(attempt: 5, promised: nil), .nack(attempt: 5, promised: ballot),
             .read(attempt: 6, register), .readResponse(attempt: 7, accepted: nil),
             .readResponse(attempt: 7, accepted: accepted), .chosen(register, accepted),
+            .chosenBallot(register, ballot), .acceptChosen(attempt: 8, register, accepted),
             .digest((0..<64).map { $0 &* 0x9E37_79B9_7F4A_7C15 }),
             .inventory(
                 buckets: [0, 63], [RegisterBallot(register: register, ballot: ballot)],
@@ -316,6 +317,6 @@ enum EncodingSamples {
         Envelope(
             cluster: index % 2 == 0 ? nonce : nil, version: UInt64(index), acceptor: nonce,
             commitNumber: UInt64(index) << 40, receiverWatermark: 1 << 62,
-            receiver: index % 2 == 0 ? nonce : nil, message: message)
+            receiver: index % 2 == 0 ? nonce : nil, messages: [message])
     }
 }

@@ -66,13 +66,13 @@ struct EnvelopeEncodingTests {
         for _ in 0..<500 {
             // A valid format version and message kind reach deeper into the decoder than pure
             // noise.
-            var bytes: [UInt8] = [4, UInt8(random.next() % 2)]
+            var bytes: [UInt8] = [5, UInt8(random.next() % 2)]
             bytes += (0..<Int(random.next() % 200)).map { _ in
                 UInt8(truncatingIfNeeded: random.next())
             }
             _ = Self.decode(bytes)
             if bytes.count > 44 {
-                bytes.replaceSubrange(42...43, with: [0, UInt8(random.next() % 67)])
+                bytes.replaceSubrange(42...44, with: [0, 1, UInt8(random.next() % 67)])
             }
             _ = Self.decode(bytes)
         }
@@ -84,10 +84,10 @@ struct EnvelopeEncodingTests {
         bytes[0] = 1
         #expect(Self.decode(bytes) == .failure(.unknown))
         // The message kind follows the format version, the absent cluster ID, the configuration
-        // version, the acceptor ID, two commit numbers and the absent receiver.
+        // version, the acceptor ID, two commit numbers, the absent receiver and the count.
         for kind in [UInt8(0), 25, 255] {
             bytes = EncodingSamples.envelopes[1].bytes
-            bytes[43] = kind
+            bytes[44] = kind
             #expect(Self.decode(bytes) == .failure(.unknown))
         }
     }
@@ -97,7 +97,7 @@ struct EnvelopeEncodingTests {
         for (operation, seen) in [((1 << 62) + 1, 0), (0, UInt64.max)] as [(UInt64, UInt64)] {
             let envelope = Envelope(
                 cluster: nil, version: 1, acceptor: EncodingSamples.nonce, commitNumber: operation,
-                receiverWatermark: seen, message: .probe(sequence: 1))
+                receiverWatermark: seen, messages: [.probe(sequence: 1)])
             #expect(Self.decode(envelope.bytes) == .failure(.tooLarge))
         }
     }
@@ -110,7 +110,7 @@ struct EnvelopeEncodingTests {
 
     private static func isRejected(_ message: PeerMessage) -> Bool {
         let envelope = Envelope(
-            cluster: nil, version: 1, acceptor: EncodingSamples.nonce, message: message)
+            cluster: nil, version: 1, acceptor: EncodingSamples.nonce, messages: [message])
         guard case .failure = Self.decode(envelope.bytes) else { return false }
         return true
     }

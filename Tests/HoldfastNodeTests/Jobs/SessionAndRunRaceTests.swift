@@ -291,9 +291,9 @@ struct SessionAndRunRaceTests {
                 RegisterID(bucket: bucket, key: text),
                 Accepted(ballot: Ballot(counter: 1, incarnation: 1), value: value))
         }
-        _ = node.popEffects()
+        _ = node.receive(.timerFired, at: node.now)
         node.handleDigest([UInt64](repeating: 1, count: Learner.bucketCount), from: self.b)
-        let sizes = node.popEffects().map { effect in
+        let sizes = node.receive(.timerFired, at: node.now).map { effect in
             if case .send(let envelope, _) = effect {
                 envelope.bytes.count
             } else {

@@ -104,7 +104,7 @@ struct NonVoterUpdateFeedTests {
         // The surviving voter never receives the following puts.
         cluster.shouldDeliver = { envelope, _, to in
             switch envelope.message {
-            case .accept, .chosen, .forwardEntry: to != self.a
+            case .accept, .acceptChosen, .chosen, .forwardEntry: to != self.a
             default: true
             }
         }

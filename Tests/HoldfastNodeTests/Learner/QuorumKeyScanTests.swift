@@ -28,7 +28,7 @@ struct QuorumKeyScanTests {
         cluster.shouldDeliver = { envelope, _, to in
             guard to == a else { return true }
             return switch envelope.message {
-            case .accept, .prepare, .chosen, .digest, .inventory, .read: false
+            case .accept, .acceptChosen, .prepare, .chosen, .digest, .inventory, .read: false
             default: true
             }
         }

@@ -113,7 +113,7 @@ struct AmnesiaTests {
                 let envelope = Envelope(
                     cluster: configuration.cluster, version: configuration.version,
                     acceptor: try #require(disks[other]), receiverWatermark: 0, receiver: receiver,
-                    message: .watermarkResponse(attempt: attempt))
+                    messages: [.watermarkResponse(attempt: attempt)])
                 cluster.deliver(.received(envelope, from: other), to: self.a, after: .zero)
             }
             cluster.run(for: .milliseconds(10))
@@ -276,7 +276,7 @@ struct AmnesiaTests {
         let envelope = Envelope(
             cluster: configuration.cluster, version: configuration.version,
             acceptor: try #require(cluster.hosts[self.b]?.disk.acceptor), commitNumber: 1,
-            receiverWatermark: commitNumber + 1, message: .digest([]))
+            receiverWatermark: commitNumber + 1, messages: [.digest([])])
         cluster.deliver(.received(envelope, from: self.b), to: self.a, after: .zero)
         cluster.run(for: .milliseconds(10))
         #expect(

@@ -315,7 +315,7 @@ struct ClusterLimitTests {
 
     private static func isReadable(_ message: PeerMessage) -> Bool {
         let envelope = Envelope(
-            cluster: nil, version: 1, acceptor: Identifier128(high: 1, low: 1), message: message)
+            cluster: nil, version: 1, acceptor: Identifier128(high: 1, low: 1), messages: [message])
         return (try? Envelope(bytes: envelope.bytes)) == envelope
     }
 

@@ -138,11 +138,11 @@ private struct NodeFuzzer {
         _ message: PeerMessage, isCorrupted: Bool, from sender: HostName, to receiver: HostName
     ) {
         let bytes = Envelope(
-            cluster: nil, version: 0, acceptor: EncodingSamples.nonce, message: message
+            cluster: nil, version: 0, acceptor: EncodingSamples.nonce, messages: [message]
         ).bytes
         for _ in 0..<8 {
             let frame = isCorrupted ? bytes.mutated(using: &self.random) : bytes
-            guard let forged = try? Envelope(bytes: frame).message,
+            guard let forged = try? Envelope(bytes: frame).messages[0],
                 !isCorrupted || forged != message
             else { continue }
             var cluster: ClusterID?
@@ -168,7 +168,8 @@ private struct NodeFuzzer {
         switch self.random.next() % 25 {
         case 0..<2: return .prepare(attempt: attempt, register, ballot)
         case 2..<7: return .accept(attempt: attempt, register, accepted, promiseNext: true)
-        case 7..<10: return .chosen(register, accepted)
+        case 7: return .acceptChosen(attempt: attempt, register, accepted)
+        case 8..<10: return .chosen(register, accepted)
         case 10..<14:
             let change = self.random.choose(EncodingSamples.changes)
             return .forward(attempt: attempt, target, change, above: 0, through: Limits.counter)

@@ -12,8 +12,8 @@ struct OutboxTests {
         var outbox = Outbox(host: name("a"), randomness: SeededRandom(seed: 1), now: now)
         outbox.warnOnce("0")
         outbox.warnOnce("0")
-        #expect(outbox.popItems().count == 1)
+        #expect(outbox.popEffects().count == 1)
         for number in 1...5000 { outbox.warnOnce("\(number)") }
-        #expect(outbox.popItems().count == 5000)
+        #expect(outbox.popEffects().count == 5000)
     }
 }

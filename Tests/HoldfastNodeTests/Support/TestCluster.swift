@@ -93,8 +93,11 @@ struct TestCluster {
     /// The virtual machine generation that starting agents see, or `nil` if clones cannot be
     /// detected.
     var vmGeneration: VMGeneration?
-    /// Returns whether to deliver a message, given its envelope, sender and receiver.
+    /// Returns whether to deliver a message, given in an envelope of its own, its sender and
+    /// its receiver.
     var shouldDeliver: (Envelope, HostName, HostName) -> Bool = { _, _, _ in true }
+    /// The number of envelopes that all hosts have sent.
+    private(set) var envelopeCount = 0
     var lockQuota = LockQuota()
     /// Whether the test forges messages, so that the guarantees of the protocol do not hold.
     var hasLyingPeers = false
@@ -307,7 +310,7 @@ struct TestCluster {
         let envelope = Envelope(
             cluster: cluster ?? configuration.cluster, version: configuration.version,
             acceptor: acceptor,
-            receiverWatermark: seen ?? self.watermark(of: host, by: other), message: message)
+            receiverWatermark: seen ?? self.watermark(of: host, by: other), messages: [message])
         self.deliver(.received(envelope, from: other), to: host, after: .milliseconds(1))
     }
 
@@ -464,8 +467,14 @@ struct TestCluster {
             self.enqueue(
                 .completeWrite(writes, number: number, incarnation: incarnation), host,
                 after: self.diskDelay)
-        case .send(let envelope, let other), .sendBatched(let envelope, let other):
-            guard self.shouldDeliver(envelope, host, other) else { return }
+        case .send(var envelope, let other):
+            self.envelopeCount += 1
+            var single = envelope
+            envelope.messages = envelope.messages.filter { message in
+                single.messages = [message]
+                return self.shouldDeliver(single, host, other)
+            }
+            guard !envelope.messages.isEmpty else { return }
             self.send(envelope.bytes, from: host, to: other)
         case .sendToGuard(let request):
             self.enqueue(
@@ -542,6 +551,14 @@ struct TestCluster {
         for (key, count) in runners.sorted(by: { $0.key < $1.key }) {
             #expect(count == 1, "two copies of \(key)")
         }
+    }
+}
+
+extension Envelope {
+    /// The only message of an envelope, such as one that is passed to `shouldDeliver`.
+    var message: PeerMessage {
+        precondition(self.messages.count == 1, "the envelope has several messages")
+        return self.messages[0]
     }
 }
 

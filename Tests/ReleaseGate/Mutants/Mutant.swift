@@ -73,6 +73,22 @@ package enum Mutant: UInt16, Hashable, Sendable, CaseIterable {
     case p14SilentPrimaryIsDropped
     /// A host delays its claim for a higher-ranked host that is down.
     case p14RankSkipsSilent
+    /// A message is sent under the configuration version of an earlier one in its envelope.
+    case p15OneVersionPerEnvelope
+    /// An envelope reports a commit number that does not cover its later messages.
+    case p15CommitNumberCoversAll
+    /// A request waits for a late voter instead of asking the others.
+    case p16LateVoterIsBypassed
+    /// A host keeps asking a voter that has become slow.
+    case p16RacesAreRepeated
+    /// A read on which a majority disagrees does not ask the other voters at once.
+    case p16DisagreementAsksAll
+    /// A voter that was not sent an accept request only learns the record, and does not store it.
+    case p17EveryVoterAccepts
+    /// A voter learns its accepted record although another ballot was announced as chosen.
+    case p17BallotMustMatch
+    /// A host that may not vote accepts a chosen record.
+    case p17OnlyVotingHostsAccept
 
     /// A quorum read returns a record although the majority reported different ballots.
     case p8SameBallot

@@ -79,7 +79,11 @@ extension MutationTest {
         _ effects: [NodeEffect], _ predicate: (PeerMessage) -> Bool
     ) -> Bool {
         effects.contains { effect in
-            if case .send(let envelope, _) = effect { predicate(envelope.message) } else { false }
+            if case .send(let envelope, _) = effect {
+                envelope.messages.contains(where: predicate)
+            } else {
+                false
+            }
         }
     }
 

@@ -65,7 +65,7 @@ extension MutationTest {
     static func watermarkAttempt(in effects: [NodeEffect]) -> UInt64 {
         effects.lazy.compactMap { effect in
             guard case .send(let envelope, _) = effect,
-                case .watermarkRequest(let attempt) = envelope.message
+                case .watermarkRequest(let attempt) = envelope.messages.last
             else { return nil }
             return attempt
         }.first ?? 0
@@ -88,7 +88,7 @@ extension MutationTest {
         var (node, effects) = Self.nodeWithSession()
         let sequence = effects.lazy.compactMap { effect -> UInt64? in
             guard case .send(let envelope, _) = effect,
-                case .heartbeat(let heartbeat) = envelope.message
+                case .heartbeat(let heartbeat) = envelope.messages.last
             else { return nil }
             return heartbeat.sequence
         }.first
@@ -115,7 +115,7 @@ extension MutationTest {
     ) -> Envelope {
         Envelope(
             cluster: cluster, version: Self.configuration.version,
-            acceptor: Self.acceptor(index), message: message)
+            acceptor: Self.acceptor(index), messages: [message])
     }
 
     static let prepareRequest = PeerMessage.prepare(
@@ -313,7 +313,7 @@ extension MutationTest {
         func prepareAttempt() -> UInt64 {
             effects.lazy.compactMap { effect in
                 guard case .send(let envelope, _) = effect,
-                    case .prepare(let attempt, .key(Self.key), _) = envelope.message
+                    case .prepare(let attempt, .key(Self.key), _) = envelope.messages.last
                 else { return nil }
                 return attempt
             }.first ?? 0
@@ -335,7 +335,7 @@ extension MutationTest {
     private static func isProposing(_ effects: [NodeEffect]) -> Bool {
         effects.contains { effect in
             guard case .send(let envelope, _) = effect,
-                case .prepare(_, .key(Self.key), _) = envelope.message
+                case .prepare(_, .key(Self.key), _) = envelope.messages.last
             else { return false }
             return true
         }

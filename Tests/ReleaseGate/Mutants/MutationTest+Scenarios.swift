@@ -294,7 +294,7 @@ extension MutationTest {
         let (key, holder) = (scenario.key, scenario.holder)
         scenario.simulation.intercept = { envelope, _, to in
             switch envelope.message {
-            case .accept, .chosen: to == holder ? .drop : .pass
+            case .accept, .acceptChosen, .chosen, .chosenBallot: to == holder ? .drop : .pass
             default: .pass
             }
         }
@@ -545,8 +545,11 @@ extension MutationScenario {
 
 extension PeerMessage {
     fileprivate var isAcceptForKey: Bool {
-        guard case .accept(_, let register, _, _) = self else { return false }
-        return register.bucket == RegisterID.keyBucket
+        switch self {
+        case .accept(_, let register, _, _), .acceptChosen(_, let register, _):
+            register.bucket == RegisterID.keyBucket
+        default: false
+        }
     }
 
     fileprivate var isAcceptForSession: Bool {

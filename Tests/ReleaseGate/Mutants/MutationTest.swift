@@ -102,7 +102,7 @@ struct MutationTest: Sendable {
         + Self.clockTests + Self.entryTests + Self.tickTests + Self.lockScenarioTests
         + Self.queueTests + Self.controllerTests + Self.sequenceTests + Self.membershipTests
         + Self.stateTransferTests
-        + Self.reconfigurationTests + Self.tombstoneTests + Self.recoveryTests
+        + Self.reconfigurationTests + Self.tombstoneTests + Self.recoveryTests + Self.messageTests
         + Self.availabilityTests + Self.supervisionTests)
         .sorted { $0.mutant.rawValue < $1.mutant.rawValue }
 }

@@ -96,7 +96,7 @@ struct SingleNodeHarness {
         let sender = Self.voter(host)
         let envelope = Envelope(
             cluster: self.configuration.cluster, version: self.configuration.version,
-            acceptor: sender.acceptor, receiverWatermark: watermark, message: message)
+            acceptor: sender.acceptor, receiverWatermark: watermark, messages: [message])
         self.handle(.received(envelope, from: sender.host))
     }
 
@@ -162,11 +162,8 @@ struct SingleNodeHarness {
 
     func messages(to host: Int) -> [PeerMessage] {
         let name = Self.voter(host).host
-        return self.effects.compactMap { effect in
-            switch effect {
-            case .send(let envelope, name), .sendBatched(let envelope, name): envelope.message
-            default: nil
-            }
+        return self.effects.flatMap { effect in
+            if case .send(let envelope, name) = effect { envelope.messages } else { [] }
         }
     }
 

@@ -24,6 +24,8 @@ package struct Simulation: Sendable {
     package internal(set) var haveFaultsEnded = false
     /// A hook that lets a scenario pass, drop or delay each message before random network faults
     /// apply.
+    ///
+    /// The hook receives each message in an envelope of its own.
     package var intercept: (@Sendable (Envelope, _ from: Int, _ to: Int) -> MessageAction)?
 
     /// The step of a disk write at which a scenario cuts a host's power, if any.

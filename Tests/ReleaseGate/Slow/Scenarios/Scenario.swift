@@ -81,8 +81,11 @@ extension PeerMessage {
 
     /// Whether this message is an accept request for a key's register.
     var isAcceptForKey: Bool {
-        guard case .accept(_, let register, _, _) = self else { return false }
-        return register.bucket == RegisterID.keyBucket
+        switch self {
+        case .accept(_, let register, _, _), .acceptChosen(_, let register, _):
+            register.bucket == RegisterID.keyBucket
+        default: false
+        }
     }
 
     var isAcceptForSession: Bool {

@@ -104,8 +104,11 @@ import Testing
             let key = simulation.key(0)
             let messages = Atomic(0)
             simulation.intercept = { envelope, _, _ in
-                if case .chosen(.key(key), _) = envelope.message {
+                switch envelope.message {
+                case .chosen(.key(key), _), .chosenBallot(.key(key), _),
+                    .acceptChosen(_, .key(key), _):
                     messages.add(1, ordering: .relaxed)
+                default: break
                 }
                 return .pass
             }

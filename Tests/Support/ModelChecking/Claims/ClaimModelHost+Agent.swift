@@ -21,7 +21,7 @@ extension ClaimModelHost {
         for fact in update(&self.runs, &outbox) {
             if case .ended(_, _, let nonce, _) = fact { self.holdingToFree = nonce }
         }
-        for case .effect(let effect) in outbox.popItems() {
+        for effect in outbox.popEffects() {
             switch effect {
             case .sendToGuard(let request): self.sendToGuard(request)
             case .launch(let name, let epoch, let spec):

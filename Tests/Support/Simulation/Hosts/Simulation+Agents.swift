@@ -111,14 +111,16 @@ extension Simulation {
         }
         let now = self.hosts[host].clock.read(at: self.now)
         let effective = self.substituteIfCloned(event, host)
-        let effects = self.hosts[host].node?.receive(effective, at: now) ?? []
+        let effects = self.hosts[host].node?.step(effective, at: now) ?? []
         let incarnation = self.hosts[host].agentIncarnation
         self.hosts[host].isExecutingEffects = true
         for effect in effects where self.hosts[host].agentIncarnation == incarnation {
             self.execute(effect, host)
         }
+        let continuesTurn = self.continuesTurn(after: event)
+        if !continuesTurn, self.hosts[host].agentIncarnation == incarnation { self.endTurn(host) }
         self.hosts[host].isExecutingEffects = false
-        self.scheduleWake(host, now)
+        self.scheduleWake(host, now, notBefore: continuesTurn ? Self.turnDuration : .zero)
         let deferred = self.hosts[host].deferredEvents
         self.hosts[host].deferredEvents = []
         for event in deferred where self.hosts[host].agentIncarnation == incarnation {
@@ -126,9 +128,29 @@ extension Simulation {
         }
     }
 
-    mutating func scheduleWake(_ host: Int, _ now: EventTime) {
+    /// The time for which a turn that continues waits for further events.
+    private static let turnDuration = Duration.microseconds(500)
+
+    /// Decides whether the next events belong to the same turn, as they do on a busy host (P15).
+    private mutating func continuesTurn(after event: NodeEvent) -> Bool {
+        guard !self.haveFaultsEnded, self.plan.loss > 0 else { return false }
+        switch event {
+        case .timerFired: return false
+        // I7 is checked when an acknowledgment is sent, so no close may be accepted before that.
+        case .received(let envelope, _): if case .heartbeat = envelope.messages[0] { return false }
+        default: break
+        }
+        return self.random.chance(0.5)
+    }
+
+    private mutating func endTurn(_ host: Int) {
+        let now = self.hosts[host].clock.read(at: self.now)
+        for effect in self.hosts[host].node?.endTurn(at: now) ?? [] { self.execute(effect, host) }
+    }
+
+    mutating func scheduleWake(_ host: Int, _ now: EventTime, notBefore delay: Duration = .zero) {
         guard let duration = self.hosts[host].node?.nextWakeUp(after: now) else { return }
-        let due = self.now + self.hosts[host].clock.realDuration(of: duration)
+        let due = self.now + self.hosts[host].clock.realDuration(of: max(duration, delay))
         if let planned = self.hosts[host].wakesAt, planned == due { return }
         self.hosts[host].wakesAt = due
         self.hosts[host].wakeTimerID += 1
@@ -143,7 +165,7 @@ extension Simulation {
             self.hosts[host].disk.add(SimulatedDisk.Batch(writes: writes, number: number))
             if self.passPowerCutPoint(host) { return }
             self.beginSync(host)
-        case .send(let envelope, let name), .sendBatched(let envelope, let name):
+        case .send(let envelope, let name):
             self.trace.mix(UInt64(host))
             self.send(envelope, from: host, to: name)
         case .sendToGuard(let request): self.sendToGuard(host, request, after: .zero)
@@ -173,6 +195,7 @@ extension Simulation {
         case .relayed(let bytes, _):
             self.log(host, "api", "receives \(bytes.count) bytes")
         case .readyToExit:
+            self.endTurn(host)
             self.log(host, "agent", "has released its session and exits")
             self.killAgent(host)
             if self.hosts[host].guardProcess == nil || self.haveFaultsEnded {

@@ -33,21 +33,15 @@ extension Simulation {
             name: self.hosts[from].name, agentIncarnation: self.hosts[from].agentIncarnation,
             durable: self.hosts[from].disk.durable,
             acceptedSessions: self.hosts[from].acceptedSessions)
-        self.checker.checkMessage(envelope.message, by: from, to: to, sender)
-        self.checkSilence(envelope.message, of: from)
-        self.recordReplicaPoll(envelope)
-        if case .nack(_, .some) = envelope.message { self.statistics.conflicts += 1 }
-        switch self.intercept?(envelope, from, to) ?? .pass {
-        case .drop:
-            self.log(from, "net", "to \(name), dropped: \(envelope.message.summary)")
-            return
-        case .hold(let duration):
-            self.log(from, "net", "to \(name), held \(duration): \(envelope.message.summary)")
-            self.queue.add(.delivered(envelope, from: from, to: to), at: self.now + duration)
-            return
-        case .pass: break
+        for message in envelope.messages {
+            self.checker.checkMessage(message, by: from, to: to, sender)
+            self.checkSilence(message, of: from)
+            if case .nack(_, .some) = message { self.statistics.conflicts += 1 }
         }
-        self.log(from, "net", "to \(name): \(envelope.message.summary)")
+        self.recordReplicaPoll(envelope)
+        let envelope = self.applyIntercept(envelope, from, to, name)
+        guard !envelope.messages.isEmpty else { return }
+        for message in envelope.messages { self.log(from, "net", "to \(name): \(message.summary)") }
         guard !self.haveFaultsEnded else {
             self.scheduleDelivery(envelope, from, to, delay: .milliseconds(2))
             return
@@ -65,6 +59,27 @@ extension Simulation {
                 self.scheduleDelivery(envelope, from, to, delay: self.plan.longDelay / 10)
             }
         }
+    }
+
+    /// Passes each message to the `intercept` hook, and returns the envelope with those that pass.
+    private mutating func applyIntercept(
+        _ envelope: Envelope, _ from: Int, _ to: Int, _ name: HostName
+    ) -> Envelope {
+        guard let intercept = self.intercept else { return envelope }
+        var passed = envelope
+        passed.messages = []
+        for message in envelope.messages {
+            var single = envelope
+            single.messages = [message]
+            switch intercept(single, from, to) {
+            case .drop: self.log(from, "net", "to \(name), dropped: \(message.summary)")
+            case .hold(let duration):
+                self.log(from, "net", "to \(name), held \(duration): \(message.summary)")
+                self.queue.add(.delivered(single, from: from, to: to), at: self.now + duration)
+            case .pass: passed.messages.append(message)
+            }
+        }
+        return passed
     }
 
     private mutating func scheduleDelivery(
@@ -88,7 +103,7 @@ extension Simulation {
             guard let copy = try? Envelope(bytes: envelope.bytes),
                 copy == envelope
             else {
-                self.checker.fail(.defect, "encoding changed: \(envelope.message.summary)")
+                self.checker.fail(.defect, "encoding changed: \(envelope.messages.map(\.summary))")
                 return
             }
         }
@@ -122,6 +137,14 @@ extension Simulation {
     }
 }
 
+extension Envelope {
+    /// The only message of an envelope, such as one that is passed to `Simulation.intercept`.
+    package var message: PeerMessage {
+        precondition(self.messages.count == 1, "the envelope has several messages")
+        return self.messages[0]
+    }
+}
+
 extension PeerMessage {
     /// A one-line description of the message for the simulation trace.
     package var summary: String {
@@ -141,6 +164,9 @@ extension PeerMessage {
             "report \(attempt), \(accepted.map { "\($0.ballot)" } ?? "nothing")"
                 + (isCopy ? ", copied" : "")
         case .chosen(let register, let accepted): "chosen \(register) \(accepted.ballot)"
+        case .chosenBallot(let register, let ballot): "chosen \(register) \(ballot), without value"
+        case .acceptChosen(let attempt, let register, let accepted):
+            "accept chosen \(attempt) \(register) \(accepted.ballot)"
         case .digest: "digest"
         case .inventory(_, let known, let isResponse):
             "inventory of \(known.count)\(isResponse ? ", a response" : "")"

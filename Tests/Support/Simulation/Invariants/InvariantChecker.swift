@@ -367,6 +367,10 @@ struct InvariantChecker: Sendable {
         case .accepted(let attempt): self.checkAcceptance(other, attempt, sender)
         case .chosen(let register, let accepted):
             self.checkAnnouncedAsChosen(register, accepted.ballot, sender)
+        case .chosenBallot(let register, let ballot):
+            self.checkAnnouncedAsChosen(register, ballot, sender)
+        case .acceptChosen(_, let register, let accepted):
+            self.checkAnnouncedAsChosen(register, accepted.ballot, sender)
         case .offer(let key, let accepted, _):
             self.checkAnnouncedAsChosen(.key(key), accepted.ballot, sender)
         case .syncResponse(_, let rows, _):

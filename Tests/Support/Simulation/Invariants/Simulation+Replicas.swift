@@ -45,7 +45,7 @@ extension Simulation {
 
     /// Takes a snapshot of the chosen records when a replica sends a new poll.
     mutating func recordReplicaPoll(_ envelope: Envelope) {
-        guard case .replica(.poll(let poll)) = envelope.message, let cluster = envelope.cluster,
+        guard case .replica(.poll(let poll)) = envelope.messages[0], let cluster = envelope.cluster,
             self.settings.initialMemberCount != nil,
             self.replicas.polls[envelope.acceptor]?.attempt != poll.attempt
         else { return }
