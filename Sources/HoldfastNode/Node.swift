@@ -41,6 +41,8 @@ package struct Node: Sendable {
         case advanceLock(Key)
         case tick(Key)
         case runTimeout(Key, Token)
+        /// Proposes the next of the changes that wait for ticks to launch.
+        case deferredWrite
         case clockBroadcast
         case clockTimeout
         case reloadTimeZones
@@ -127,6 +129,8 @@ package struct Node: Sendable {
     var quorumHistory = QuorumStatusTracker()
     var quorumContact: QuorumReachability
     var runs: Runs
+    var assignedTasks = AssignedTasks()
+    var deferredWrites = DeferredRunWrites()
     var locks: Locks
     var clock: ClusterClock
     var calendars = TickCalendars()
@@ -330,6 +334,7 @@ package struct Node: Sendable {
         case .advanceLock(let key): self.advanceLock(key)
         case .tick(let key): self.decideDueTicks(key)
         case .runTimeout(let key, let token): self.handleRunTimeout(key, token)
+        case .deferredWrite: self.submitNextDeferredWrite()
         case .clockBroadcast: self.broadcastClock()
         case .clockTimeout: self.handleClockTimeout()
         case .reloadTimeZones: self.calendars.reloadZones(&self.outbox)

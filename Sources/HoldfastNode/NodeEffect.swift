@@ -18,6 +18,10 @@ package enum NodeEffect: Equatable, Sendable {
     /// The network may lose, duplicate, delay or reorder it.
     case send(Envelope, to: HostName)
     case sendToGuard(GuardRequest)
+    /// Start to look up this user and group, because a claim of a job that has them is in flight.
+    ///
+    /// If `mayReuse` is set, the driver may use a lookup that it has just made for another run.
+    case lookUpAccount(user: String?, group: String?, mayReuse: Bool)
     /// Resolve the job's user, command and directory, and then ask the guard to launch it.
     ///
     /// Report `launchPreparationFailed` if that fails.

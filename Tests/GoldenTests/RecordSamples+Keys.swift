@@ -134,6 +134,15 @@ extension RecordSamples {
                     id: self.key, assignment: .init(slot: 2, turn: 3, entryToken: 4), tokenFloor: 5,
                     timeout: .seconds(60), isCanceled: true)
             },
+            self.job("queue-slot-history") {
+                let earlier = TaskAttempt.FinishedTurn(
+                    id: self.key, assignment: .init(slot: 2, turn: 2, entryToken: 1),
+                    outcome: self.runOutcome())
+                $0.task = TaskAttempt(
+                    id: self.key, assignment: .init(slot: 2, turn: 3, entryToken: 4), tokenFloor: 5,
+                    isCanceled: false, isWithdrawn: true, recordedThrough: 1,
+                    earlierTurns: [earlier], skippedThrough: 6)
+            },
         ] + self.supervisedJobs()
     }
 

@@ -17,13 +17,16 @@ package struct QueueController: Controller {
         var entry: (EntryID) -> EntryRecord?
         var key: (Key) -> KeyRecord?
         var recoveryBase: Token
+        var voters: Set<HostName>
 
         package init(
             tasks: [Key: TaskIndex], hosts: [PlacementOrder.Candidate],
             configuration: ClusterConfiguration?,
+            isReachable: (HostName) -> Bool = { _ in true },
             entry: @escaping (EntryID) -> EntryRecord?, key: @escaping (Key) -> KeyRecord?
         ) {
             self.recoveryBase = configuration?.origin?.base ?? 0
+            self.voters = Set(configuration?.voters.map(\.host).filter(isReachable) ?? [])
             (self.tasks, self.hosts, self.entry, self.key) = (tasks, hosts, entry, key)
         }
     }
@@ -40,6 +43,11 @@ package struct QueueController: Controller {
     ///
     /// It is also the delay after a failed operation.
     package static let interval = Duration.milliseconds(250)
+    /// The interval while a queue has staged tasks, whose slots continue without the controller.
+    ///
+    /// The writes of one round share their frames and commits, which costs far less than a round
+    /// for each task.
+    private static let batchInterval = Duration.milliseconds(30)
 
     private var dispatchers: [Key: QueueDispatcher] = [:]
     /// The queues that have tasks but for which a quorum read found no definition.
@@ -51,17 +59,26 @@ package struct QueueController: Controller {
     private var isFirstVoter = true
     /// Whether any task was unfinished at the last reconciliation.
     private var hasTasks = false
+    /// The queues that had staged tasks after the last reconciliation (C22).
+    private var stagingQueues: Set<Key> = []
 
     package init() {}
 
-    var interval: Duration? { self.hasTasks ? Self.interval : nil }
+    var interval: Duration? {
+        guard self.hasTasks else { return nil }
+        return self.stagingQueues.isEmpty ? Self.interval : Self.batchInterval
+    }
 
     func observe(_ update: Learner.Update) -> Bool {
         // The other hosts only need to notice that they must take over, for which rounds suffice.
         guard self.isFirstVoter || !self.hasTasks else { return false }
         switch update {
-        case .key(_, _, let now): return now.record.isIdleSlot
-        case .entry(let entry, _, _): return entry.bucket == .tasks
+        case .key(_, let before, let now):
+            guard now.record.task != nil else { return false }
+            return now.record.isIdleSlot
+                || self.stagingQueues.isEmpty && now.record.lastTurn != before?.lastTurn
+        case .entry(let entry, _, _):
+            return QueuedTaskID(entry).map { !self.stagingQueues.contains($0.queue) } ?? false
         case .session, .host, .nextConfiguration: return false
         }
     }
@@ -78,12 +95,13 @@ package struct QueueController: Controller {
         let state = CachedState(
             tasks: cache.tasks, hosts: cache.candidates(at: now),
             configuration: cache.configuration,
+            isReachable: { $0 == cache.host || !cache.isUnreachable($0, at: now) },
             entry: { cache.entries[$0]?.record }, key: { cache.keys[$0]?.record })
         return self.operations(state, at: cache.clusterTime(at: now)).map { .node($0.request, $0) }
     }
 
     /// Discards the dispatchers, because another host now dispatches the queues.
-    package mutating func standBy() { self.dispatchers = [:] }
+    package mutating func standBy() { (self.dispatchers, self.stagingQueues) = ([:], []) }
 
     /// Returns the next operations of all queues, ordered by queue name.
     ///
@@ -108,12 +126,13 @@ package struct QueueController: Controller {
             var queue = QueueDispatcher.Snapshot(
                 queue: record?.job, index: index, hosts: cache.hosts, entry: cache.entry,
                 slot: cache.key)
-            queue.recoveryBase = cache.recoveryBase
+            (queue.recoveryBase, queue.voters) = (cache.recoveryBase, cache.voters)
             operations += self.dispatchers[name, default: QueueDispatcher(name)].steps(
                 queue, at: now
             )
             .map { Operation(request: Self.request($0, at: now), queue: name, step: $0) }
         }
+        self.stagingQueues = Set(self.dispatchers.filter(\.value.hasStagedTasks).keys)
         return operations
     }
 
@@ -131,13 +150,14 @@ package struct QueueController: Controller {
     /// Returns the delay before a failed operation may be repeated, or `nil` after a success.
     package func backoff(after response: NodeResponse, for operation: Operation) -> Duration? {
         switch response {
-        case .chosen: nil
+        // A slot that already has the turn has taken it from the assigned host.
+        case .chosen, .refused(.already, _): nil
         case .entry(_, nil) where operation.step != nil: nil
         default: Self.interval
         }
     }
 
-    /// Ends an operation, so that the next operation for its slot can start.
+    /// Ends an operation, so that the next operation for its task can start.
     @discardableResult
     package mutating func receive(_ response: NodeResponse, for operation: Operation) -> Bool {
         guard let step = operation.step else {
@@ -149,7 +169,7 @@ package struct QueueController: Controller {
             self.dispatchers[operation.queue]?.handleReadResult(entry, for: step)
         }
         self.dispatchers[operation.queue]?.finish(step)
-        return true
+        return !self.stagingQueues.contains(operation.queue)
     }
 }
 

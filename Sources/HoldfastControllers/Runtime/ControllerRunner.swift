@@ -53,8 +53,9 @@ struct ControllerRunner<Base: Controller>: AnyControllerRunner {
     /// - Returns: The monotonic time in nanoseconds at which `reconcile` is due, or `Int64.max`.
     mutating func schedule(at now: EventTime) -> Int64 {
         let now = now.clocks.monotonicNanoseconds
-        if self.roundNanoseconds == nil, let interval = self.controller.interval {
-            self.roundNanoseconds = now + interval.wholeNanoseconds
+        if let interval = self.controller.interval {
+            self.roundNanoseconds = min(
+                self.roundNanoseconds ?? .max, now + interval.wholeNanoseconds)
         }
         if self.isDirty || !self.backlog.isEmpty && self.hasCapacity { return now }
         return min(self.roundNanoseconds ?? .max, self.withheld.first?.dueNanoseconds ?? .max)

@@ -222,7 +222,7 @@ package final class APILoopNodeClient {
         let records = self.cache.keys.values.lazy.map(\.record)
         metrics.queueLengths["requests"] = self.responseHandlers.count
         metrics.queueLengths["locks"] = records.reduce(0) { $0 + ($1.lock?.waiters.count ?? 0) }
-        metrics.queueLengths["tasks"] = self.cache.tasks.values.reduce(0) { $0 + $1.waitingCount }
+        metrics.queueLengths["tasks"] = self.cache.tasks.values.reduce(0) { $0 + $1.pendingCount }
         metrics.queueLengths["ticks"] = records.reduce(0) { $0 + ($1.schedule?.queue.count ?? 0) }
         return metrics
     }
@@ -378,13 +378,6 @@ package final class APILoopNodeClient {
     }
 
     func recordEvent(_ event: ClusterEventLogEntry, at time: WallTime) {
-        // Routine task events would push all other events out of the log. Each task's record has
-        // its own history.
-        if event.key?.text.hasPrefix(TaskAttempt.prefix) == true, event.kind != .audit,
-            Self.level(of: event.kind) < .warning
-        {
-            return
-        }
         var event = event
         if event.kind == .locked, let key = event.key {
             event.text += "; \(LockBreakHints.breakLock(key.text))"

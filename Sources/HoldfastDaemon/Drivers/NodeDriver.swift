@@ -341,6 +341,8 @@ package final class NodeDriver {
                 self.network?.send(frame, to: host)
             }
         case .sendToGuard(let request): self.pendingGuardRequests.append(request)
+        case .lookUpAccount(let user, let group, let mayReuse):
+            self.launchSpecBuilder.prefetchAccount(user: user, group: group, mayReuse: mayReuse)
         case .launch(let name, let epoch, let spec):
             let launch = PendingLaunch(name: name, epoch: epoch, spec: spec)
             guard case .port? = spec.port?.endpoint else { return self.resume(with: launch) }

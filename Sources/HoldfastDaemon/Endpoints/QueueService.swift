@@ -62,7 +62,9 @@ final class QueueService {
             for entry in entries {
                 guard let name = QueuedTaskID(entry), entryRange.contains(entry.key) else { break }
                 let record = self.node.cache.entries[entry]?.record
-                if let task = record?.task, states.isEmpty || states.contains(task.state) {
+                if let task = record?.task,
+                    states.isEmpty || states.contains(self.displayedState(of: task, in: queue))
+                {
                     list.tasks.append(self.describe(name, task))
                 }
                 bytes += entry.key.text.utf8.count + (record?.value?.count ?? 0)
@@ -75,14 +77,26 @@ final class QueueService {
         }
     }
 
+    /// Returns the state of a task, which is `pending` until its slot has reached a staged turn.
+    ///
+    /// Actions do not rely on this, because the slot may start the task at any moment (C22).
+    private func displayedState(of task: QueuedTask, in queue: Key) -> TaskDocument.State {
+        guard task.isStaged, task.state == .running, let assignment = task.assignment,
+            let slot = TaskAttempt.key(of: assignment.slot, in: queue),
+            assignment.turn > self.node.cache.keys[slot]?.record.lastTurn ?? 0
+        else { return task.state }
+        return .pending
+    }
+
     private func describe(_ name: QueuedTaskID, _ task: QueuedTask) -> TaskDocument {
         var document = TaskDocument(
-            id: name.id.text, state: task.state, command: task.command,
+            id: name.id.text, state: self.displayedState(of: task, in: name.queue),
+            command: task.command,
             added: Timestamp.format(task.added))
         (document.priority, document.attempts) = (Int(task.priority), task.attemptCount)
         document.runs = task.attempts.map { RunDocument($0.outcome, includesOutput: true) }
         if task.isHeldByRecovery { document.recovered = true }
-        if task.phase == .waiting { document.due = Timestamp.format(task.due) }
+        if document.state == .pending { document.due = Timestamp.format(task.due) }
         document.slot = task.attempts.last.flatMap {
             TaskAttempt.key(of: $0.assignment.slot, in: name.queue)?.text
         }
@@ -351,7 +365,7 @@ extension KeyDocumentBuilder {
         let index = self.cache.tasks[key] ?? TaskIndex()
         var document = QueueDocument(queue: key.text)
         (document.pending, document.running, document.done) = (
-            index.waitingCount, index.assigned.count, index.doneCount
+            index.pendingCount, index.busySlotCount, index.doneCount
         )
         (document.failed, document.held) = (index.failedCount, index.heldCount)
         if let job = self.cache.keys[key]?.record.job, job.spec.queue != nil {

@@ -21,8 +21,31 @@ package struct LaunchPreparationError: Error, Hashable {
 /// Converts a job definition into a fully resolved launch spec, so that the guard performs no
 /// lookups.
 ///
-/// A user lookup may use the network, so it runs on a separate thread.
+/// A user lookup may use the network, so it runs on a separate thread. It starts with the claim of
+/// the key, so that the launch does not wait for it.
 package final class LaunchSpecBuilder {
+    /// An account that the host's policy allows, and the programs that it may execute.
+    private struct Permission: Sendable {
+        var account: UserAccount
+        var programRules: ExecRestrictions
+    }
+
+    private struct AccountName: Hashable {
+        var user: ByteEqualString?
+        var group: ByteEqualString?
+    }
+
+    private typealias Lookup = EventLoopFuture<Result<Permission, LaunchPreparationError>>
+
+    /// How long the claims of tasks and ticks share one lookup.
+    private static let sharedLookupAge = TimeAmount.milliseconds(100)
+    /// How long a lookup waits for the launch that follows its claim.
+    private static let maximumLookupAge = TimeAmount.seconds(1)
+    private static let lookupLimit = 256
+    private static let shutdownError = LaunchPreparationError(reason: "the agent is shutting down")
+
+    /// The most recent lookup of each account, with the time at which it started.
+    private var lookups: [AccountName: (start: NIODeadline, result: Lookup)] = [:]
     private let host: HostName
     private let policy: HostJobLaunchPolicy
     private let threads: NIOThreadPool
@@ -44,6 +67,36 @@ package final class LaunchSpecBuilder {
         self.loop = loop
     }
 
+    /// Starts to look up the account of a job that is about to be launched.
+    ///
+    /// If `mayReuse` is set, a lookup from the last 100 ms is sufficient.
+    package func prefetchAccount(user: String?, group: String?, mayReuse: Bool) {
+        _ = self.lookUp(
+            user ?? self.policy.defaultUser, group,
+            maximumAge: mayReuse ? Self.sharedLookupAge : .zero)
+    }
+
+    private func lookUp(_ user: String?, _ group: String?, maximumAge: TimeAmount) -> Lookup {
+        let name = AccountName(
+            user: user.map { ByteEqualString($0) }, group: group.map { ByteEqualString($0) })
+        let (now, policy) = (NIODeadline.now(), self.policy)
+        if let known = self.lookups[name], now < known.start + maximumAge { return known.result }
+        let resolve: @Sendable () -> Result<Permission, LaunchPreparationError> = {
+            Result { () throws(LaunchPreparationError) in
+                let account = try UserAccount.resolve(user: user, group: group)
+                try policy.check(account)
+                return Permission(account: account, programRules: policy.programRules)
+            }
+        }
+        let lookup: Lookup =
+            user == nil && group == nil && !policy.needsLookups
+            ? self.loop.makeSucceededFuture(resolve())
+            : self.threads.runIfActive(eventLoop: self.loop, resolve)
+        if self.lookups.count >= Self.lookupLimit { self.lookups.removeAll() }
+        self.lookups[name] = (now, lookup)
+        return lookup
+    }
+
     /// Builds the launch spec for a run.
     ///
     /// `completion` is called on the event loop, possibly before this method returns.
@@ -58,31 +111,26 @@ package final class LaunchSpecBuilder {
         // A custom PATH may point to a file system that hangs.
         let searchesCustomPath =
             !spec.command[0].contains("/") && spec.environment.contains { $0.name == "PATH" }
-        guard
-            spec.user != nil || spec.group != nil || policy.needsLookups || searchesCustomPath
-                || spec.needsRunner
-        else {
-            completion(Self.launchSpec(name, epoch, spec, number, host, policy))
-            return
-        }
-        self.threads.runIfActive(eventLoop: self.loop) {
-            Self.launchSpec(name, epoch, spec, number, host, policy)
-        }.assumeIsolated().whenComplete { result in
-            switch result {
-            case .success(let launch): completion(launch)
-            case .failure:
-                completion(.failure(LaunchPreparationError(reason: "the agent is shutting down")))
+        let mayBlock = searchesCustomPath || spec.needsRunner
+        let (threads, loop) = (self.threads, self.loop)
+        self.lookUp(spec.user, spec.group, maximumAge: Self.maximumLookupAge).flatMap { lookup in
+            let build: @Sendable () -> Result<LaunchSpec, LaunchPreparationError> = {
+                Self.launchSpec(name, epoch, spec, number, host, policy, lookup)
             }
+            return mayBlock
+                ? threads.runIfActive(eventLoop: loop, build) : loop.makeSucceededFuture(build())
+        }.assumeIsolated().whenComplete {
+            completion((try? $0.get()) ?? .failure(Self.shutdownError))
         }
     }
 
     private static func launchSpec(
         _ name: RunID, _ epoch: Epoch, _ spec: JobSpec, _ number: UInt64?, _ host: HostName,
-        _ policy: HostJobLaunchPolicy
+        _ policy: HostJobLaunchPolicy, _ lookup: Result<Permission, LaunchPreparationError>
     ) -> Result<LaunchSpec, LaunchPreparationError> {
         do throws(LaunchPreparationError) {
-            let account = try UserAccount.resolve(user: spec.user, group: spec.group)
-            try policy.check(account)
+            let permission = try lookup.get()
+            let account = permission.account
             let spec = try spec.replacingContainer(account: account, policy: policy)
             let (environment, defaultCount) = Self.environment(name, spec, number, account, host)
             let executable = try Self.executable(spec)
@@ -97,7 +145,7 @@ package final class LaunchSpecBuilder {
             for (attribute, value) in spec.attributes {
                 order.attributes[attribute.number] = value
             }
-            order.programRules = policy.programRules
+            order.programRules = permission.programRules
             order.mustStayInForeground =
                 spec.schedule == nil && spec.task == nil && spec.plan.pidFile == nil
                 && !order.waitsForOrphans

@@ -45,8 +45,7 @@ struct UserAccount: Sendable {
     ///   lookup fails.
     static func resolve(user: String?, group: String?) throws(LaunchPreparationError) -> UserAccount
     {
-        var account = Self.current()
-        if let user { account = try Self.named(user) }
+        var account = if let user { try Self.named(user) } else { Self.current() }
         if let group {
             let chosen = try Self.groupID(group)
             account.hasForeignGroup =

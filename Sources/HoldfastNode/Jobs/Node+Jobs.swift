@@ -39,6 +39,7 @@ extension Node {
         if record.isScheduled { self.reconcileSchedule(key, cached) }
         guard let holder = record.holder else {
             self.scheduleClaim(key, cached, last: record.lastOutcome)
+            if record.isIdleSlot { self.takeTask(in: key) }
             return
         }
         if holder.session == session {
@@ -205,11 +206,56 @@ extension Node {
         }
         guard self.checkDependencies(of: key, cached.record, retry: .claim(key))?.isEmpty == true
         else { return }
-        let nonce = self.outbox.randomness.nextIdentifier()
-        self.runs.startClaim(key, nonce)
+        guard let job = cached.record.job else { return }
+        let nonce = self.startClaim(key, of: job.spec)
         self.submit(
             .key(.claim(session: session, nonce: nonce, at: self.wall)), to: .key(key),
             for: .claim(key, nonce), within: .seconds(2))
+    }
+
+    /// Registers a new claim, and returns its nonce.
+    ///
+    /// The job's user is looked up while the ballot is in flight.
+    mutating func startClaim(_ key: Key, of spec: JobSpec) -> Nonce {
+        let nonce = self.outbox.randomness.nextIdentifier()
+        self.runs.startClaim(key, nonce)
+        // A service keeps its groups for as long as it runs, so it gets a lookup of its own.
+        let mayReuse = spec.task != nil || spec.schedule != nil
+        self.outbox.add(.lookUpAccount(user: spec.user, group: spec.group, mayReuse: mayReuse))
+        return nonce
+    }
+
+    /// Claims a key in the same ballot as the changes that are queued for it (C20).
+    ///
+    /// If `spec` runs a task, the ballot first hands that task to the slot (C22).
+    mutating func claimWithoutDelay(_ key: Key, for spec: JobSpec) {
+        guard let session = self.localSessionID else { return self.propose(to: .key(key)) }
+        if spec.task != nil {
+            self.enqueue(
+                .key(.run(spec, request: self.outbox.randomness.nextIdentifier())), to: .key(key),
+                for: .background, within: .seconds(2))
+        }
+        let nonce = self.startClaim(key, of: spec)
+        self.submit(
+            .key(.claimWithoutDelay(session: session, nonce: nonce, at: self.wall)), to: .key(key),
+            for: .claim(key, nonce), within: .seconds(2))
+    }
+
+    /// Returns the job that this host would claim as soon as `free` has freed the key (C20).
+    private mutating func nextJob(of key: Key, after free: KeyRecordChange) -> JobSpec? {
+        guard self.mayLaunch, self.runs.claim(of: key) == nil,
+            let record = self.learner.keys[key]?.record, !record.isScheduled,
+            record.holder?.session == self.localSessionID,
+            case .write(let next) = free.apply(to: record, counter: 0, isClosed: { _ in false })
+        else { return nil }
+        if next.isIdleSlot { return self.nextTask(in: key, next) }
+        // C17: a non-voter must read the dependencies first.
+        guard next.isClaimableWithoutDelay, let spec = next.job?.spec, spec.task == nil,
+            spec.dependencies.isEmpty || self.isVoter && self.unmetDependencies(of: next).isEmpty
+        else { return nil }
+        // mutant c20PlacementIsObeyed: true
+        guard self.claimOrder(for: key, next).first == self.settings.host else { return nil }
+        return spec
     }
 
     mutating func didClaim(_ key: Key, _ nonce: Nonce, _ outcome: RegisterChangeOutcome) {
@@ -269,19 +315,13 @@ extension Node {
     mutating func route(_ outputs: [Runs.Output]) {
         for output in outputs {
             switch output {
-            case .ended(let key, let token, let nonce, var runExit):
+            case .ended(let key, let token, let nonce, let runExit):
                 self.outbox.report(
                     InvariantViolation(
                         unless: self.runs[key]?.token == token && self.runs[key]?.hasEnded == true,
                         "C8: a key is freed only after its run has ended"))
                 self.outbox.timers.cancel(.runTimeout(key, token))
-                runExit.hasUntriedHost =
-                    self.learner.keys[key]?.record.hasUntriedHost(
-                        among: self.candidates.filter { self.isUp($0.host) },
-                        besides: self.settings.host) ?? false
-                self.submit(
-                    .key(.free(nonce: nonce, runExit)), to: .key(key),
-                    for: .free(key, token), within: .seconds(2))
+                self.free(key, token, nonce, runExit)
             case .endedWithoutNonce(let key, let token):
                 self.outbox.timers.cancel(.runTimeout(key, token))
                 self.read(.key(key), for: .free(key, token), within: .seconds(2))
@@ -289,6 +329,25 @@ extension Node {
             case .adopted(let key): self.scheduleRead(.key(key))
             }
         }
+        self.releaseDeferredWrites()
+    }
+
+    /// Proposes the end of a run, together with the next claim if that is due now.
+    private mutating func free(
+        _ key: Key, _ token: Token, _ nonce: Nonce, _ runExit: KeyRecordChange.ExitReport
+    ) {
+        var runExit = runExit
+        runExit.hasUntriedHost =
+            self.learner.keys[key]?.record.hasUntriedHost(
+                among: self.candidates.filter { self.isUp($0.host) }, besides: self.settings.host)
+            ?? false
+        let change = KeyRecordChange.free(nonce: nonce, runExit)
+        guard let spec = self.nextJob(of: key, after: change) else {
+            return self.submitAfterTicks(
+                .init(change: change, origin: .free(key, token), timeout: .seconds(2)), of: key)
+        }
+        self.enqueue(.key(change), to: .key(key), for: .free(key, token), within: .seconds(2))
+        self.claimWithoutDelay(key, for: spec)
     }
 
     /// Compares a local run with the record that names the local session as its holder, and acts on
@@ -296,7 +355,7 @@ extension Node {
     private mutating func reconcileRun(_ key: Key, _ record: KeyRecord, _ holder: Holder) {
         if let run = self.runs[key], run.token == record.token, case .running = run.phase {
             if let status = run.status, holder.status != status {
-                self.recordStatus(status, of: key, holder)
+                self.recordStatus(status, of: key, holder, isTask: record.task != nil)
             }
             if record.isScheduled || Self.timeout(of: record) != nil {
                 self.scheduleRunTimeout(key, record)
@@ -308,24 +367,29 @@ extension Node {
     }
 
     /// Proposes the status of a local run, which differs from the one in its record (C16).
-    private mutating func recordStatus(_ status: RunStatus, of key: Key, _ holder: Holder) {
-        let register = RegisterID.key(key)
-        guard !self.proposals.isQueued(.started(key), at: register),
-            status.isReady || !holder.isReady
+    private mutating func recordStatus(
+        _ status: RunStatus, of key: Key, _ holder: Holder, isTask: Bool
+    ) {
+        guard !self.proposals.isQueued(.started(key), at: .key(key)),
+            !self.deferredWrites.contains(key), status.isReady || !holder.isReady
         else { return }
+        // C22: a short task ends before its start is worth a ballot.
+        let isTaskStart = isTask && holder.phase == .starting
         // A job chooses how often its status changes, and each change costs a ballot.
-        if holder.status?.isReady == status.isReady, let cached = self.learner.keys[key] {
+        if isTaskStart || holder.status?.isReady == status.isReady,
+            let cached = self.learner.keys[key]
+        {
+            let interval = isTaskStart ? TaskAttempt.shortDuration : Self.statusInterval
             let age = self.now.clocks.holderElapsed(since: cached.learnedAt)
-            if age < Self.statusInterval {
-                return self.outbox.setTimer(.reconcile(key), within: Self.statusInterval - age)
+            if age < interval {
+                return self.outbox.setTimer(.reconcile(key), within: interval - age)
             }
         }
-        self.submit(
-            .key(
-                .started(
-                    nonce: holder.nonce, processID: status.processID, at: self.wall,
-                    isReady: status.isReady, text: status.text)),
-            to: register, for: .started(key), within: .seconds(5))
+        let change = KeyRecordChange.started(
+            nonce: holder.nonce, processID: status.processID,
+            at: isTaskStart ? holder.since : self.wall, isReady: status.isReady, text: status.text)
+        self.submitAfterTicks(
+            .init(change: change, origin: .started(key), timeout: .seconds(5)), of: key)
     }
 
     mutating func didFree(_ key: Key, _ token: Token, _ outcome: RegisterChangeOutcome) {

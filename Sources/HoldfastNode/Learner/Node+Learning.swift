@@ -76,7 +76,8 @@ extension Node {
             self.reconcileEntries(boundTo: key)
             // mutant c17DependentsAreWoken: ()
             self.wakeDependents(of: key)
-        case .entry(let entry, let before, _):
+        case .entry(let entry, let before, let now):
+            if entry.bucket == .tasks { self.didLearnTask(entry, now.record) }
             self.untrackProcess(of: before)
             self.reconcile(entry)
         case .host(let host, let before, let now):

@@ -38,8 +38,17 @@ extension Node {
         _ change: RegisterChange, to register: RegisterID, for origin: ProposalOrigin,
         within timeout: Duration
     ) {
-        let outputs = self.proposals.submit(
-            change, to: register, for: origin, within: timeout, self.localView, &self.outbox)
+        self.enqueue(change, to: register, for: origin, within: timeout)
+        self.propose(to: register)
+    }
+
+    /// Queues a change without starting a ballot, so that the next change shares its ballot.
+    mutating func enqueue(
+        _ change: RegisterChange, to register: RegisterID, for origin: ProposalOrigin,
+        within timeout: Duration
+    ) {
+        let outputs = self.proposals.enqueue(
+            change, to: register, for: origin, within: timeout, &self.outbox)
         self.route(outputs)
     }
 

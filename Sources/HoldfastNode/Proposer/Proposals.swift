@@ -60,17 +60,17 @@ struct Proposals: Sendable {
 
     // MARK: Queueing
 
-    /// Queues a change to a register, and routes its outcome according to `origin`.
-    mutating func submit(
+    /// Queues a change for the next ballot that `start` begins; `origin` receives its outcome.
+    mutating func enqueue(
         _ change: RegisterChange, to register: RegisterID, for origin: ProposalOrigin,
-        within timeout: Duration, _ view: NodeStateView, _ outbox: inout Outbox
+        within timeout: Duration, _ outbox: inout Outbox
     ) -> [Output] {
         let pending = PendingChange(
             id: outbox.nextID(), change: change, origin: origin,
             deadlineNanoseconds: outbox.deadline(after: timeout))
         guard self.hasCapacity(register) else { return [.finished(origin, .notProposed)] }
         self.enqueue(pending, to: register)
-        return self.start(register, view, &outbox)
+        return []
     }
 
     /// Returns whether a change with this origin is queued or in flight for a register.

@@ -53,6 +53,10 @@ extension KeyRecord {
         case .move, .requestMove:
             return InvariantViolation(
                 unless: self.isMovable, "C9: only a restartable service moves")
+        case .claimWithoutDelay:
+            return InvariantViolation(
+                unless: old.holder == nil && old.delay == .zero && old.destination == nil,
+                "C20: a claim that accompanies an exit skips no delay and no move")
         case .started(let nonce, _, _, _, _):
             return InvariantViolation(
                 unless: old.holder?.nonce == nonce
@@ -130,5 +134,7 @@ extension KeyRecord {
         return InvariantViolation(
             unless: old.holder == nil && self.task?.assignment.turn ?? 0 > previous.turn,
             "C11: a slot takes each turn once, and only while it is idle")
+            ?? InvariantViolation(
+                unless: self.lastTurn > old.lastTurn, "C22: a slot never takes a skipped turn")
     }
 }

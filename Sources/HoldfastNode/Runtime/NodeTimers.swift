@@ -51,7 +51,7 @@ extension Node.TimerName {
         case .ballotTimeout, .hedge, .retryProposal, .readTimeout, .forwardTimeout, .claim,
             .reconcile,
             .lockAttempt, .advanceLock,
-            .tick,
+            .tick, .deferredWrite,
             .runTimeout, .clockBroadcast, .clockTimeout, .reloadTimeZones, .digest, .readUnlearned,
             .reconcileAll, .entryExpiry,
             .reconcileVoters, .voterChange, .prefetchPage, .drainExpiry, .drainStep, .rebalance,

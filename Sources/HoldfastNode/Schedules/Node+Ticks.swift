@@ -240,8 +240,11 @@ extension Node {
             if plan.missed.isEmpty { return self.awaitMissedTick(key, plan, calendar) }
             plan = plan.waitingForDependencies
         }
-        let nonce = self.outbox.randomness.nextIdentifier()
-        self.runs.startClaim(key, nonce)
+        // C21: the tick must not overlap a run that has ended.
+        // mutant c21EndPrecedesNextTick: ()
+        self.submitDeferredWrites(of: key)
+        let nonce = self.startClaim(key, of: job.spec)
+        self.deferredWrites.didStartTick(key)
         self.submit(
             .key(.schedule(.decideTicks(plan, session: session, nonce: nonce, at: now))),
             to: .key(key),
@@ -264,6 +267,44 @@ extension Node {
         let untilNext = calendar.next(after: plan.through).map(wait) ?? untilMissed
         self.outbox.setTimer(
             .tick(key), after: min(untilMissed, untilNext, Self.maximumTickDelay) + rankDelay)
+    }
+
+    // MARK: Launching before writing (C21)
+
+    /// Proposes the start or the end of a run, after the ticks that this host is launching.
+    ///
+    /// Only the changes of scheduled jobs wait.
+    mutating func submitAfterTicks(_ write: DeferredRunWrites.Write, of key: Key) {
+        self.deferredWrites.append(write, of: key)
+        // mutant c21LaunchesComeFirst: false
+        guard self.isLaunchingTicks(), self.learner.keys[key]?.record.isScheduled == true else {
+            return self.submitDeferredWrites(of: key)
+        }
+        // mutant c21WaitIsBounded: ()
+        self.outbox.setTimer(.deferredWrite, within: DeferredRunWrites.maximumDelay)
+    }
+
+    /// Starts to propose the deferred changes if no tick is being launched.
+    mutating func releaseDeferredWrites() {
+        guard !self.isLaunchingTicks(), !self.deferredWrites.isEmpty else { return }
+        self.outbox.setTimer(.deferredWrite, within: .zero)
+    }
+
+    /// Proposes the changes of one key for each timer event, so that a step stays bounded.
+    mutating func submitNextDeferredWrite() {
+        guard let key = self.deferredWrites.popOldestKey() else { return }
+        self.outbox.setTimer(.deferredWrite, after: .zero)
+        self.submitDeferredWrites(of: key)
+    }
+
+    private mutating func submitDeferredWrites(of key: Key) {
+        for write in self.deferredWrites.remove(key) {
+            self.submit(.key(write.change), to: .key(key), for: write.origin, within: write.timeout)
+        }
+    }
+
+    private mutating func isLaunchingTicks() -> Bool {
+        self.deferredWrites.hasStartingTick(in: self.runs) && self.mayLaunch
     }
 
     // MARK: Scheduled runs

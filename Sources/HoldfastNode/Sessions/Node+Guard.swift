@@ -31,7 +31,9 @@ extension Node {
             let outputs = self.session.didRetire(epoch, &self.outbox)
             self.route(outputs)
         case .fenced(let epoch): self.didFence(epoch)
-        case .shuttingDown: self.session.guardWillExit(&self.outbox)
+        case .shuttingDown:
+            self.session.guardWillExit(&self.outbox)
+            self.releaseDeferredWrites()
         case .attachment(let report): self.receive(report)
         // Only `status` uses this report.
         case .stuck: break

@@ -6,13 +6,15 @@ import HoldfastSessions
 /// Converts the difference between two chosen records into events for `holdfast events`.
 extension Node {
     mutating func emitEvents(_ key: Key, _ before: KeyRecord?, _ now: KeyRecord) {
+        // Routine task events would push all other events out of the log. Each task's record has
+        // its own history.
+        if now.task != nil {
+            if now.lastOutcome?.termination == .lost { self.emitEndEvent(key, before, now) }
+            return
+        }
         self.emitDefinitionEvents(key, before, now)
         self.emitLockEvents(key, before?.lock, now.lock)
-        if let last = now.lastOutcome, last != before?.lastOutcome {
-            self.outbox.logEvent(
-                last.termination == .lost ? .lost : .ended, key: key, host: last.session.host,
-                token: last.token, Self.text(of: last, delay: now))
-        }
+        self.emitEndEvent(key, before, now)
         let previous = now.token == before?.token ? before?.holder : nil
         if let holder = now.holder,
             previous == nil || previous?.status == nil && holder.status != nil
@@ -45,6 +47,13 @@ extension Node {
                 .restartLimitReached, key: key, token: now.token,
                 "restart limit reached; run 'holdfast start \(key)' to try again")
         }
+    }
+
+    private mutating func emitEndEvent(_ key: Key, _ before: KeyRecord?, _ now: KeyRecord) {
+        guard let last = now.lastOutcome, last != before?.lastOutcome else { return }
+        self.outbox.logEvent(
+            last.termination == .lost ? .lost : .ended, key: key, host: last.session.host,
+            token: last.token, Self.text(of: last, delay: now))
     }
 
     private mutating func emitMoveEvent(_ key: Key, _ now: KeyRecord, to holder: Holder) {

@@ -17,6 +17,10 @@ extension ByteWriter {
             self.writeHeader(7, nonce)
             self.write(session)
             self.write(now.milliseconds)
+        case .claimWithoutDelay(let session, let nonce, let now):
+            self.writeHeader(16, nonce)
+            self.write(session)
+            self.write(now)
         case .started(let nonce, let processID, let now, let isReady, let text):
             self.writeHeader(8, nonce)
             self.write(processID)
@@ -96,6 +100,9 @@ extension ByteReader {
             return .free(nonce: nonce, report)
         case 14: return .requestMove(to: try self.hostName(), request: nonce)
         case 15: return .startOnDemand(request: nonce, at: try self.wallTime())
+        case 16:
+            return .claimWithoutDelay(
+                session: try self.session(), nonce: nonce, at: try self.wallTime())
         default: throw .unknown
         }
     }

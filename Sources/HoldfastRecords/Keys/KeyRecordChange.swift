@@ -31,6 +31,10 @@ package enum KeyRecordChange: Hashable, Sendable {
     /// Makes `session` the holder, if the job should run and the key is free or its holder's
     /// session is closed (C1).
     case claim(session: SessionID, nonce: Nonce, at: WallTime)
+    /// Acts like `claim`, but only if the key is free and has no restart delay or destination.
+    ///
+    /// A host proposes it before it knows the record that the claim will find (C20).
+    case claimWithoutDelay(session: SessionID, nonce: Nonce, at: WallTime)
     /// Records that the holder has launched the process, or that the run's status has changed (C16).
     case started(
         nonce: Nonce, processID: Int32, at: WallTime, isReady: Bool = true, text: String? = nil)
@@ -189,6 +193,10 @@ package enum KeyRecordChange: Hashable, Sendable {
             return Self.write(job, request, &next)
         case .claim(let session, let nonce, let now):
             return Self.claim(session, nonce, now, &next, counter, isClosed)
+        case .claimWithoutDelay(let session, let nonce, let now):
+            // mutant c20DelayIsObeyed: true
+            guard next.isClaimableWithoutDelay else { return .keep(.notWanted) }
+            return Self.claim(session, nonce, now, &next, counter, isClosed)
         case .started(let nonce, let processID, let now, let isReady, let text):
             guard var holder = next.holder,
                 // mutant p9ReleaseByNonce: true
@@ -248,7 +256,7 @@ package enum KeyRecordChange: Hashable, Sendable {
         switch self {
         case .declare, .remove, .start, .startOnDemand, .restart, .schedule, .requestMove: true
         case .run(let spec, _): spec.task == nil
-        case .stop, .claim, .started, .free, .reap, .lock, .move: false
+        case .stop, .claim, .claimWithoutDelay, .started, .free, .reap, .lock, .move: false
         }
     }
 
@@ -260,7 +268,7 @@ package enum KeyRecordChange: Hashable, Sendable {
             .start(let request, _), .stop(let request), .restart(let request, _),
             .startOnDemand(let request, _), .requestMove(_, let request):
             return record.lastRequest == request
-        case .claim(_, let nonce, _):
+        case .claim(_, let nonce, _), .claimWithoutDelay(_, let nonce, _):
             return record.holder?.nonce == nonce
         case .started(let nonce, let processID, _, let isReady, let text):
             return record.holder?.nonce == nonce
@@ -284,7 +292,7 @@ package enum KeyRecordChange: Hashable, Sendable {
     /// specific holding.
     package var isSafeToRepeat: Bool {
         switch self {
-        case .claim, .started, .free, .reap, .lock, .move: true
+        case .claim, .claimWithoutDelay, .started, .free, .reap, .lock, .move: true
         case .schedule(let change): change.request == nil
         case .declare, .run, .remove, .start, .startOnDemand, .stop, .restart, .requestMove: false
         }
@@ -379,6 +387,11 @@ package enum KeyRecordChange: Hashable, Sendable {
 }
 
 extension KeyRecord {
+    /// Whether the job should run, and no holder, restart delay or move stands in the way (C20).
+    package var isClaimableWithoutDelay: Bool {
+        self.holder == nil && self.delay == .zero && self.destination == nil && self.shouldRun
+    }
+
     /// Clears the last outcome when a deleted job is defined again, because the new job has never
     /// run.
     ///

@@ -15,6 +15,8 @@ package struct QueueDispatcher: Sendable {
         var slot: (Key) -> KeyRecord?
         /// The base of the latest recovery (R7), or 0 if the cluster was never recovered.
         package var recoveryBase: Token = 0
+        /// The reachable voters, which learn every assignment and can take it themselves (C22).
+        package var voters: Set<HostName> = []
 
         package init(
             queue: JobDefinition?, index: TaskIndex, hosts: [PlacementOrder.Candidate],
@@ -39,171 +41,391 @@ package struct QueueDispatcher: Sendable {
 
         package var task: QueuedTaskID
         package var action: Action
-        var slot: UInt16
+        var assignment: QueuedTask.Assignment
     }
 
+    /// One slot, as a single call of `steps` sees it.
+    private struct Slot {
+        var key: Key
+        var record: KeyRecord?
+        /// The tasks whose turns the slot has not reached, in the order of their turns.
+        var pending: [(id: Key, task: QueuedTask, assignment: QueuedTask.Assignment)] = []
+        /// The highest turn that is taken, assigned or being assigned.
+        var highestTurn: UInt64
+        /// Whether a task that the slot has taken has yet to end.
+        var isRunning = false
+        /// Whether a task is returning to the queue, and must not be overtaken by a later one.
+        var isBlocked = false
+        var isBeingAssigned = false
+
+        var lastTurn: UInt64 { self.record?.lastTurn ?? 0 }
+        var isIdle: Bool { self.record?.isInUse != true || self.record?.isIdleSlot == true }
+        var isOccupied: Bool { self.isRunning || self.isBeingAssigned || !self.pending.isEmpty }
+    }
+
+    /// The most recent change of a slot that has pending tasks.
+    private struct Progress {
+        var lastTurn: UInt64
+        var since: WallTime
+    }
+
+    /// The maximum number of tasks that wait for their turn in one slot.
+    private static let stagedTaskLimit = 8
+    /// How long pending tasks wait for a slot that takes no turn, before the dispatcher acts.
+    private static let stallMilliseconds: Int64 = 200
+
     private let name: Key
-    /// The task of each slot for which a step is in flight.
-    private var inFlightTasks: [UInt16: Key] = [:]
-    /// For each slot, the turn whose end is known to be recorded in the task's entry.
+    /// The assignment of each task for which a step is in flight.
+    private var inFlight: [Key: QueuedTask.Assignment] = [:]
+    /// The slots for which a quorum read is in flight.
+    private var reading: Set<UInt16> = []
+    /// For each slot, the turn through which quorum reads have shown its runs to be recorded.
     private var recordedTurns: [UInt16: UInt64] = [:]
     /// The host on which each slot was last asked to run.
     private var preferredHosts: [UInt16: HostName] = [:]
+    private var progress: [UInt16: Progress] = [:]
+    /// Whether the last call of `steps` left staged tasks, so that the next call is not urgent.
+    package private(set) var hasStagedTasks = false
 
     package init(_ name: Key) { self.name = name }
 
     /// Records that a step has finished, regardless of its result.
-    package mutating func finish(_ step: Step) { self.inFlightTasks[step.slot] = nil }
+    package mutating func finish(_ step: Step) {
+        if case .read = step.action {
+            self.reading.remove(step.assignment.slot)
+        } else {
+            self.inFlight[step.task.id] = nil
+        }
+    }
 
     /// Handles the result of the quorum read that `step` requested.
     package mutating func handleReadResult(_ entry: EntryRecord?, for step: Step) {
         guard case .read(let assignment) = step.action, entry?.task?.assignment != assignment else {
             return
         }
-        self.recordedTurns[step.slot] = assignment.turn
+        self.recordedTurns[assignment.slot] = assignment.turn
     }
 
     /// Returns the steps to take next, and marks them as in flight.
     package mutating func steps(_ snapshot: Snapshot, at now: WallTime) -> [Step] {
-        var (steps, occupied) = ([Step](), Set<UInt16>())
-        func add(_ action: Step.Action?, _ id: Key, _ slot: UInt16) {
-            guard let action, let task = QueuedTaskID(id, in: self.name) else { return }
-            self.inFlightTasks[slot] = id
-            steps.append(Step(task: task, action: action, slot: slot))
-        }
+        var steps: [Step] = []
+        var slots: [UInt16: Slot] = [:]
         for (id, task) in snapshot.index.assigned {
-            guard let slot = task.assignment?.slot else { continue }
-            occupied.insert(slot)
-            if self.inFlightTasks[slot] == nil {
-                add(self.nextAction(id, task, snapshot, now), id, slot)
+            guard let assignment = task.assignment,
+                var slot = slots.removeValue(forKey: assignment.slot)
+                    ?? self.slot(assignment.slot, snapshot)
+            else { continue }
+            if assignment.turn > slot.lastTurn {
+                slot.pending.append((id, task, assignment))
+                slot.highestTurn = max(slot.highestTurn, assignment.turn)
+            } else {
+                let action = self.action(forReached: id, task, assignment, &slot, snapshot, now)
+                self.add(action, id, assignment, to: &steps)
             }
+            slots[assignment.slot] = slot
         }
-        self.preferredHosts = self.preferredHosts.filter { occupied.contains($0.key) }
-        guard let queue = snapshot.queue, queue.isWanted, let policy = queue.spec.queue,
-            snapshot.hosts.contains(where: { PlacementOrder.isEligible($0, queue.spec.placement) })
-        else { return steps }
-        // Slots that are still in use from an earlier, higher `concurrency` also count.
-        occupied.formUnion(self.inFlightTasks.keys)
-        let free = (1...policy.concurrency).filter { !occupied.contains($0) }.prefix(
-            max(0, Int(policy.concurrency) - occupied.count))
-        let inFlight = Set(self.inFlightTasks.values)
-        var due = snapshot.index.due(at: now, count: free.count + inFlight.count).filter {
-            !inFlight.contains($0)
-        }[...]
-        for slot in free {
-            // R8: hosts may still know turns that the lost voters assigned, so new turns start
-            // above them.
-            // mutant r8TurnsRise: UInt64(0)
-            let floor = snapshot.recoveryBase
-            var record = TaskAttempt.key(of: slot, in: self.name).flatMap(snapshot.slot)
-            if let turn = record?.task?.assignment.turn, turn <= floor { record = nil }
-            guard let id = due.first, record?.isInUse != true || record?.isIdleSlot == true else {
+        for (id, assignment) in self.inFlight where snapshot.index.assigned[id] == nil {
+            guard var slot = slots[assignment.slot] ?? self.slot(assignment.slot, snapshot) else {
                 continue
             }
-            // mutant c11OutcomeIsRecordedFirst: false
-            if let last = record?.task, !self.isRecorded(last, snapshot) {
-                add(.read(last.assignment), last.id, slot)
-            } else if let entry = self.entry(id, snapshot), var task = entry.task {
-                due.removeFirst()
-                let turn = (record?.task?.assignment.turn ?? floor) + 1
-                task.phase = .assigned(
-                    .init(slot: slot, turn: turn, entryToken: entry.token), isDropped: false)
-                add(.write(task, ifToken: entry.token, timeToLive: nil), id, slot)
+            if assignment.turn > slot.lastTurn {
+                slot.isBeingAssigned = true
+                slot.highestTurn = max(slot.highestTurn, assignment.turn)
+            } else if self.entry(id, snapshot)?.task?.phase == .waiting {
+                slot.isBlocked = true
             }
+            slots[assignment.slot] = slot
         }
+        self.preferredHosts = self.preferredHosts.filter { slots[$0.key]?.isOccupied == true }
+        self.progress = self.progress.filter { slots[$0.key]?.pending.isEmpty == false }
+        self.hasStagedTasks = false
+        for number in slots.keys.sorted() {
+            guard var slot = slots[number] else { continue }
+            slot.pending.sort { ($0.assignment.turn, $0.id) < ($1.assignment.turn, $1.id) }
+            self.readUnprovenTurn(of: slot, snapshot, &steps)
+            self.advancePending(&slot, snapshot, now, &steps)
+            slots[number] = slot
+        }
+        self.assignDueTasks(slots, snapshot, now, &steps)
         return steps
+    }
+
+    private func slot(_ number: UInt16, _ snapshot: Snapshot) -> Slot? {
+        guard let key = TaskAttempt.key(of: number, in: self.name) else { return nil }
+        let record = snapshot.slot(key)
+        // R8: hosts may still know turns that the lost voters assigned, so new turns start above
+        // them.
+        // mutant r8TurnsRise: UInt64(0)
+        let floor = snapshot.recoveryBase
+        return Slot(key: key, record: record, highestTurn: max(record?.lastTurn ?? 0, floor))
     }
 
     private func entry(_ id: Key, _ snapshot: Snapshot) -> EntryRecord? {
         QueuedTaskID(id, in: self.name).flatMap { snapshot.entry($0.entry) }
     }
 
-    /// Returns whether the task's entry has recorded the slot's last run.
-    ///
-    /// The slot cannot be reused until then (C11).
-    private func isRecorded(_ last: TaskAttempt, _ snapshot: Snapshot) -> Bool {
-        self.recordedTurns[last.assignment.slot] == last.assignment.turn
-            || self.entry(last.id, snapshot)?.task?.attempts.contains {
-                $0.assignment == last.assignment
-            } == true
+    /// Adds a step, unless another step of the same task is in flight.
+    private mutating func add(
+        _ action: Step.Action?, _ id: Key, _ assignment: QueuedTask.Assignment,
+        to steps: inout [Step]
+    ) {
+        guard let action, self.inFlight[id] == nil, let task = QueuedTaskID(id, in: self.name)
+        else { return }
+        self.inFlight[id] = assignment
+        steps.append(Step(task: task, action: action, assignment: assignment))
     }
 
-    /// Returns the next action for a task that is assigned to a slot.
-    private mutating func nextAction(
-        _ id: Key, _ task: QueuedTask, _ snapshot: Snapshot, _ now: WallTime
-    )
-        -> Step.Action?
-    {
-        guard let assignment = task.assignment,
-            let key = TaskAttempt.key(of: assignment.slot, in: self.name)
-        else { return nil }
-        func finishAssignment(_ outcome: RunOutcome?) -> Step.Action? {
-            var policy = snapshot.queue?.spec.queue ?? QueuePolicy()
-            // The queue is no longer defined, so it is unknown whether the task may run twice.
-            if snapshot.queue == nil { policy.delivery = .atMostOnce }
-            let next = task.afterAssignment(outcome, policy, at: now)
-            return self.entry(id, snapshot).map {
-                .write(
-                    next, ifToken: $0.token,
-                    timeToLive: next?.phase == .done ? policy.retention : nil)
-            }
+    // MARK: Turns that the slot has reached
+
+    /// Returns the next action for a task whose turn the slot has taken or passed.
+    private func action(
+        forReached id: Key, _ task: QueuedTask, _ assignment: QueuedTask.Assignment,
+        _ slot: inout Slot, _ snapshot: Snapshot, _ now: WallTime
+    ) -> Step.Action? {
+        guard let record = slot.record else { return nil }
+        // mutant c11WaitsForEnd: false
+        if !record.isIdleSlot, record.task?.matches(id, assignment) == true {
+            slot.isRunning = true
+            return self.cancellation(of: task, slot.key, record, snapshot)
         }
-        let isCanceled = task.isDropped || snapshot.queue?.isWanted != true
-        guard let record = snapshot.slot(key), let current = record.task,
-            current.assignment.turn >= assignment.turn
-        else {
-            var spec = self.job(id, task, snapshot)
-            spec.task = TaskAttempt(
-                id: id, assignment: assignment, tokenFloor: task.attempts.last?.outcome.token ?? 0,
-                timeout: snapshot.queue?.spec.queue?.timeout, isCanceled: isCanceled)
-            return .run(key, spec)
-        }
-        // C11: another task got this turn, so this assignment will never run.
+        // C11: a task that is not listed did not run, because the slot skipped its turn or gave it
+        // to another task.
+        let turn = record.finishedTurns.first { $0.assignment.turn == assignment.turn }
         // mutant c11OwnTurnOnly: true
-        guard current.matches(id, assignment) else { return finishAssignment(nil) }
-        // mutant c11WaitsForEnd: true
-        if record.isIdleSlot {
-            // mutant c11IgnoresEarlierOutcome: record.lastOutcome
-            let outcome = record.lastOutcome.flatMap { $0.token > current.tokenFloor ? $0 : nil }
-            return finishAssignment(outcome)
-        }
-        guard record.shouldRun, var spec = record.job?.spec else { return nil }
+        let isOwn = turn?.assignment == assignment && turn?.id == id
+        var policy = snapshot.queue?.spec.queue ?? QueuePolicy()
+        // The queue is no longer defined, so it is unknown whether the task may run twice.
+        if snapshot.queue == nil { policy.delivery = .atMostOnce }
+        let next = task.afterAssignment(isOwn ? turn?.outcome : nil, policy, at: now)
+        if let next, next.phase == .waiting, next.due <= now { slot.isBlocked = true }
+        guard self.inFlight[id] == nil, let entry = self.entry(id, snapshot) else { return nil }
+        return .write(
+            next, ifToken: entry.token, timeToLive: next?.phase == .done ? policy.retention : nil)
+    }
+
+    /// Returns the action that cancels the slot's current task, if that task must not continue.
+    private func cancellation(
+        of task: QueuedTask, _ key: Key, _ record: KeyRecord, _ snapshot: Snapshot
+    ) -> Step.Action? {
+        guard task.isDropped || record.holder == nil, record.shouldRun, var spec = record.job?.spec
+        else { return nil }
         // A task that requires hosts which no longer match its queue's placement would wait
         // forever.
         let isMisplaced =
-            record.holder == nil && spec.placement.require != snapshot.queue?.spec.placement.require
+            spec.placement.require != snapshot.queue?.spec.placement.require
             && !snapshot.hosts.contains { PlacementOrder.isEligible($0, spec.placement) }
         // The same applies to a dependency that the queue no longer has.
-        let isOutdated =
-            record.holder == nil && spec.dependencies != snapshot.queue?.spec.dependencies ?? []
+        let isOutdated = spec.dependencies != snapshot.queue?.spec.dependencies ?? []
         spec.task?.isCanceled = true
         return task.isDropped || isMisplaced || isOutdated ? .run(key, spec) : nil
     }
 
-    /// Returns the job that runs a task.
+    /// Returns whether the task's entry is known to have recorded a run (C11).
+    private func isRecorded(_ turn: TaskAttempt.FinishedTurn, _ snapshot: Snapshot) -> Bool {
+        turn.assignment.turn <= self.recordedTurns[turn.assignment.slot] ?? 0
+            || snapshot.index.assigned[turn.id]?.assignment != turn.assignment
+                && self.entry(turn.id, snapshot)?.hasLeft(turn.assignment) == true
+    }
+
+    /// Reads the task of the slot's oldest run if the cache does not show what became of it.
     ///
-    /// The job prefers the host with the fewest of the queue's tasks, and avoids the hosts of earlier
-    /// attempts. The queue's own preferences apply instead, until the task has failed repeatedly
-    /// (C15).
-    private mutating func job(_ id: Key, _ task: QueuedTask, _ snapshot: Snapshot) -> JobSpec {
-        var task = task
-        task.environment += [
-            ("QUEUE", self.name.text), ("TASK", id.text), ("ATTEMPT", "\(task.attemptCount + 1)"),
-        ].map { EnvironmentVariable(name: "HOLDFAST_" + $0, value: $1) }
-        var spec = task.job(in: snapshot.queue?.spec ?? JobSpec(command: []))
+    /// The task may have been deleted and garbage collected.
+    private mutating func readUnprovenTurn(
+        of slot: Slot, _ snapshot: Snapshot, _ steps: inout [Step]
+    ) {
+        guard
+            let turn = slot.record?.finishedTurns.first(where: { !self.isRecorded($0, snapshot) }),
+            snapshot.index.assigned[turn.id]?.assignment != turn.assignment,
+            let task = QueuedTaskID(turn.id, in: self.name),
+            self.reading.insert(turn.assignment.slot).inserted
+        else { return }
+        steps.append(Step(task: task, action: .read(turn.assignment), assignment: turn.assignment))
+    }
+
+    // MARK: Turns that the slot has yet to reach
+
+    /// Hands the next pending task to an idle slot, or withdraws the pending tasks (C22).
+    private mutating func advancePending(
+        _ slot: inout Slot, _ snapshot: Snapshot, _ now: WallTime, _ steps: inout [Step]
+    ) {
+        guard let first = slot.pending.first, let last = slot.pending.last else { return }
+        let number = first.assignment.slot
+        var progress = self.progress[number] ?? Progress(lastTurn: slot.lastTurn, since: now)
+        // The cluster time can move backward.
+        if progress.lastTurn != slot.lastTurn || now < progress.since {
+            progress = Progress(lastTurn: slot.lastTurn, since: now)
+        }
+        self.progress[number] = progress
+        let isStalled = now.milliseconds - progress.since.milliseconds >= Self.stallMilliseconds
+        let isWanted = snapshot.queue?.isWanted == true
+        // A withdrawal skips all earlier turns too, so their tasks keep their order.
+        // mutant c22StalledTasksReturn: false
+        let isStuck = isStalled && first.task.isStaged
+        if !isWanted || isStuck || slot.pending.contains(where: \.task.isDropped) {
+            slot.isBlocked = true
+            var spec = self.job(last.id, last.task, slot, snapshot, preferring: nil)
+            spec?.task?.isWithdrawn = true
+            return self.add(spec.map { .run(slot.key, $0) }, last.id, last.assignment, to: &steps)
+        }
+        if last.task.isStaged { self.hasStagedTasks = true }
+        guard first.task.assignedHost == nil || isStalled else { return }
+        slot.isBlocked = true
+        guard slot.isIdle, self.inFlight[first.id] == nil else { return }
+        let host = self.preferredHost(first.id, first.task, number, snapshot)
+        let spec = self.job(first.id, first.task, slot, snapshot, preferring: host)
+        self.add(spec.map { .run(slot.key, $0) }, first.id, first.assignment, to: &steps)
+    }
+
+    private func job(
+        _ id: Key, _ task: QueuedTask, _ slot: Slot, _ snapshot: Snapshot,
+        preferring host: HostName?
+    ) -> JobSpec? {
+        var spec = QueuedTaskID(id, in: self.name).flatMap {
+            task.attempt($0, in: snapshot.queue?.spec, preferring: host)
+        }
+        spec?.task?.recordedThrough =
+            slot.record?.recordedThrough { self.isRecorded($0, snapshot) } ?? 0
+        return spec
+    }
+
+    /// Returns the host with the fewest of the queue's tasks, avoiding the hosts of earlier attempts.
+    ///
+    /// - Returns: `nil` if the queue's own preferences apply instead, which they do until the task
+    ///   has failed repeatedly (C15).
+    private mutating func preferredHost(
+        _ id: Key, _ task: QueuedTask, _ slot: UInt16, _ snapshot: Snapshot,
+        after last: RunOutcome? = nil
+    ) -> HostName? {
         let failureCount = task.attempts.count { $0.outcome.status == .failed }
-        guard spec.placement.prefer.isEmpty || failureCount >= spec.restart.moveAfter ?? .max,
-            let slot = task.assignment?.slot
-        else { return spec }
+        guard let spec = snapshot.queue?.spec,
+            spec.placement.prefer.isEmpty || failureCount >= spec.restart.moveAfter ?? .max
+        else { return nil }
+        self.preferredHosts[slot] = nil
         var loads = Dictionary(self.preferredHosts.values.map { ($0, 1) }, uniquingKeysWith: +)
         for (age, attempt) in task.attempts.reversed().enumerated().reversed() {
             loads[attempt.outcome.session.host] = .max - age
         }
         self.preferredHosts[slot] = PlacementOrder.order(
-            snapshot.hosts, for: id, placement: spec.placement, lastOutcome: nil
+            snapshot.hosts, for: id, placement: spec.placement, lastOutcome: last
         ).min { loads[$0] ?? 0 < loads[$1] ?? 0 }
-        spec.placement.prefer =
-            self.preferredHosts[slot].map { [Label(name: "host", value: $0.text)] } ?? []
-        return spec
+        return self.preferredHosts[slot]
+    }
+
+    // MARK: Assigning tasks
+
+    /// Assigns the due tasks in order: first to the free slots, and then behind short tasks.
+    private mutating func assignDueTasks(
+        _ known: [UInt16: Slot], _ snapshot: Snapshot, _ now: WallTime, _ steps: inout [Step]
+    ) {
+        guard snapshot.index.waitingCount > 0, let queue = snapshot.queue, queue.isWanted,
+            let policy = queue.spec.queue,
+            snapshot.hosts.contains(where: { PlacementOrder.isEligible($0, queue.spec.placement) })
+        else { return }
+        // Slots that are still in use from an earlier, higher `concurrency` also count.
+        var freeCount = Int(policy.concurrency) - known.values.count(where: \.isOccupied)
+        guard freeCount >= 0 else { return }
+        var due = DueTasks(snapshot.index, at: now)
+        var upcoming = due.next { self.inFlight[$0] == nil }
+        var open: [(number: UInt16, slot: Slot, host: HostName, depth: Int)] = []
+        func assign(_ number: UInt16, _ slot: inout Slot, to host: HostName?, isStaged: Bool) {
+            guard let id = upcoming, let entry = self.entry(id, snapshot), var task = entry.task
+            else { return }
+            slot.highestTurn += 1
+            let assignment = QueuedTask.Assignment(
+                slot: number, turn: slot.highestTurn, entryToken: entry.token)
+            task.phase = .assigned(assignment, isDropped: false)
+            (task.assignedHost, task.isStaged) = (host, isStaged)
+            self.add(
+                .write(task, ifToken: entry.token, timeToLive: nil), id, assignment, to: &steps)
+            upcoming = due.next { self.inFlight[$0] == nil }
+        }
+        for number in 1...policy.concurrency {
+            guard let id = upcoming else { return }
+            guard var slot = known[number] ?? self.slot(number, snapshot), !slot.isBlocked else {
+                continue
+            }
+            var host = slot.pending.last?.task.assignedHost ?? slot.record?.holder?.session.host
+            if !slot.isOccupied {
+                guard freeCount > 0, slot.isIdle, let task = self.entry(id, snapshot)?.task else {
+                    continue
+                }
+                freeCount -= 1
+                host = self.takingHost(id, task, number, slot, queue.spec, snapshot)
+                assign(number, &slot, to: host, isStaged: false)
+            }
+            guard let host, let record = slot.record, snapshot.voters.contains(host),
+                self.mayContinue(record, on: host, number, queue.spec, snapshot)
+            else { continue }
+            self.preferredHosts[number] = host
+            open.append((number, slot, host, Self.stagingDepth(record)))
+        }
+        // Tasks are staged in rounds, so that they start in about the order of the queue.
+        for depth in 0..<UInt64(Self.stagedTaskLimit) {
+            for index in open.indices
+            where depth < open[index].depth
+                && open[index].slot.highestTurn == open[index].slot.lastTurn + depth
+            {
+                // A task that has run before waits for a free slot, because its host matters (C15).
+                guard let id = upcoming, self.entry(id, snapshot)?.task?.attempts.isEmpty == true
+                else { return }
+                let (number, host) = (open[index].number, open[index].host)
+                assign(number, &open[index].slot, to: host, isStaged: true)
+                self.hasStagedTasks = true
+            }
+        }
+    }
+
+    /// Returns the host that takes a task in a free slot, or `nil` if the dispatcher must hand the
+    /// task to the slot.
+    private mutating func takingHost(
+        _ id: Key, _ task: QueuedTask, _ number: UInt16, _ slot: Slot, _ queue: JobSpec,
+        _ snapshot: Snapshot
+    ) -> HostName? {
+        guard task.attempts.isEmpty, queue.dependencies.isEmpty, slot.highestTurn == slot.lastTurn
+        else { return nil }
+        let last = slot.record?.lastOutcome
+        // Short tasks stay on the slot's host if they can, because it has a prepared ballot (P6).
+        let short = slot.record.map(Self.stagingDepth) ?? 0 > 0 ? last : nil
+        let host =
+            self.preferredHost(id, task, number, snapshot, after: short)
+            ?? PlacementOrder.order(
+                snapshot.hosts, for: slot.key, placement: queue.placement, lastOutcome: last
+            ).first
+        return host.flatMap { snapshot.voters.contains($0) ? $0 : nil }
+    }
+
+    /// Returns whether further tasks may be staged for the host of a slot.
+    ///
+    /// Staging ends when a better host appears, so that the slot becomes free and can move there.
+    private func mayContinue(
+        _ record: KeyRecord, on host: HostName, _ number: UInt16, _ queue: JobSpec,
+        _ snapshot: Snapshot
+    ) -> Bool {
+        guard record.continuingHost == host, queue.dependencies.isEmpty else { return false }
+        let eligible = snapshot.hosts.filter { PlacementOrder.isEligible($0, queue.placement) }
+        guard let own = eligible.first(where: { $0.host == host }) else { return false }
+        guard queue.placement.prefer.isEmpty else {
+            let preference = PlacementOrder.preference(for: own, queue.placement)
+            return eligible.allSatisfy {
+                PlacementOrder.preference(for: $0, queue.placement) <= preference
+            }
+        }
+        var loads: [HostName: Int] = [:]
+        for (slot, host) in self.preferredHosts where slot != number {
+            loads[host, default: 0] += 1
+        }
+        return eligible.allSatisfy { loads[$0.host] ?? 0 >= loads[host] ?? 0 }
+    }
+
+    /// Returns how many tasks like the slot's last one would start within `shortDuration`.
+    ///
+    /// After a skipped turn or a long run, it is 0 until the slot has finished a short task again.
+    private static func stagingDepth(_ record: KeyRecord) -> Int {
+        guard let last = record.lastOutcome, record.task?.skippedThrough == 0,
+            record.holder?.status == nil
+        else { return 0 }
+        let count =
+            TaskAttempt.shortDuration.wholeNanoseconds / max(1, last.duration.wholeNanoseconds)
+        return min(Self.stagedTaskLimit, Int(count))
     }
 }

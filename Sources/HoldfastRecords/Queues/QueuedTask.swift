@@ -66,6 +66,10 @@ package struct QueuedTask: Hashable, Sendable {
     package var attempts: [Attempt] = []
     /// Whether the task is held because it may have run on hosts that were lost (R8).
     package var isHeldByRecovery = false
+    /// The host that hands the assigned task to its slot, or `nil` if the dispatcher does (C22).
+    package var assignedHost: HostName?
+    /// Whether the task was assigned while an earlier turn of its slot had yet to end (C22).
+    package var isStaged = false
 
     package init(
         command: [String], environment: [EnvironmentVariable] = [], directory: String? = nil,
@@ -93,7 +97,7 @@ package struct QueuedTask: Hashable, Sendable {
     {
         guard let assignment, !self.isDropped else { return nil }
         var next = self
-        next.phase = .waiting
+        (next.phase, next.assignedHost, next.isStaged) = (.waiting, nil, false)
         guard let outcome, outcome.termination != .neverStarted else { return next }
         next.attempts =
             self.attempts.suffix(Self.attemptLimit - 1) + [
@@ -180,6 +184,27 @@ package struct QueuedTask: Hashable, Sendable {
         return spec
     }
 
+    /// Returns the job that runs this task in its slot, or `nil` if the task is not assigned.
+    ///
+    /// The job prefers `host`, unless that is `nil`.
+    package func attempt(_ name: QueuedTaskID, in queue: JobSpec?, preferring host: HostName?)
+        -> JobSpec?
+    {
+        guard let assignment else { return nil }
+        var task = self
+        task.environment += [
+            EnvironmentVariable(name: "HOLDFAST_QUEUE", value: name.queue.text),
+            EnvironmentVariable(name: "HOLDFAST_TASK", value: name.id.text),
+            EnvironmentVariable(name: "HOLDFAST_ATTEMPT", value: "\(self.attemptCount + 1)"),
+        ]
+        var spec = task.job(in: queue ?? JobSpec(command: []))
+        if let host { spec.placement.prefer = [Label(name: "host", value: host.text)] }
+        spec.task = TaskAttempt(
+            id: name.id, assignment: assignment, tokenFloor: self.attempts.last?.outcome.token ?? 0,
+            timeout: queue?.queue?.timeout, isCanceled: self.isDropped)
+        return spec
+    }
+
     // MARK: Encoding
 
     package var bytes: [UInt8] {
@@ -204,6 +229,8 @@ package struct QueuedTask: Hashable, Sendable {
             out.write(UInt8(2))
             out.write(assignment)
             out.write(isDropped)
+            out.write(self.assignedHost) { $0.write($1.text) }
+            out.write(self.isStaged)
         case .done: out.write(UInt8(3))
         case .failed: out.write(UInt8(4))
         case .held: out.write(UInt8(self.isHeldByRecovery ? 16 : 5))
@@ -229,7 +256,12 @@ package struct QueuedTask: Hashable, Sendable {
         }
         switch try input.byte() {
         case 1: self.phase = .waiting
-        case 2: self.phase = .assigned(try input.assignment(), isDropped: try input.bool())
+        case 2:
+            self.phase = .assigned(try input.assignment(), isDropped: try input.bool())
+            self.assignedHost = try input.optional { (r) throws(WireFormatError) in
+                try r.hostName()
+            }
+            self.isStaged = try input.bool()
         case 3: self.phase = .done
         case 4: self.phase = .failed
         case 5: self.phase = .held

@@ -2,7 +2,7 @@ package import HoldfastCore
 
 /// An index of one queue's tasks by phase, so that the dispatcher does not scan every task.
 package struct TaskIndex: Sendable {
-    private struct SortKey: Hashable, Comparable {
+    fileprivate struct SortKey: Hashable, Comparable {
         var rank: Int8
         var timeMilliseconds: Int64
         var id: Key
@@ -14,7 +14,7 @@ package struct TaskIndex: Sendable {
         }
     }
 
-    private var waiting = SortedKeySet<SortKey>()
+    fileprivate var waiting = SortedKeySet<SortKey>()
     /// The failed and held tasks, newest first.
     private var failedOrHeld = SortedKeySet<SortKey>()
     package private(set) var assigned = SortedMap<Key, QueuedTask>()
@@ -24,6 +24,12 @@ package struct TaskIndex: Sendable {
     package init() {}
 
     package var waitingCount: Int { self.waiting.count }
+    /// The number of slots that have an assigned task.
+    ///
+    /// A slot can have several, of which at most one is running (C22).
+    package var busySlotCount: Int { Set(self.assigned.map { $1.assignment?.slot }).count }
+    /// The number of tasks that wait for a slot, or for their turn in one.
+    package var pendingCount: Int { self.waiting.count + self.assigned.count - self.busySlotCount }
     package var failedCount: Int { self.failedOrHeld.count - self.heldCount }
     package var newestFailedOrHeld: Key? { self.failedOrHeld.first?.id }
     package var isIdle: Bool { self.waiting.isEmpty && self.assigned.isEmpty }
@@ -58,20 +64,27 @@ package struct TaskIndex: Sendable {
             if task.phase == .held { self.heldCount += delta }
         }
     }
+}
 
-    /// Returns up to `count` tasks that are due, ordered by priority and then by due time.
-    func due(at now: WallTime, count: Int) -> [Key] {
-        var (found, last) = ([Key](), SortKey?.none)
-        while found.count < count, var next = self.waiting.keys(after: last, limit: 1).first {
-            // If this task is not due, neither are the remaining tasks of its priority, so skip
-            // them.
-            if next.timeMilliseconds <= now.milliseconds {
-                found.append(next.id)
-            } else {
-                next.timeMilliseconds = .max
+/// A cursor over the tasks of a queue that are due, ordered by priority and then by due time.
+struct DueTasks {
+    private let index: TaskIndex
+    private let now: WallTime
+    private var last: TaskIndex.SortKey?
+
+    init(_ index: TaskIndex, at now: WallTime) { (self.index, self.now) = (index, now) }
+
+    /// Returns the next task for which `isIncluded` holds.
+    mutating func next(where isIncluded: (Key) -> Bool) -> Key? {
+        while let next = self.index.waiting.keys(after: self.last, limit: 1).first {
+            self.last = next
+            if next.timeMilliseconds > self.now.milliseconds {
+                // The remaining tasks of this priority are not due either.
+                self.last?.timeMilliseconds = .max
+            } else if isIncluded(next.id) {
+                return next.id
             }
-            last = next
         }
-        return found
+        return nil
     }
 }

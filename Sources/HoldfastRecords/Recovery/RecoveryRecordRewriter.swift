@@ -159,7 +159,7 @@ extension QueuedTask {
             return nil
         }
         var held = self
-        held.phase = .held
+        (held.phase, held.assignedHost, held.isStaged) = (.held, nil, false)
         held.isHeldByRecovery = true
         return held
     }

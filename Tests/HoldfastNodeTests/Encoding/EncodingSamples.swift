@@ -150,6 +150,7 @@ enum EncodingSamples {
             .start(request: nonce, at: time), .stop(request: nonce),
             .restart(request: nonce, at: time),
             .claim(session: session, nonce: nonce, at: time),
+            .claimWithoutDelay(session: session, nonce: nonce, at: time),
             .started(nonce: nonce, processID: 77, at: time), .reap(at: time),
             .started(nonce: nonce, processID: 77, at: time, isReady: false, text: "loading"),
             .requestMove(to: host, request: nonce), .startOnDemand(request: nonce, at: time),

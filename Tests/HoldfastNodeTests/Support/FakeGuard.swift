@@ -25,6 +25,8 @@ struct FakeGuard {
     var containment = Containment.cgroup
     /// The latest status of each run whose runner has reported one.
     var statuses: [RunID: RunStatus] = [:]
+    /// The duration that the guard reports for each run.
+    var runDuration = Duration.seconds(1)
     var highestTokens: [String: Token] = [:]
     /// Whether the guard reports its token floor when it rejects a stale token.
     ///
@@ -176,7 +178,7 @@ struct FakeGuard {
     mutating func endRun(
         _ name: RunID, _ status: RunExit.Status, _ cause: RunExit.Cause
     ) -> GuardReport {
-        let end = RunExit(status: status, cause: cause, duration: .seconds(1))
+        let end = RunExit(status: status, cause: cause, duration: self.runDuration)
         self.liveRuns[name] = nil
         self.unacknowledgedExits[name] = end
         return .exited(name, end)

@@ -82,6 +82,8 @@ struct TestCluster {
     ///
     /// It models the agent's lookup of the job's user.
     var launchDelay = Duration.milliseconds(1)
+    /// The keys whose launches have a delay other than `launchDelay`.
+    var launchDelays: [String: Duration] = [:]
     /// The delay between loading a node's disk and delivering its first event.
     var startDelay = Duration.zero
     var lease = LeaseSettings.defaults()
@@ -484,7 +486,7 @@ struct TestCluster {
             self.enqueue(
                 .guardRequest(
                     .launch(Self.launchSpec(name, epoch, spec)), incarnation: incarnation), host,
-                after: self.launchDelay)
+                after: self.launchDelays[name.key] ?? self.launchDelay)
         case .respond(let id, let response): self.responses[id] = response
         case .logEvent(let event): self.events.append((host, event))
         case .readyToExit: self.releasedHosts.insert(host)
@@ -501,7 +503,9 @@ struct TestCluster {
                 to: host,
                 after: .milliseconds(1))
         case .watchProcess(let identity): self.watchedProcesses.append((host, identity))
-        case .relayed, .learned, .calendarChanged, .membersChanged, .evicted, .missedChanges: break
+        case .relayed, .learned, .calendarChanged, .membersChanged, .evicted, .missedChanges,
+            .lookUpAccount:
+            break
         }
     }
 

@@ -642,8 +642,28 @@ package enum Mutant: UInt16, Hashable, Sendable, CaseIterable {
     case c11IgnoresEarlierOutcome
     /// A task is given the outcome of another task that won its turn.
     case c11OwnTurnOnly
-    /// A slot's next turn is assigned before the previous task has recorded its outcome.
-    case c11OutcomeIsRecordedFirst
+    /// A slot discards the outcome of a run before the task has recorded it.
+    case c11OutcomeIsKept
+    /// A task's entry from before its assignment counts as proof that the run is recorded.
+    case c11OldEntryProvesNothing
+    /// The claim that accompanies an exit ignores the restart delay and the destination.
+    case c20DelayIsObeyed
+    /// A host restarts a job itself even if another host ranks first.
+    case c20PlacementIsObeyed
+    /// The start and end of a tick are proposed while other ticks wait for their launch.
+    case c21LaunchesComeFirst
+    /// The end of a tick waits for as long as the launch of another tick hangs.
+    case c21WaitIsBounded
+    /// A tick is decided while the end of the previous run is still deferred.
+    case c21EndPrecedesNextTick
+    /// A slot takes a turn that it has skipped.
+    case c22SkippedTurnIsRefused
+    /// The withdrawal of a task stops it if it has already started.
+    case c22WithdrawalSparesRun
+    /// Staged tasks wait for as long as the task before them runs.
+    case c22StalledTasksReturn
+    /// A host takes a task of a queue that it knows to be stopped.
+    case c22StoppedQueueStartsNothing
     /// A user can restart or delete the key of a queue slot.
     case c11SlotRefusesUsers
     /// A task that may run at most once runs again after it was interrupted.

@@ -13,7 +13,7 @@ extension MutationTest {
         return randomizedMutants.map {
             Self.randomized(.queues, $0, violates: taskInvariants, maxSeeds: 60)
         }
-            + Self.slotTests + Self.hostLossTests
+            + Self.slotTests + Self.stagingTests + Self.hostLossTests + Self.runTests
     }
 
     private static var slotTests: [MutationTest] {
@@ -47,16 +47,49 @@ extension MutationTest {
                 queue.dispatch()
                 return queue.task("a")?.phase == .waiting
             },
-            Self.unit(
-                .c11OutcomeIsRecordedFirst, "the next turn waits for the recorded outcome",
-                .queuePolicy
-            ) {
+            Self.unit(.c11OutcomeIsKept, "a slot goes on before a run is recorded", .queuePolicy) {
                 var queue = SingleSlotQueueHarness()
                 queue.submit(queue.assign("a"))
                 queue.finishRun()
-                // This dispatcher does not know the first task.
-                queue.entries = [:]
-                return queue.assign("b") == nil
+                queue.submit(queue.stage("b"))
+                queue.dispatch()
+                return queue.task("a")?.phase == .done
+            },
+            Self.unit(.c11OldEntryProvesNothing, "a dispatcher has an old entry", .queuePolicy) {
+                var entry = EntryRecord()
+                entry.token = 4
+                entry.value = QueuedTask(command: ["a"], added: WallTime(milliseconds: 0)).bytes
+                return !entry.hasLeft(.init(slot: 1, turn: 1, entryToken: 4))
+            },
+        ]
+    }
+
+    private static var stagingTests: [MutationTest] {
+        [
+            Self.unit(.c22SkippedTurnIsRefused, "a host takes a withdrawn task", .queuePolicy) {
+                var queue = SingleSlotQueueHarness()
+                queue.submit(queue.assign("a"))
+                let late = queue.stage("b")
+                queue.submit(queue.dispatch(waitingMilliseconds: 1000))
+                queue.finishRun()
+                queue.submit(late)
+                return queue.slot?.isIdleSlot == true
+            },
+            Self.unit(.c22WithdrawalSparesRun, "a withdrawal arrives late", .queuePolicy) {
+                var queue = SingleSlotQueueHarness()
+                var job = queue.assign("a")
+                queue.submit(job)
+                job?.task?.isWithdrawn = true
+                queue.submit(job)
+                return queue.slot?.shouldRun == true
+            },
+            Self.unit(.c22StalledTasksReturn, "a task is staged behind a long one", .liveness) {
+                var queue = SingleSlotQueueHarness()
+                queue.submit(queue.assign("a"))
+                _ = queue.stage("b")
+                queue.submit(queue.dispatch(waitingMilliseconds: 1000))
+                queue.dispatch()
+                return queue.task("b")?.phase == .waiting
             },
         ]
     }
@@ -117,7 +150,7 @@ private struct SingleSlotQueueHarness {
     ///
     /// If that step submits a job to the slot, returns the job instead.
     @discardableResult
-    mutating func dispatch() -> JobSpec? {
+    mutating func dispatch(waitingMilliseconds: Int64 = 0) -> JobSpec? {
         var (spec, index) = (JobSpec(command: QueuePolicy.placeholderCommand), TaskIndex())
         spec.queue = QueuePolicy()
         for (entry, record) in self.entries {
@@ -128,13 +161,26 @@ private struct SingleSlotQueueHarness {
             index: index, hosts: [PlacementOrder.Candidate(host: MutationTest.host, labels: [])],
             entry: { [entries] in entries[$0] }, slot: { [slot] _ in slot })
         var dispatcher = QueueDispatcher(MutationTest.key)
-        guard let step = dispatcher.steps(snapshot, at: Self.now).first else { return nil }
+        let steps =
+            dispatcher.steps(snapshot, at: Self.now)
+            + dispatcher.steps(snapshot, at: WallTime(milliseconds: waitingMilliseconds))
+        guard let step = steps.first else { return nil }
         switch step.action {
         case .run(_, let job): return job
         case .write(let task, _, _): self.write(task, step.task)
         case .read: break
         }
         return nil
+    }
+
+    /// Adds a task that is staged for the second turn, and returns the job that would run it.
+    mutating func stage(_ id: String) -> JobSpec? {
+        guard let name = Self.name(id) else { return nil }
+        var task = QueuedTask(command: [id], added: Self.now)
+        task.phase = .assigned(.init(slot: 1, turn: 2, entryToken: self.counter), isDropped: false)
+        (task.assignedHost, task.isStaged) = (MutationTest.host, true)
+        self.write(task, name)
+        return task.attempt(name, in: nil, preferring: nil)
     }
 
     mutating func submit(_ job: JobSpec?) {

@@ -22,6 +22,9 @@ extension MutationTest {
         Self.supervised(.c15FailingJobMoves, "a job fails on its preferred host", .jobFindsHost) {
             $0.declare(1, on: 0, .init(.exits, on: [0]))
         },
+        Self.supervised(.c20PlacementIsObeyed, "a job without a delay fails", .jobFindsHost) {
+            $0.declare(1, on: 0, .init(.exits, on: [0])) { $0.restart.delay = .zero }
+        },
         Self.supervised(.c15OtherHostsAreTried, "a job reaches its restart limit", .jobFindsHost) {
             $0.declare(1, on: 0, .init(.exits, on: [0, 1])) {
                 $0.restart.limit = .init(count: 2, within: .seconds(60))

@@ -169,6 +169,7 @@ extension Simulation {
             self.trace.mix(UInt64(host))
             self.send(envelope, from: host, to: name)
         case .sendToGuard(let request): self.sendToGuard(host, request, after: .zero)
+        case .lookUpAccount: break
         case .launch(let name, let epoch, let spec): self.launch(host, name, epoch, spec)
         case .respond(let id, _) where id >= ControllerWorkload.firstRequest: break
         case .respond(let id, let response) where id >= QueueWorkload.firstRequest:

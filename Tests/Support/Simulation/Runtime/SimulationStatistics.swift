@@ -83,6 +83,8 @@ package struct SimulationStatistics: Equatable, Sendable {
     /// The number of tasks whose addition was acknowledged.
     package var tasks = 0
     package var taskRuns = 0
+    /// The number of runs of tasks that were assigned behind another task of their slot (C22).
+    package var stagedRuns = 0
     /// The number of times that a task crashed its host or guard.
     package var poisonTaskCrashes = 0
     /// The number of tasks that were on hold at the end of the simulation.
@@ -161,6 +163,7 @@ package struct SimulationStatistics: Equatable, Sendable {
             ("disks returned", \.returnedDisks), ("lock requests", \.lockRequests),
             ("locks granted", \.lockGrants),
             ("tasks", \.tasks), ("runs of tasks", \.taskRuns),
+            ("runs of staged tasks", \.stagedRuns),
             ("poison task crashes", \.poisonTaskCrashes),
             ("tasks held", \.heldTasks), ("rival dispatches", \.rivalOperations),
             ("alerts", \.alerts), ("runs in histories", \.recordedRuns),

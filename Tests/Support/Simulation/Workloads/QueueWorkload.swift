@@ -75,6 +75,8 @@ struct SimulatedQueue: Sendable {
     let key: Key
     let policy: QueuePolicy
     let spec: JobSpec
+    /// Whether most tasks are short enough to be staged, and arrive in bursts (C22).
+    let hasShortTasks: Bool
 
     init(_ delivery: QueuePolicy.Delivery, _ random: inout SeededRandom) {
         guard let key = try? Key(delivery == .atMostOnce ? "once" : "again") else {
@@ -89,12 +91,13 @@ struct SimulatedQueue: Sendable {
         policy.lostDelay = random.pick([.zero, .milliseconds(300)])
         policy.maximumDelay = .seconds(1)
         policy.timeout = random.pick([nil, .seconds(1)])
-        policy.retention = random.pick([.seconds(1), .seconds(3600)])
+        policy.retention = random.pick([.milliseconds(300), .seconds(1), .seconds(3600)])
         var spec = JobSpec(command: QueuePolicy.placeholderCommand)
         spec.queue = policy
         spec.stop = StopPolicy(grace: .milliseconds(300))
         spec.onQuorumLoss = random.pick([.freeze, .stop, .kill])
         (self.key, self.policy, self.spec) = (key, policy, spec)
+        self.hasShortTasks = random.chance(0.6)
     }
 
     var slots: [Key] {

@@ -33,12 +33,16 @@ extension Simulation {
         }
         switch self.random.below(50) {
         case 0..<28 where definition != nil:
-            let number = self.checker.tasks.add(
-                name, queue.policy, isPoison: self.random.chance(Self.poisonProbability))
-            let task = QueuedTask(
-                command: ["task", "\(number)"], priority: self.random.pick([0, 0, 1]), added: now,
-                delay: self.random.pick([.zero, .zero, .milliseconds(500)]))
-            self.send(.write(task, name, if: .absent, at: now), for: .adding(number), on: host)
+            let isBurst = queue.hasShortTasks && self.random.chance(0.4)
+            for name in isBurst ? self.workload.names.filter({ $0.queue == queue.key }) : [name] {
+                let isPoison = !isBurst && self.random.chance(Self.poisonProbability)
+                let number = self.checker.tasks.add(name, queue.policy, isPoison: isPoison)
+                let isDelayed = !isBurst && self.random.chance(0.33)
+                let task = QueuedTask(
+                    command: ["task", "\(number)"], priority: self.random.pick([0, 0, 1]),
+                    added: now, delay: isDelayed ? .milliseconds(500) : .zero)
+                self.send(.write(task, name, if: .absent, at: now), for: .adding(number), on: host)
+            }
         case 28..<34: self.send(.readEntry(name.entry, within: nil), for: .retrying(name), on: host)
         case 34..<44: self.send(.readEntry(name.entry, within: nil), for: .dropping(name), on: host)
         case 44..<46: self.send(.change(queue.key, .stop), for: .other, on: host)
@@ -197,8 +201,9 @@ extension Simulation {
     static func text(ofQueue request: NodeRequest) -> String {
         switch request {
         case .change(let key, .run(let spec)):
+            let verb = spec.task?.isWithdrawn == true ? "withdraw" : "hand over"
             return
-                "assign task \(spec.command[1]) to \(key), turn \(spec.task?.assignment.turn ?? 0)"
+                "\(verb) task \(spec.command[1]) at \(key), turn \(spec.task?.assignment.turn ?? 0)"
         case .change(let key, .declare): return "declare \(key)"
         case .changeEntry(let entry, .put(let put), _):
             guard let task = try? QueuedTask(bytes: put.value) else { return "put \(entry)" }
@@ -215,8 +220,11 @@ extension Simulation {
         guard let run = self.checker.tasks.launches[name] else { return }
         self.statistics.taskRuns += 1
         self.checker.checkTaskLaunch(name, run)
+        let task = self.checker.tasks.all[run.task].name
+        if self.chosenEntry(task.entry)?.task?.isStaged == true { self.statistics.stagedRuns += 1 }
+        let isShort = self.workload.queues.contains { $0.key == task.queue && $0.hasShortTasks }
         let lifetime = self.random.duration(
-            upTo: self.random.chance(0.2) ? .seconds(2) : .milliseconds(400))
+            upTo: self.random.chance(0.2) ? .seconds(2) : .milliseconds(isShort ? 40 : 400))
         self.hosts[host].children[name]?.remainingLifetime = lifetime
         guard self.checker.tasks.all[run.task].isPoison else { return }
         self.queue.add(

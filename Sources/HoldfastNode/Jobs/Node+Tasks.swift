@@ -1,0 +1,53 @@
+import HoldfastCore
+import HoldfastRecords
+
+/// Hands the tasks that are assigned to this host to their slots, and claims the slots (C22).
+///
+/// If this host does not take a task, the dispatcher hands it to the slot or withdraws it.
+extension Node {
+    /// Indexes a task whose entry has changed, and takes it if its slot is idle.
+    mutating func didLearnTask(_ entry: EntryID, _ record: EntryRecord) {
+        self.assignedTasks.remove(entry)
+        guard let task = record.task, task.assignedHost == self.settings.host, !task.isDropped,
+            let assignment = task.assignment, let name = QueuedTaskID(entry),
+            let slot = TaskAttempt.key(of: assignment.slot, in: name.queue)
+        else { return }
+        self.assignedTasks.insert(name, in: slot, turn: assignment.turn)
+        self.takeTask(in: slot)
+    }
+
+    /// Takes the next task of a slot that is idle or has never been used.
+    mutating func takeTask(in slot: Key) {
+        guard self.runs[slot] == nil, self.runs.claim(of: slot) == nil, self.mayLaunch else {
+            return
+        }
+        let record = self.learner.keys[slot]?.record ?? KeyRecord()
+        guard record.isIdleSlot || !record.isInUse, let spec = self.nextTask(in: slot, record)
+        else { return }
+        self.claimWithoutDelay(slot, for: spec)
+    }
+
+    /// Returns the job for the next turn of an idle slot, if this host should run it.
+    ///
+    /// A task is returned only once, so a failed claim is not repeated in a loop.
+    mutating func nextTask(in slot: Key, _ record: KeyRecord) -> JobSpec? {
+        let host = self.settings.host
+        guard let name = self.assignedTasks.task(in: slot, turn: record.lastTurn + 1),
+            let task = self.learner.entries[name.entry]?.record.task,
+            !task.isStaged || record.continuingHost == host,
+            let queue = self.learner.keys[name.queue]?.record.job, let policy = queue.spec.queue,
+            task.assignment?.slot ?? .max <= policy.concurrency, queue.spec.dependencies.isEmpty,
+            self.matchesLocalHost(queue.spec.placement)
+        else { return nil }
+        // mutant c22StoppedQueueStartsNothing: true
+        guard queue.isWanted, !self.isDrained else { return nil }
+        self.assignedTasks.remove(name.entry)
+        var spec = task.attempt(
+            name, in: queue.spec, preferring: queue.spec.placement.prefer.isEmpty ? host : nil)
+        spec?.task?.recordedThrough = record.recordedThrough { turn in
+            QueuedTaskID(turn.id, in: name.queue).flatMap { self.learner.entries[$0.entry] }?
+                .record.hasLeft(turn.assignment) == true
+        }
+        return spec
+    }
+}
