@@ -1,4 +1,4 @@
-internal import FoundationEssentials
+internal import HoldfastCore
 
 extension JSON {
     /// Encodes a document as JSON text that is safe to print to a terminal.
@@ -11,66 +11,15 @@ extension JSON {
     package static func encode(
         _ document: some Encodable, pretty: Bool = false
     ) throws(JSONError) -> [UInt8] {
-        let encoder = JSONEncoder()
-        encoder.outputFormatting = [
-            .sortedKeys, .withoutEscapingSlashes, pretty ? .prettyPrinted : [],
-        ]
-        if let key = Self.allowsTags { encoder.userInfo[key] = true }
+        let root = JSONValueEncoder()
         do {
-            let text = Array(try encoder.encode(document))
-            guard text.contains(where: { $0 >= 0x7F }) else { return text }
-            return Self.escapingTerminalControls(Self.removingTags(text))
-        } catch EncodingError.invalidValue(let value, _) {
-            throw JSONError(reason: "JSON cannot represent \(value)")
+            try document.encode(to: root)
         } catch {
-            throw JSONError(reason: "\(error)")
+            throw error as? JSONError ?? JSONError(reason: "\(error)")
         }
-    }
-
-    /// Escapes the characters above U+007E that a terminal may interpret.
-    ///
-    /// `JSONEncoder` escapes only those below U+0020. In JSON text, the others can occur only
-    /// inside strings.
-    private static func escapingTerminalControls(_ text: [UInt8]) -> [UInt8] {
-        var escaped: [UInt8] = []
-        for scalar in String(decoding: text, as: UTF8.self).unicodeScalars {
-            guard scalar.value >= 0x7F, scalar.isTerminalControl else {
-                UTF8.encode(scalar) { escaped.append($0) }
-                continue
-            }
-            for unit in scalar.utf16 {
-                escaped += #"\u"#.utf8
-                escaped += String(0x10000 + Int(unit), radix: 16).utf8.dropFirst()
-            }
-        }
-        return escaped
-    }
-
-    /// The `userInfo` key of an encoder whose output is passed to `removingTags(_:)`.
-    ///
-    /// `JSONEncoder` merges field names that differ only in Unicode normalization, but those name
-    /// different environment variables. Each name that is not ASCII therefore gets a unique tag
-    /// during encoding: U+0000, which preserves the sort order, U+FFFF and a number.
-    private static let allowsTags = CodingUserInfoKey(rawValue: "allowsTags")
-
-    /// Removes the tag from the end of each field name.
-    private static func removingTags(_ text: [UInt8]) -> [UInt8] {
-        let prefix = Array("\\u0000\u{FFFF}".utf8)
-        var (result, tagStart): ([UInt8], Int?) = ([], nil)
-        for byte in text {
-            if let start = tagStart, !"0123456789\"".utf8.contains(byte) {
-                // Only the closing quote of a name is followed by a colon or a space.
-                if result.last == UInt8(ascii: "\""), ": ".utf8.contains(byte) {
-                    result.removeSubrange(start..<result.count - 1)
-                }
-                tagStart = nil
-            }
-            result.append(byte)
-            if byte == prefix.last, result.suffix(prefix.count).elementsEqual(prefix) {
-                tagStart = result.count - prefix.count
-            }
-        }
-        return result
+        var writer = JSONWriter(isPretty: pretty)
+        root.write(to: &writer)
+        return writer.bytes
     }
 }
 
@@ -105,12 +54,175 @@ extension JSON: Encodable {
             try min(max(number, -limit), limit).encode(to: encoder)
         case .object(let fields):
             var container = encoder.container(keyedBy: Name.self)
-            let allowsTags = Self.allowsTags.flatMap { encoder.userInfo[$0] } != nil
-            for (index, field) in fields.enumerated() {
-                let isTagged = allowsTags && field.name.utf8.contains { $0 >= 0x80 }
-                let name = isTagged ? "\(field.name)\0\u{FFFF}\(index)" : field.name
-                try container.encode(field.value, forKey: Name(stringValue: name))
+            for field in fields {
+                try container.encode(field.value, forKey: Name(stringValue: field.name))
             }
         }
     }
+}
+
+/// An `Encoder` that collects one JSON value, so that its fields can be written in sorted order.
+///
+/// A document must encode each field only once.
+private final class JSONValueEncoder: Encoder, SingleValueEncodingContainer {
+    enum Value {
+        /// A number, `true`, `false` or `null`, as it is written.
+        case literal(String)
+        case string(String)
+        case nested(JSONValueEncoder)
+    }
+
+    /// A field of an object, or an element of an array with an empty name.
+    struct Member {
+        let name: String
+        let value: Value
+    }
+
+    /// The encoded value, unless it is an object or an array.
+    private var scalar: Value?
+    private var isArray = false
+    private(set) var members: [Member] = []
+
+    /// Always empty, because no error reports a path.
+    var codingPath: [any CodingKey] { [] }
+    var userInfo: [CodingUserInfoKey: Any] { [:] }
+
+    func container<Key: CodingKey>(keyedBy type: Key.Type) -> KeyedEncodingContainer<Key> {
+        // One allocation is enough for most documents.
+        self.members.reserveCapacity(12)
+        return KeyedEncodingContainer(ObjectEncodingContainer(object: self))
+    }
+
+    func unkeyedContainer() -> any UnkeyedEncodingContainer {
+        self.isArray = true
+        return ArrayEncodingContainer(array: self)
+    }
+
+    func singleValueContainer() -> any SingleValueEncodingContainer { self }
+
+    func add(_ value: Value, as name: String = "") {
+        self.members.append(Member(name: name, value: value))
+    }
+
+    /// Adds a member and returns the encoder for its value.
+    func addNested(as name: String = "") -> JSONValueEncoder {
+        let nested = JSONValueEncoder()
+        self.add(.nested(nested), as: name)
+        return nested
+    }
+
+    func write(to writer: inout JSONWriter) {
+        if let scalar = self.scalar { return Self.write(scalar, to: &writer) }
+        let (members, isArray) = (self.members, self.isArray)
+        // Sorting indices avoids the reference counting that moving the members would need.
+        var order = Array(members.indices)
+        if !isArray {
+            order.sort { ByteEqualString(members[$0].name) < ByteEqualString(members[$1].name) }
+        }
+        writer.open(isArray ? "[" : "{")
+        for index in order {
+            writer.beginMember(isFirst: index == order[0])
+            if !isArray { writer.write(name: members[index].name) }
+            Self.write(members[index].value, to: &writer)
+        }
+        writer.close(isArray ? "]" : "}")
+    }
+
+    private static func write(_ value: Value, to writer: inout JSONWriter) {
+        switch value {
+        case .literal(let text): writer.write(literal: text)
+        case .string(let text): writer.write(string: text)
+        case .nested(let nested): nested.write(to: &writer)
+        }
+    }
+
+    // MARK: Single values
+
+    private func encodeNumber(_ number: some FloatingPoint & CustomStringConvertible) throws {
+        guard number.isFinite else { throw JSONError(reason: "JSON cannot represent \(number)") }
+        let text = number.description
+        self.scalar = .literal(text.hasSuffix(".0") ? String(text.dropLast(2)) : text)
+    }
+
+    func encodeNil() { self.scalar = .literal("null") }
+    func encode(_ value: Bool) { self.scalar = .literal(value.description) }
+    func encode(_ value: String) { self.scalar = .string(value) }
+    func encode(_ value: Double) throws { try self.encodeNumber(value) }
+    func encode(_ value: Float) throws { try self.encodeNumber(value) }
+    func encode(_ value: Int) { self.scalar = .literal(value.description) }
+    func encode(_ value: Int8) { self.encode(Int(value)) }
+    func encode(_ value: Int16) { self.encode(Int(value)) }
+    func encode(_ value: Int32) { self.encode(Int(value)) }
+    func encode(_ value: Int64) { self.scalar = .literal(value.description) }
+    func encode(_ value: UInt) { self.encode(UInt64(value)) }
+    func encode(_ value: UInt8) { self.encode(UInt64(value)) }
+    func encode(_ value: UInt16) { self.encode(UInt64(value)) }
+    func encode(_ value: UInt32) { self.encode(UInt64(value)) }
+    func encode(_ value: UInt64) { self.scalar = .literal(value.description) }
+    func encode(_ value: some Encodable) throws { try value.encode(to: self) }
+}
+
+/// The keyed encoding container for the fields of a JSON object.
+private struct ObjectEncodingContainer<Key: CodingKey>: KeyedEncodingContainerProtocol {
+    let object: JSONValueEncoder
+
+    var codingPath: [any CodingKey] { [] }
+
+    func encodeNil(forKey key: Key) { self.object.add(.literal("null"), as: key.stringValue) }
+
+    func encode(_ value: some Encodable, forKey key: Key) throws {
+        try value.encode(to: self.object.addNested(as: key.stringValue))
+    }
+
+    // The most common types of fields need no encoder of their own.
+
+    func encode(_ value: String, forKey key: Key) {
+        self.object.add(.string(value), as: key.stringValue)
+    }
+
+    func encode(_ value: Bool, forKey key: Key) {
+        self.object.add(.literal(value.description), as: key.stringValue)
+    }
+
+    func encode(_ value: Int, forKey key: Key) {
+        self.object.add(.literal(value.description), as: key.stringValue)
+    }
+
+    func encode(_ value: UInt64, forKey key: Key) {
+        self.object.add(.literal(value.description), as: key.stringValue)
+    }
+
+    func nestedContainer<Name: CodingKey>(
+        keyedBy type: Name.Type, forKey key: Key
+    ) -> KeyedEncodingContainer<Name> {
+        self.superEncoder(forKey: key).container(keyedBy: type)
+    }
+
+    func nestedUnkeyedContainer(forKey key: Key) -> any UnkeyedEncodingContainer {
+        self.superEncoder(forKey: key).unkeyedContainer()
+    }
+
+    func superEncoder(forKey key: Key) -> any Encoder { self.object.addNested(as: key.stringValue) }
+    func superEncoder() -> any Encoder { self.object.addNested(as: "super") }
+}
+
+/// The unkeyed encoding container for the elements of a JSON array.
+private struct ArrayEncodingContainer: UnkeyedEncodingContainer {
+    let array: JSONValueEncoder
+
+    var codingPath: [any CodingKey] { [] }
+    var count: Int { self.array.members.count }
+
+    func encodeNil() { self.array.add(.literal("null")) }
+    func encode(_ value: some Encodable) throws { try value.encode(to: self.array.addNested()) }
+
+    func nestedContainer<Name: CodingKey>(keyedBy type: Name.Type) -> KeyedEncodingContainer<Name> {
+        self.superEncoder().container(keyedBy: type)
+    }
+
+    func nestedUnkeyedContainer() -> any UnkeyedEncodingContainer {
+        self.superEncoder().unkeyedContainer()
+    }
+
+    func superEncoder() -> any Encoder { self.array.addNested() }
 }

@@ -205,6 +205,8 @@ struct JSONParser {
     }
 
     private func decodeUTF8(_ bytes: ArraySlice<UInt8>) throws(ParseError) -> String {
+        // Validation costs far more than this check, and most strings are ASCII.
+        if bytes.allSatisfy({ $0 < 0x80 }) { return String(decoding: bytes, as: UTF8.self) }
         guard let text = String(validating: bytes, as: UTF8.self) else {
             throw .invalidUTF8
         }

@@ -86,7 +86,6 @@ struct JSONTests {
 
     @Test("Output keeps names that differ only in normalization", arguments: [false, true])
     func equivalentNamesInOutput(pretty: Bool) throws {
-        // The last name and the values resemble the encoder's internal tags.
         let names = ["K", "a\u{308}", "\u{E4}", "\u{E4}a", "\u{212A}", "\u{212A}\0\u{FFFF}1"]
         let values = JSON.array([.string("\0\u{FFFF}1"), .string("\0\u{FFFF}1\": ")])
         let text = JSON.object(names.reversed().map { .init($0, values) }).serialized(

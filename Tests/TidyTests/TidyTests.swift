@@ -10,8 +10,7 @@ struct TidyTests {
     /// The behavior of a pure module depends only on its inputs.
     static let pureModules: [String: Set<String>] = [
         "HoldfastCore": [],
-        // It uses only the JSON encoder and Base64, which are deterministic.
-        "HoldfastJSON": ["HoldfastCore", "FoundationEssentials"],
+        "HoldfastJSON": ["HoldfastCore"],
         "HoldfastPaxos": ["HoldfastCore"],
         "HoldfastSessions": ["HoldfastCore", "HoldfastPaxos"],
         "HoldfastCalendar": ["HoldfastCore"],
