@@ -358,7 +358,7 @@ let package = Package(
                 "HoldfastSpec",
                 "HoldfastAPI", "HoldfastServer", "HoldfastNode", "HoldfastDaemon",
                 "HoldfastAPISupport", nioCore,
-                nioEmbedded, nioPosix,
+                nioEmbedded, nioHTTP, nioPosix,
             ]),
         tests(
             "HoldfastTests",

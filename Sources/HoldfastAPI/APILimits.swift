@@ -1,7 +1,7 @@
 /// The quotas, size limits and timeouts that the API server enforces on its clients.
 package struct APILimits: Hashable, Sendable {
     /// A server resource that is limited by a quota.
-    package enum Resource: Hashable, Sendable, CaseIterable {
+    package enum Resource: Int, Hashable, Sendable, CaseIterable {
         case connections
         /// Long-polling and streaming requests.
         case longRequests

@@ -3,7 +3,6 @@ package import HoldfastAPI
 internal import HoldfastJSON
 package import HoldfastListeners
 package import NIOCore
-internal import NIOHTTP1
 internal import NIOPosix
 
 /// The agent's HTTP server.
@@ -159,9 +158,8 @@ package final class APIServer {
     func markIdle(_ connection: APIConnection) {
         self.lastIdleTag += 1
         connection.idleTag = self.lastIdleTag
-        let user = connection.peer.userID
-        self.idleConnections[user, default: IdleConnections()].add(
-            connection, self.lastIdleTag, of: self.quotas.usage(of: .connections, by: user))
+        self.idleConnections[connection.peer.userID, default: IdleConnections()]
+            .add(connection, self.lastIdleTag)
     }
 
     /// Closes the oldest other connections of the same user until `byteCount` more bytes fit in the
@@ -249,20 +247,7 @@ package final class APIServer {
             server.connections.removeValue(forKey: identity)
             connection.releaseConnectionSlot()
         }
-        var bounds = NIOHTTPDecoderLimitConfiguration()
-        bounds.maxHeaderFieldSize = self.limits.maxHeaderBytes
-        bounds.maxHeaderListSize = self.limits.maxHeaderBytes
-        bounds.maxHeaderFieldCount = self.limits.maxHeaderCount
-        let decoder = HTTPRequestDecoder(
-            leftOverBytesStrategy: .dropBytes, limitConfiguration: bounds)
-        // Set framing headers manually, because a response to HEAD has the `Content-Length` of the
-        // GET response but no body.
-        var framing = HTTPResponseEncoder.Configuration()
-        framing.automaticallySetFramingHeaders = false
-        try channel.pipeline.syncOperations.addHandlers([
-            connection.gate, HTTPResponseEncoder(configuration: framing),
-            ByteToMessageHandler(decoder), connection,
-        ])
+        try channel.pipeline.syncOperations.addHandler(RequestPipeliningGate(for: connection))
     }
 }
 
@@ -290,12 +275,13 @@ enum RawErrorResponse {
     /// responses unread may not receive it.
     static func write(_ failure: APIFailure, to descriptor: CInt) {
         let body = (try? JSON.encode(failure.document)) ?? []
-        let head =
-            "HTTP/1.1 \(failure.status) \(HTTPResponseStatus(statusCode: failure.status).reasonPhrase)"
-            + "\r\ncontent-type: \(MediaType.json)\r\ncontent-length: \(body.count)"
-            + "\r\nconnection: close\r\n\r\n"
-        let bytes = Array(head.utf8) + body
-        _ = send(descriptor, bytes, bytes.count, CInt(MSG_NOSIGNAL | MSG_DONTWAIT))
+        var output = ResponseEncoder()
+        output.appendHead(
+            status: failure.status, type: MediaType.json, .length(body.count), isLast: true,
+            body: body)
+        _ = output.take()?.withUnsafeReadableBytes {
+            send(descriptor, $0.baseAddress, $0.count, CInt(MSG_NOSIGNAL | MSG_DONTWAIT))
+        }
         // Drain pending input, because closing a socket with unread data causes an error at the
         // peer.
         _ = withUnsafeTemporaryAllocation(byteCount: 16_384, alignment: 1) {

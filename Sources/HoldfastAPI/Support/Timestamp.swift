@@ -8,32 +8,27 @@ package enum Timestamp {
         let second = time.milliseconds.floorQuotient(by: 1000)
         let local = LocalTime(seconds: second)
         let (date, minute) = (local.date, local.secondOfDay / 60)
-        var text: [UInt8] = []
-        text.reserveCapacity(24)
-        Self.write(date.year, digits: 4, to: &text)
-        Self.write("-", date.month, to: &text)
-        Self.write("-", date.day, to: &text)
-        Self.write("T", minute / 60, to: &text)
-        Self.write(":", minute % 60, to: &text)
-        Self.write(":", local.secondOfDay % 60, to: &text)
-        Self.write(".", Int(time.milliseconds - second * 1000), digits: 3, to: &text)
-        text.append(UInt8(ascii: "Z"))
+        var text = Array("0000-00-00T00:00:00.000Z".utf8)
+        // Writes the digits of a number backward from the index `last`, and returns what is left.
+        @discardableResult
+        func write(_ number: Int, digits: Int = 2, last: Int) -> Int {
+            var number = number
+            for offset in 0..<digits {
+                text[last - offset] += UInt8(number % 10)
+                number /= 10
+            }
+            return number
+        }
+        let excess = write(abs(date.year), digits: 4, last: 3)
+        write(date.month, last: 6)
+        write(date.day, last: 9)
+        write(minute / 60, last: 12)
+        write(minute % 60, last: 15)
+        write(local.secondOfDay % 60, last: 18)
+        write(Int(time.milliseconds - second * 1000), digits: 3, last: 22)
+        if excess > 0 { text.insert(contentsOf: String(excess).utf8, at: 0) }
+        if date.year < 0 { text.insert(UInt8(ascii: "-"), at: 0) }
         return String(decoding: text, as: UTF8.self)
-    }
-
-    private static func write(
-        _ separator: Unicode.Scalar, _ number: Int, digits: Int = 2, to text: inout [UInt8]
-    ) {
-        text.append(UInt8(ascii: separator))
-        Self.write(number, digits: digits, to: &text)
-    }
-
-    /// Appends `number`, padded with zeros to at least `digits` digits.
-    private static func write(_ number: Int, digits: Int, to text: inout [UInt8]) {
-        let written = String(number.magnitude).utf8
-        if number < 0 { text.append(UInt8(ascii: "-")) }
-        for _ in written.count..<max(digits, written.count) { text.append(UInt8(ascii: "0")) }
-        text.append(contentsOf: written)
     }
 
     /// Parses an RFC 3339 timestamp, or returns `nil` if the text is invalid.

@@ -52,7 +52,8 @@ extension ClusterService {
                 .success(EventList(events: events.suffix(APILimits().maxEventsPerResponse))))
         }
         router.handle(.followEvents) { request in
-            request.streamEvents { subscriber in
+            // Each lock causes events, and each write wakes the client.
+            request.streamEvents(writeInterval: .milliseconds(10)) { subscriber in
                 func send(_ entry: EventLog.Entry) {
                     let event = entry.document
                     if request.maySee(event) { subscriber(.element(event)) }

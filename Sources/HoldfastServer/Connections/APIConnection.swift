@@ -2,7 +2,6 @@ internal import HoldfastAPI
 internal import HoldfastCore
 internal import HoldfastJSON
 internal import NIOCore
-internal import NIOHTTP1
 
 /// The state machine of one HTTP connection to the Unix socket, the TLS port or the status page.
 ///
@@ -17,18 +16,15 @@ internal import NIOHTTP1
 /// `closed` can follow any phase. Each request has an ID, which is used to drop handler replies
 /// that are late or duplicated, or that arrive after the client has disconnected. ``RequestPipeliningGate``
 /// withholds the next request until the connection is idle again.
-final class APIConnection: ChannelInboundHandler {
-    typealias InboundIn = HTTPServerRequestPart
-    typealias OutboundOut = HTTPServerResponsePart
-
+final class APIConnection {
     private enum Phase {
         case idle
-        case receiving(RoutedRequest, body: ByteBuffer)
+        case receiving(RoutedRequest)
         /// The request was rejected.
         ///
         /// Its body is read and discarded, so that the client can receive the error response.
-        case discarding(APIFailure, byteCount: Int)
-        case responding
+        indirect case discarding(APIFailure, byteCount: Int)
+        case responding(RoutedRequest)
         case streaming(ResponseStreamBuffer)
         /// The response is complete but has not been fully written to the socket.
         case draining
@@ -43,12 +39,18 @@ final class APIConnection: ChannelInboundHandler {
     let peer: APIClientIdentity
     /// The status page if this connection serves it, or `nil` if it serves the API.
     let page: StatusPage?
-    private(set) lazy var gate = RequestPipeliningGate(for: self)
+    /// The channel handler, while it is in the channel's pipeline.
+    private var gate: RequestPipeliningGate?
     private var phase = Phase.idle
+    /// The part of the current request's body that has been received.
+    private var body: [UInt8] = []
+    /// The response bytes that have not been passed to the channel.
+    private var output = ResponseEncoder()
     private var isKeptAlive = true
     /// Whether the current request uses the HEAD method, so that the response has no body.
     private(set) var isHead = false
-    private var version = HTTPVersion.http1_1
+    /// Whether the client of the current request understands chunked responses.
+    private var allowsChunks = true
     /// The tag of this connection's current entry in `IdleConnections`, or 0 while the connection
     /// must not be evicted.
     var idleTag: UInt64 = 0
@@ -61,8 +63,6 @@ final class APIConnection: ChannelInboundHandler {
     var mayHaveSideEffects = false
     /// The number of body bytes of the current request that are charged to the user's quota.
     private var chargedBodyBytes = 0
-    /// The number of bytes of a body with a `Content-Length` that remain to be parsed.
-    private var remainingBodyBytes = 0
     /// The size of the current request's head, in bytes.
     private var headBytes = 0
     /// The size of the request head plus the chunk headers and trailers since the last body byte,
@@ -74,8 +74,7 @@ final class APIConnection: ChannelInboundHandler {
     ///
     /// It is incremented when the response is complete.
     private(set) var currentRequestID: UInt64 = 0
-    private var context: ChannelHandlerContext?
-    private var timer: Scheduled<Void>?
+    private var timer: ConnectionTimer?
     /// Cancels the handler's work on the current request when the client disconnects.
     private var cancelHandler: Cancellation?
     /// How long the current request has asked the handler to wait.
@@ -90,52 +89,34 @@ final class APIConnection: ChannelInboundHandler {
         self.page = page
     }
 
-    func handlerAdded(context: ChannelHandlerContext) {
-        self.context = context
+    /// Starts to serve the channel of `gate`.
+    func attach(to gate: RequestPipeliningGate) {
+        self.gate = gate
+        self.timer = ConnectionTimer(loop: self.server.loop) { self.handleTimeout() }
         self.waitForClient()
     }
 
-    func handlerRemoved(context: ChannelHandlerContext) {
+    func detach() {
         self.tearDown()
-        self.context = nil
+        self.gate = nil
     }
 
-    func channelInactive(context: ChannelHandlerContext) {
-        self.tearDown()
-        context.fireChannelInactive()
-    }
-
-    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        switch Self.unwrapInboundIn(data) {
-        case .head(let head): self.receive(head)
-        case .body(let bytes): self.receive(bytes)
-        case .end: self.receiveEnd()
-        }
-    }
-
-    /// Closes the connection after an error.
-    ///
-    /// Malformed HTTP first receives an error response, unless another response is in progress.
-    func errorCaught(context: ChannelHandlerContext, error: any Error) {
+    /// Closes the connection after its socket or its TLS session has failed.
+    func handleChannelError() {
         if case .closed = self.phase { return }
-        switch error {
-        case is HTTPParserError, is NIOHTTPDecoderError:
-            self.record(.garbage)
-        default:
-            self.record(.connectionFailed)
-            return self.close()
-        }
+        self.record(.connectionFailed)
+        self.close()
+    }
+
+    /// Responds to input that is not valid HTTP, and closes the connection.
+    func rejectMalformedRequest() {
+        self.record(.garbage)
         self.isKeptAlive = false
-        switch self.phase {
-        case .idle, .receiving, .discarding:
-            self.fail(
-                .badRequest(
-                    "cannot read the request",
-                    why: "the request is not valid HTTP, or its headers are too large",
-                    next: "send an HTTP/1.1 request, for example with 'curl --unix-socket'"))
-        case .responding, .streaming, .draining, .closed:
-            self.close()
-        }
+        self.fail(
+            .badRequest(
+                "cannot read the request",
+                why: "the request is not valid HTTP, or its headers are too large",
+                next: "send an HTTP/1.1 request, for example with 'curl --unix-socket'"))
     }
 
     private func record(_ fault: ClientIncidentKind) { self.server.record(fault, by: self.peer) }
@@ -155,7 +136,7 @@ final class APIConnection: ChannelInboundHandler {
     /// client.
     private func waitForClient() {
         self.server.markIdle(self)
-        self.setTimer(self.server.limits.idleTimeout) { $0.close() }
+        self.timer?.set(after: self.server.limits.idleTimeout)
     }
 
     /// Closes this idle connection to free a slot for another one.
@@ -163,12 +144,12 @@ final class APIConnection: ChannelInboundHandler {
     /// A local client receives `failure` as the reason.
     func evict(because failure: APIFailure) {
         self.releaseConnectionSlot()
-        guard self.peer.remote == nil, self.demand != nil else { return self.close() }
+        guard self.peer.remote == nil, self.acceptsInput else { return self.close() }
         var failure = failure
         // Status 408 tells the client that it may repeat its request (RFC 9110, section 15.5.9).
         failure.status = 408
         failure.document.message = "the agent is closing this connection"
-        _ = try? self.context?.channel.pipeline.syncOperations.withUnsafeTransportIfAvailable(
+        _ = try? self.gate?.context?.pipeline.syncOperations.withUnsafeTransportIfAvailable(
             of: CInt.self
         ) { RawErrorResponse.write(failure, to: $0) }
         self.close()
@@ -176,13 +157,11 @@ final class APIConnection: ChannelInboundHandler {
 
     // MARK: - Receiving
 
-    /// The amount of input that may be parsed now, or `nil` until the response has been written.
-    var demand: RequestPipeliningGate.Demand? {
+    /// Whether input may be parsed now, which it may not until the response has been written.
+    var acceptsInput: Bool {
         switch self.phase {
-        case .idle: .line
-        case .receiving, .discarding:
-            self.remainingBodyBytes > 0 ? .body(self.remainingBodyBytes) : .line
-        case .responding, .streaming, .draining, .closed: nil
+        case .idle, .receiving, .discarding: true
+        case .responding, .streaming, .draining, .closed: false
         }
     }
 
@@ -192,9 +171,7 @@ final class APIConnection: ChannelInboundHandler {
     func admitFraming(_ count: Int) -> Bool {
         self.framingBytes += count
         guard self.framingBytes - self.headBytes <= self.server.limits.maxHeaderBytes else {
-            if let context {
-                self.errorCaught(context: context, error: HTTPParserError.headerOverflow)
-            }
+            self.rejectMalformedRequest()
             return false
         }
         let excess = self.framingBytes - Self.quotaExemptBytes - self.chargedFramingBytes
@@ -210,33 +187,26 @@ final class APIConnection: ChannelInboundHandler {
         }
     }
 
-    private func receive(_ head: HTTPRequestHead) {
-        guard case .idle = self.phase, let context = self.context else { return self.close() }
+    func receive(_ head: RequestHead) {
+        guard case .idle = self.phase else { return self.close() }
         self.waitForClient()
         self.headBytes = self.framingBytes
-        // After a request to switch protocols, the parser would buffer all further input without
-        // parsing it.
-        let requestsUpgrade = head.method == .CONNECT || head.headers.contains(name: "upgrade")
-        self.isKeptAlive = head.isKeepAlive && !requestsUpgrade
-        self.isHead = head.method == .HEAD
-        self.version = head.version
-        let size = head.headers.first(name: "content-length").flatMap { Int($0) }
-        self.remainingBodyBytes = size ?? 0
-        let expectsContinue =
-            head.version == .http1_1
-            && head.headers["expect"].contains { $0.lowercased() == "100-continue" }
+        self.isKeptAlive = head.isKeepAlive
+        self.isHead = head.method == "HEAD"
+        self.allowsChunks = head.isHTTP11
+        let size = head.contentLength ?? 0
         do {
             let request = try self.routeAndAuthorize(head)
-            try self.checkBodySize(size ?? 0, of: request)
-            self.phase = .receiving(request, body: ByteBuffer())
-            guard expectsContinue else { return }
-            self.write(.head(HTTPResponseHead(version: head.version, status: .continue)))
-            context.flush()
+            try self.checkBodySize(size, of: request)
+            self.phase = .receiving(request)
+            guard head.expectsContinue else { return }
+            self.output.appendContinue()
+            self.flush()
         } catch {
             self.phase = .discarding(error, byteCount: 0)
             // Respond immediately if the client has not sent the body yet, or if the body is too
             // large to discard.
-            guard expectsContinue || size ?? 0 > self.server.limits.maxBodyBytes else { return }
+            guard head.expectsContinue || size > self.server.limits.maxBodyBytes else { return }
             self.isKeptAlive = false
             self.fail(error)
         }
@@ -252,10 +222,10 @@ final class APIConnection: ChannelInboundHandler {
         throw .bodyTooLarge(limit: limit)
     }
 
-    private func routeAndAuthorize(_ head: HTTPRequestHead) throws(APIFailure) -> RoutedRequest {
+    private func routeAndAuthorize(_ head: RequestHead) throws(APIFailure) -> RoutedRequest {
         if let page = self.page { return try page.match(head) }
         let request = try self.server.router.match(
-            method: self.isHead ? "GET" : head.method.rawValue, target: head.uri)
+            method: self.isHead ? "GET" : head.method, target: head.target)
         do throws(APIFailure) {
             try self.server.access.check(request.endpoint.permission, for: self.peer)
         } catch {
@@ -266,32 +236,23 @@ final class APIConnection: ChannelInboundHandler {
         return request
     }
 
-    private func receive(_ bytes: ByteBuffer) {
-        self.remainingBodyBytes = max(0, self.remainingBodyBytes - bytes.readableBytes)
+    func receive(_ bytes: ArraySlice<UInt8>) {
         self.framingBytes = self.headBytes
-        self.store(bytes)
-    }
-
-    private func store(_ bytes: ByteBuffer) {
         switch self.phase {
-        case .receiving(let request, var body):
-            // Drop the phase's reference to the buffer, or copy-on-write would copy the whole body
-            // for each chunk.
-            self.phase = .closed
+        case .receiving(let request):
             do throws(APIFailure) {
-                try self.checkBodySize(body.readableBytes + bytes.readableBytes, of: request)
-                try self.reserveBytes(bytes.readableBytes)
-                self.chargedBodyBytes += bytes.readableBytes
+                try self.checkBodySize(self.body.count + bytes.count, of: request)
+                try self.reserveBytes(bytes.count)
+                self.chargedBodyBytes += bytes.count
+                self.body += bytes
             } catch {
                 self.releaseBodyBytes()
-                self.phase = .discarding(error, byteCount: body.readableBytes)
-                return self.store(bytes)
+                self.phase = .discarding(error, byteCount: exchange(&self.body, with: []).count)
+                self.receive(bytes)
             }
-            body.writeImmutableBuffer(bytes)
-            self.phase = .receiving(request, body: body)
         case .discarding(let failure, let count):
-            self.phase = .discarding(failure, byteCount: count + bytes.readableBytes)
-            guard count + bytes.readableBytes <= self.server.limits.maxBodyBytes else {
+            self.phase = .discarding(failure, byteCount: count + bytes.count)
+            guard count + bytes.count <= self.server.limits.maxBodyBytes else {
                 self.isKeptAlive = false
                 return self.fail(failure)
             }
@@ -310,10 +271,10 @@ final class APIConnection: ChannelInboundHandler {
         }
     }
 
-    private func receiveEnd() {
+    func receiveEnd() {
         switch self.phase {
-        case .receiving(let request, let body):
-            self.phase = .responding
+        case .receiving(let request):
+            self.phase = .responding(request)
             // Status page requests have no side effects, so their connections stay evictable.
             if self.page == nil { self.idleTag = 0 }
             self.mayHaveSideEffects = request.endpoint.isMutating
@@ -325,8 +286,8 @@ final class APIConnection: ChannelInboundHandler {
             }
             let limit =
                 self.server.limits.handlerTimeout + request.endpoint.extraTime + self.requestedWait
-            self.setTimer(limit) { $0.handleHandlerTimeout(of: request) }
-            self.perform(request, body)
+            self.timer?.set(after: limit)
+            self.perform(request, exchange(&self.body, with: []))
         case .discarding(let failure, _):
             self.fail(failure)
         case .idle, .responding, .streaming, .draining, .closed:
@@ -334,9 +295,9 @@ final class APIConnection: ChannelInboundHandler {
         }
     }
 
-    private func perform(_ request: RoutedRequest, _ body: ByteBuffer) {
+    private func perform(_ request: RoutedRequest, _ body: [UInt8]) {
         let authorized = APIRequest<Any, Any>(
-            arguments: request.arguments, connection: self, id: self.currentRequestID, body: body)
+            arguments: request.arguments, connection: self, id: self.currentRequestID, bytes: body)
         do {
             try request.route.handler?(authorized)
         } catch {
@@ -390,7 +351,7 @@ final class APIConnection: ChannelInboundHandler {
 
     private func releaseResources() {
         for resource in self.heldResources { self.server.release(1, resource, from: self.peer) }
-        self.heldResources = []
+        (self.heldResources, self.body) = ([], [])
         (self.headBytes, self.framingBytes) = (0, 0)
         guard self.chargedFramingBytes > 0 else { return }
         self.server.release(exchange(&self.chargedFramingBytes, with: 0), .bytes, from: self.peer)
@@ -420,24 +381,24 @@ final class APIConnection: ChannelInboundHandler {
     }
 
     /// Starts a streamed response to a request by sending the response head.
-    func startStream(_ requestID: UInt64, type: String) {
+    ///
+    /// Elements that follow a write within `writeInterval` are collected into one write.
+    func startStream(_ requestID: UInt64, type: String, writeInterval: Duration = .zero) {
         guard requestID == self.currentRequestID, case .responding = self.phase else { return }
-        self.timer?.cancel()
-        var headers = HTTPHeaders([("content-type", type), ("cache-control", "no-store")])
+        self.timer?.clear()
         // HTTP/1.0 has no chunked encoding, so closing the connection marks the end of the stream.
-        let isChunked = self.version == .http1_1
-        if !isChunked { self.isKeptAlive = false }
-        if !self.isKeptAlive { headers.add(name: "connection", value: "close") }
-        if isChunked, !self.isHead { headers.add(name: "transfer-encoding", value: "chunked") }
-        self.write(.head(HTTPResponseHead(version: self.version, status: .ok, headers: headers)))
+        if !self.allowsChunks { self.isKeptAlive = false }
+        self.output.appendHead(
+            status: 200, type: type, self.allowsChunks && !self.isHead ? .chunked : .unframed,
+            isLast: !self.isKeptAlive, fields: [("cache-control", "no-store")])
         guard !self.isHead else {
             let cancel = self.cancelHandler
             self.writeEnd()
             cancel?()
             return
         }
+        self.phase = .streaming(ResponseStreamBuffer(writeInterval: TimeAmount(writeInterval)))
         self.scheduleFlush()
-        self.phase = .streaming(ResponseStreamBuffer())
     }
 
     /// Appends bytes to a streamed response.
@@ -453,26 +414,28 @@ final class APIConnection: ChannelInboundHandler {
             self.record(.slowReader)
             return self.close()
         }
-        writer.unsent.writeBytes(bytes)
-        if writer.inFlightBytes == 0, writer.unsent.readableBytes >= ResponseStreamBuffer.batchBytes
-        {
+        writer.unsent += bytes
+        if writer.inFlightBytes == 0, writer.unsent.count >= ResponseStreamBuffer.batchBytes {
             self.writeBatch(of: writer)
-            self.context?.flush()
         }
         self.scheduleFlush()
     }
 
     private func writeBatch(of writer: ResponseStreamBuffer) {
-        let count = writer.unsent.readableBytes
-        guard count > 0, let context = self.context else { return }
-        let batch = exchange(&writer.unsent, with: ByteBuffer())
+        let count = self.encodeBatch(of: writer)
+        guard count > 0 else { return self.flush() }
         writer.inFlightBytes += count
-        context.write(Self.wrapOutboundOut(.body(.byteBuffer(batch)))).assumeIsolated()
-            .whenComplete { _ in
-                self.server.release(count, .bytes, from: self.peer)
-                writer.inFlightBytes -= count
-                self.scheduleFlush()
-            }
+        self.flush(releasing: count) { _ in
+            writer.inFlightBytes -= count
+            if !writer.unsent.isEmpty || writer.refill != nil { self.scheduleFlush() }
+        }
+    }
+
+    /// Moves the unsent bytes of a stream to the output, and returns their number.
+    private func encodeBatch(of writer: ResponseStreamBuffer) -> Int {
+        let batch = exchange(&writer.unsent, with: [])
+        if !batch.isEmpty { self.output.appendBody(batch, isChunked: self.allowsChunks) }
+        return batch.count
     }
 
     /// Sends one page of a long list, and calls `next` after the page has been written to the
@@ -487,20 +450,18 @@ final class APIConnection: ChannelInboundHandler {
             guard case .responding = self.phase else { return self.close() }
             return self.fail(error)
         }
-        let count = bytes.count
         self.startStream(requestID, type: type)
-        guard self.isActive(requestID), let context = self.context else {
-            return self.server.release(count, .bytes, from: self.peer)
+        guard self.isActive(requestID) else {
+            return self.server.release(bytes.count, .bytes, from: self.peer)
         }
         self.waitForClient()
-        context.writeAndFlush(Self.wrapOutboundOut(.body(.byteBuffer(ByteBuffer(bytes: bytes)))))
-            .assumeIsolated().whenComplete { _ in
-                self.server.release(count, .bytes, from: self.peer)
-                guard self.isActive(requestID) else { return }
-                self.idleTag = 0
-                self.setTimer(self.server.limits.handlerTimeout) { $0.close() }
-                self.schedule(requestID, next)
-            }
+        if !bytes.isEmpty { self.output.appendBody(bytes, isChunked: self.allowsChunks) }
+        self.flush(releasing: bytes.count) { _ in
+            guard self.isActive(requestID) else { return }
+            self.idleTag = 0
+            self.timer?.set(after: self.server.limits.handlerTimeout)
+            self.schedule(requestID, next)
+        }
     }
 
     /// Runs `work` in the user's time slice, unless the request has ended by then.
@@ -515,17 +476,24 @@ final class APIConnection: ChannelInboundHandler {
     /// This coalesces the head with the first element, and the last element with the end of the
     /// stream. Each separate write would wake the client.
     private func scheduleFlush() {
-        guard !self.isFlushScheduled else { return }
+        guard !self.isFlushScheduled, case .streaming(let writer) = self.phase else { return }
         self.isFlushScheduled = true
-        self.server.loop.assumeIsolated().execute {
-            self.isFlushScheduled = false
-            guard case .streaming(let writer) = self.phase else { return }
-            let requestID = self.currentRequestID
-            if writer.inFlightBytes == 0 { self.writeBatch(of: writer) }
-            self.context?.flush()
-            if writer.hasCapacity, let refill = writer.refill.take() {
-                self.schedule(requestID, refill)
-            }
+        let loop = self.server.loop.assumeIsolated()
+        if writer.refill == nil, writer.nextWrite > self.server.loop.now {
+            loop.scheduleTask(deadline: writer.nextWrite) { self.flushStream() }
+        } else {
+            loop.execute { self.flushStream() }
+        }
+    }
+
+    private func flushStream() {
+        self.isFlushScheduled = false
+        guard case .streaming(let writer) = self.phase else { return }
+        let requestID = self.currentRequestID
+        if !writer.unsent.isEmpty { writer.nextWrite = self.server.loop.now + writer.writeInterval }
+        if writer.inFlightBytes == 0 { self.writeBatch(of: writer) }
+        if writer.hasCapacity, let refill = writer.refill.take() {
+            self.schedule(requestID, refill)
         }
     }
 
@@ -552,10 +520,13 @@ final class APIConnection: ChannelInboundHandler {
             return
         }
         writer.refill = nil
-        self.writeBatch(of: writer)
-        guard isTruncated else { return self.writeEnd() }
-        self.context?.flush()
-        self.close()
+        guard !isTruncated else {
+            self.writeBatch(of: writer)
+            return self.close()
+        }
+        let count = self.encodeBatch(of: writer)
+        if self.allowsChunks { self.output.appendBody([], isChunked: true) }
+        self.writeEnd(releasing: count)
     }
 
     /// Registers a closure to call when the client disconnects.
@@ -582,9 +553,8 @@ final class APIConnection: ChannelInboundHandler {
     }
 
     private func writeResponse(status: Int, _ bytes: [UInt8], type: String, allow: String? = nil) {
-        guard let context = self.context else { return }
-        let count = bytes.count
-        let isCharged = count > Self.quotaExemptBytes && !self.isHead
+        if case .closed = self.phase { return }
+        let isCharged = bytes.count > Self.quotaExemptBytes && !self.isHead
         if isCharged, self.mayHaveSideEffects {
             self.server.forceReserve(bytes.count, .bytes, for: self.peer)
         } else if isCharged {
@@ -592,31 +562,19 @@ final class APIConnection: ChannelInboundHandler {
                 return self.fail(error)
             }
         }
-        var headers = HTTPHeaders([
-            ("content-type", type), ("content-length", String(bytes.count)),
-        ])
-        if let allow { headers.add(name: "allow", value: allow) }
-        if self.page != nil { headers.add(contentsOf: StatusPage.headers) }
-        if !self.isKeptAlive { headers.add(name: "connection", value: "close") }
-        let status = HTTPResponseStatus(statusCode: status)
-        self.write(.head(HTTPResponseHead(version: .http1_1, status: status, headers: headers)))
-        if !self.isHead {
-            let part = HTTPServerResponsePart.body(.byteBuffer(ByteBuffer(bytes: bytes)))
-            let written = isCharged ? context.eventLoop.makePromise(of: Void.self) : nil
-            context.write(Self.wrapOutboundOut(part), promise: written)
-            written?.futureResult.assumeIsolated().whenComplete { _ in
-                self.server.release(count, .bytes, from: self.peer)
-            }
-        }
-        self.writeEnd()
+        var fields = self.page == nil ? [] : StatusPage.headers
+        if let allow { fields.append(("allow", allow)) }
+        // A response to HEAD has the `Content-Length` of the GET response but no body.
+        self.output.appendHead(
+            status: status, type: type, .length(bytes.count), isLast: !self.isKeptAlive,
+            fields: fields, body: self.isHead ? [] : bytes)
+        self.writeEnd(releasing: isCharged ? bytes.count : 0)
     }
 
-    /// Ends the response.
+    /// Ends the response, of which `chargedBytes` count toward the memory quota until it is written.
     ///
     /// The next request is parsed only after the response has been fully written to the socket.
-    private func writeEnd() {
-        if case .closed = self.phase { return }
-        guard let context = self.context else { return }
+    private func writeEnd(releasing chargedBytes: Int = 0) {
         self.currentRequestID += 1
         // The next input may be malformed, and its error response needs a body.
         self.isHead = false
@@ -626,69 +584,73 @@ final class APIConnection: ChannelInboundHandler {
         self.releaseResources()
         self.phase = .draining
         self.waitForClient()
-        context.writeAndFlush(Self.wrapOutboundOut(.end(nil))).assumeIsolated().whenComplete {
-            guard case .success = $0, case .draining = self.phase, self.isKeptAlive else {
+        self.flush(releasing: chargedBytes) { isWritten in
+            guard isWritten, case .draining = self.phase, self.isKeptAlive else {
                 return self.close()
             }
             self.phase = .idle
-            self.gate.resume()
+            self.gate?.resume()
         }
     }
 
-    private func handleHandlerTimeout(of request: RoutedRequest) {
+    private func handleTimeout() {
+        guard case .responding(let request) = self.phase else { return self.close() }
         self.record(.noAnswer)
         self.isKeptAlive = false
-        guard case .responding = self.phase else { return }
         self.cancelHandler?()
-        self.fail(request.timeoutFailure)
+        // Canceling may have made the handler respond.
+        if case .responding = self.phase { self.fail(request.timeoutFailure) }
     }
 
     // MARK: - Channel
 
-    private func write(_ part: HTTPServerResponsePart) {
-        guard let context = self.context else { return }
-        context.write(Self.wrapOutboundOut(part), promise: nil)
+    /// Passes the encoded output to the channel.
+    private func flush() {
+        guard let bytes = self.output.take() else { return }
+        self.gate?.context?.writeAndFlush(NIOAny(bytes), promise: nil)
+    }
+
+    /// Passes the encoded output to the channel, and waits until all output is in the socket.
+    ///
+    /// It then releases `chargedBytes` of the memory quota and calls `completion`, whose argument
+    /// is `false` if the write failed.
+    private func flush(releasing chargedBytes: Int, completion: @escaping (Bool) -> Void) {
+        func finish(_ isWritten: Bool) {
+            if chargedBytes > 0 { self.server.release(chargedBytes, .bytes, from: self.peer) }
+            completion(isWritten)
+        }
+        let bytes = self.output.take() ?? ByteBuffer()
+        guard let context = self.gate?.context else { return finish(false) }
+        let written = context.eventLoop.makePromise(of: Void.self)
+        context.writeAndFlush(NIOAny(bytes), promise: written)
+        written.futureResult.assumeIsolated().whenComplete { finish((try? $0.get()) != nil) }
     }
 
     func close() {
         self.tearDown()
-        self.context?.close(promise: nil)
+        self.gate?.context?.close(promise: nil)
     }
 
     /// Cancels the current request, and releases its timer and quotas.
     ///
     /// Repeated calls have no effect.
-    private func tearDown() {
+    func tearDown() {
         if case .responding = self.phase, self.page == nil {
             self.abandoned = AbandonedRequest(
                 of: self.peer, at: self.server, bodyBytes: self.detachBodyCharge(),
                 wait: self.cancelHandler == nil ? self.requestedWait : .zero)
         }
         if case .streaming(let writer) = self.phase {
-            self.server.release(writer.unsent.readableBytes, .bytes, from: self.peer)
-            (writer.unsent, writer.refill) = (ByteBuffer(), nil)
+            self.server.release(writer.unsent.count, .bytes, from: self.peer)
+            (writer.unsent, writer.refill) = ([], nil)
         }
         self.phase = .closed
         self.idleTag = 0
         self.releaseBodyBytes()
         self.releaseResources()
-        self.timer?.cancel()
-        self.timer = nil
+        self.timer.take()?.invalidate()
         let cancel = self.cancelHandler
         self.cancelHandler = nil
         cancel?()
-    }
-
-    private func setTimer(_ delay: Duration, _ action: @escaping (APIConnection) -> Void) {
-        self.timer?.cancel()
-        self.timer = self.server.loop.assumeIsolated().scheduleTask(in: TimeAmount(delay)) {
-            action(self)
-        }
-    }
-}
-
-extension HTTPRequestHead {
-    fileprivate var isFromBrowser: Bool {
-        self.headers.contains(name: "origin") || self.headers.contains(name: "sec-fetch-site")
     }
 }

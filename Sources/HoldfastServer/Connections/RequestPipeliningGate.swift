@@ -1,6 +1,8 @@
+internal import HoldfastAPI
 internal import NIOCore
 
-/// Applies backpressure by passing a client's bytes to the HTTP parser one request at a time.
+/// The channel handler of a connection, which applies backpressure by parsing one request at a
+/// time.
 ///
 /// The parser never sees the next request before the previous response has been written to the
 /// socket. Pipelined requests therefore wait as unparsed bytes: one read in this handler, and the
@@ -8,16 +10,7 @@ internal import NIOCore
 /// response never starts the next request on the same stack.
 final class RequestPipeliningGate: ChannelDuplexHandler {
     typealias InboundIn = ByteBuffer
-    typealias InboundOut = ByteBuffer
     typealias OutboundIn = ByteBuffer
-
-    /// The amount of input that the parser can consume without reading past the end of a request.
-    enum Demand {
-        /// One line of a request head or of a chunked body.
-        case line
-        /// The remainder of a body with a known length, in bytes.
-        case body(Int)
-    }
 
     /// The size of one read from the socket, in bytes.
     static let readBytes = 8 * 1024
@@ -26,12 +19,13 @@ final class RequestPipeliningGate: ChannelDuplexHandler {
     ///
     /// SwiftNIO reads such a socket to its end regardless of backpressure.
     private static let inputLimit = 256 * 1024
-    /// The maximum number of lines that one call to `parse` handles.
-    private static let lineLimit = 128
+    /// The maximum number of lines and body pieces that one call to `parse` handles.
+    private static let partLimit = 128
 
-    private weak var connection: APIConnection?
-    private var context: ChannelHandlerContext?
-    private var input = ByteBuffer()
+    private(set) var context: ChannelHandlerContext?
+    private let connection: APIConnection
+    private var parser: RequestParser
+    private var input: ArraySlice<UInt8> = []
     private var isReadPending = false
     /// Whether `parse` is running or is queued in the scheduler.
     private var isScheduled = false
@@ -39,39 +33,49 @@ final class RequestPipeliningGate: ChannelDuplexHandler {
 
     init(for connection: APIConnection) {
         self.connection = connection
+        self.parser = RequestParser(maxFieldCount: connection.server.limits.maxHeaderCount)
     }
 
-    func handlerAdded(context: ChannelHandlerContext) { self.context = context }
+    func handlerAdded(context: ChannelHandlerContext) {
+        self.context = context
+        self.connection.attach(to: self)
+    }
 
-    func handlerRemoved(context: ChannelHandlerContext) { self.context = nil }
+    func handlerRemoved(context: ChannelHandlerContext) {
+        self.connection.detach()
+        self.context = nil
+    }
 
     func channelInactive(context: ChannelHandlerContext) {
-        // Free the buffer now. Handlers are removed only after this event loop iteration, in which
+        // Free the buffers now. Handlers are removed only after this event loop iteration, in which
         // a thousand more clients may disconnect.
-        self.input = ByteBuffer()
+        (self.input, self.parser) = ([], RequestParser(maxFieldCount: 0))
+        self.connection.tearDown()
         context.fireChannelInactive()
     }
 
+    func errorCaught(context: ChannelHandlerContext, error: any Error) {
+        self.connection.handleChannelError()
+    }
+
     func read(context: ChannelHandlerContext) {
-        self.isReadPending = self.input.readableBytes > 0
+        self.isReadPending = !self.input.isEmpty
         if !self.isReadPending { context.read() }
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        guard let connection = self.connection, context.channel.isActive else { return }
-        let bytes = Self.unwrapInboundIn(data)
-        if self.input.readableBytes == 0 {
-            self.input = bytes
-        } else {
-            guard self.input.readableBytes < Self.inputLimit else { return connection.close() }
-            self.input.discardReadBytes()
-            self.input.writeImmutableBuffer(bytes)
+        guard context.channel.isActive else { return }
+        let connection = self.connection
+        guard self.input.count < Self.inputLimit else { return connection.close() }
+        // Copying the bytes lets SwiftNIO reuse its receive buffer.
+        Self.unwrapInboundIn(data).withUnsafeReadableBytes {
+            if self.input.isEmpty { self.input = Array($0)[...] } else { self.input += $0 }
         }
         let isFirst = !exchange(&self.hasRead, with: true)
-        guard connection.demand != nil, !exchange(&self.isScheduled, with: true) else { return }
+        guard connection.acceptsInput, !exchange(&self.isScheduled, with: true) else { return }
         // A health check is cheap and must not wait behind a flood of requests from the same user.
         if isFirst, let prefix = connection.server.router.healthCheckPrefix,
-            bytes.readableBytesView.starts(with: prefix)
+            self.input.starts(with: prefix)
         {
             return self.parse()
         }
@@ -82,39 +86,42 @@ final class RequestPipeliningGate: ChannelDuplexHandler {
     ///
     /// It never calls the parser directly.
     func resume() {
-        guard !self.isScheduled, let connection = self.connection else { return }
-        if self.input.readableBytes == 0 {
-            // NIO reuses its receive buffer only if no slice of it remains.
-            self.input = ByteBuffer()
+        guard !self.isScheduled else { return }
+        if self.input.isEmpty {
+            // An empty slice still retains its storage.
+            self.input = []
             if exchange(&self.isReadPending, with: false) { self.context?.read() }
-        } else if connection.demand != nil {
+        } else if self.connection.acceptsInput {
             self.isScheduled = true
-            connection.server.scheduler.enqueue(for: connection.peer.userID) { self.parse() }
+            self.connection.server.scheduler.enqueue(for: self.connection.peer.userID) {
+                self.parse()
+            }
         }
     }
 
     /// Parses at most one request.
     private func parse() {
-        let requestID = self.connection?.currentRequestID
-        for _ in 0..<Self.lineLimit {
-            guard let connection = self.connection, connection.currentRequestID == requestID,
-                let demand = connection.demand, let slice = self.readSlice(for: demand)
-            else { break }
-            if case .line = demand, !connection.admitFraming(slice.readableBytes) { break }
-            self.context?.fireChannelRead(Self.wrapInboundOut(slice))
+        let connection = self.connection
+        for _ in 0..<Self.partLimit {
+            guard !self.input.isEmpty, connection.acceptsInput else { break }
+            let count = self.input.count
+            guard let part = try? self.parser.parse(&self.input) else {
+                connection.rejectMalformedRequest()
+                break
+            }
+            let isComplete = self.parser.finishRequest()
+            if case .body(let bytes) = part {
+                connection.receive(bytes)
+            } else {
+                guard connection.admitFraming(count - self.input.count) else { break }
+                if case .head(let head) = part { connection.receive(head) }
+            }
+            if isComplete {
+                connection.receiveEnd()
+                break
+            }
         }
         self.isScheduled = false
         self.resume()
-    }
-
-    private func readSlice(for demand: Demand) -> ByteBuffer? {
-        let available = self.input.readableBytes
-        guard available > 0 else { return nil }
-        switch demand {
-        case .body(let count): return self.input.readSlice(length: min(count, available))
-        case .line:
-            let end = self.input.withUnsafeReadableBytes { $0.firstIndex(of: 0x0A) }
-            return self.input.readSlice(length: end.map { $0 + 1 } ?? available)
-        }
     }
 }

@@ -10,13 +10,20 @@ final class ResponseStreamBuffer {
     static let batchBytes = 32 * 1024
 
     /// Bytes that have not been passed to the channel.
-    var unsent = ByteBuffer()
+    var unsent: [UInt8] = []
     /// The number of bytes that were passed to the channel but have not been written to the socket.
     var inFlightBytes = 0
     /// Resumes sending a backlog once the buffer has capacity again.
     var refill: (() -> Void)?
 
-    var unreadBytes: Int { self.unsent.readableBytes + self.inFlightBytes }
+    /// The minimum time between two writes of less than `batchBytes`.
+    let writeInterval: TimeAmount
+    /// The time before which no such write is made.
+    var nextWrite = NIODeadline.distantPast
+
+    init(writeInterval: TimeAmount) { self.writeInterval = writeInterval }
+
+    var unreadBytes: Int { self.unsent.count + self.inFlightBytes }
 
     /// Whether the unread data is small enough to fetch more of a backlog.
     var hasCapacity: Bool { self.unreadBytes < Self.batchBytes }

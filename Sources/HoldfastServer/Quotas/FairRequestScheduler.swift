@@ -20,6 +20,13 @@ final class FairRequestScheduler {
     /// The minimum time charged for a work item, because it may cause work that is not measured
     /// here.
     private static let minimumCost = TimeAmount.microseconds(50)
+    /// The time that a user without waiting work may spend before the slices are replenished.
+    ///
+    /// Replenishing in every loop iteration would cost more than many requests do. This much can
+    /// therefore be carried over from earlier iterations, and shorten a slice.
+    private static let carryLimit = TimeAmount.microseconds(500)
+    /// The number of accounts above which the unused ones are removed.
+    private static let accountLimit = 16
 
     private let loop: any EventLoop
     private var accounts: [UInt32: Account] = [:]
@@ -36,14 +43,15 @@ final class FairRequestScheduler {
     /// The work never runs before this call returns.
     func enqueue(for user: UInt32, _ work: @escaping () -> Void) {
         self.account(of: user).waiting.append(work)
-        if !self.isRunning { self.scheduleEndOfTurn() }
+        self.scheduleEndOfTurn()
     }
 
     /// Queues work for a user, and runs it immediately if the user's time slice is not used up.
     func run(for user: UInt32, _ work: @escaping () -> Void) {
         let account = self.account(of: user)
         account.waiting.append(work)
-        self.run([account])
+        self.run(account)
+        self.scheduleEndOfTurn(ifNeededBy: account)
     }
 
     /// Runs `work` immediately and charges its time to a user.
@@ -55,8 +63,9 @@ final class FairRequestScheduler {
         let start = self.loop.now
         work()
         self.isRunning = false
-        self.account(of: user).spent += self.loop.now - start
-        self.scheduleEndOfTurn()
+        let account = self.account(of: user)
+        account.spent += self.loop.now - start
+        self.scheduleEndOfTurn(ifNeededBy: account)
     }
 
     private func account(of user: UInt32) -> Account {
@@ -66,16 +75,21 @@ final class FairRequestScheduler {
         return account
     }
 
-    private func run(_ accounts: [Account]) {
+    private func run(_ account: Account) {
         guard !exchange(&self.isRunning, with: true) else { return }
-        for account in accounts {
-            while account.spent < Self.timeSlice, let work = account.waiting.popFirst() {
-                let start = self.loop.now
-                work()
-                account.spent += max(self.loop.now - start, Self.minimumCost)
-            }
+        while account.spent < Self.timeSlice, let work = account.waiting.popFirst() {
+            let start = self.loop.now
+            work()
+            account.spent += max(self.loop.now - start, Self.minimumCost)
         }
         self.isRunning = false
+    }
+
+    private func scheduleEndOfTurn(ifNeededBy account: Account) {
+        guard
+            account.spent >= Self.carryLimit || !account.waiting.isEmpty
+                || self.accounts.count > Self.accountLimit
+        else { return }
         self.scheduleEndOfTurn()
     }
 
@@ -92,7 +106,8 @@ final class FairRequestScheduler {
             guard !self.accounts.isEmpty, !exchange(&self.isNextTurnDue, with: true) else { return }
             self.loop.assumeIsolated().scheduleTask(in: TimeAmount(Duration.nextLoopIteration)) {
                 self.isNextTurnDue = false
-                self.run(Array(self.accounts.values))
+                for account in Array(self.accounts.values) { self.run(account) }
+                self.scheduleEndOfTurn()
             }
         }
     }

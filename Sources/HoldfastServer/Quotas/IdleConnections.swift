@@ -8,11 +8,13 @@ struct IdleConnections {
     private var queue: [(connection: APIConnection, tag: UInt64)] = []
     /// The index of the first queue entry that has not been consumed.
     private var start = 0
+    /// The length at which the outdated entries are removed from the queue.
+    private var limit = 64
 
-    mutating func add(_ connection: APIConnection, _ tag: UInt64, of count: Int) {
-        if self.queue.count > 2 * count + 64 {
+    mutating func add(_ connection: APIConnection, _ tag: UInt64) {
+        if self.queue.count > self.limit {
             self.queue = self.queue[self.start...].filter { $0.connection.idleTag == $0.tag }
-            self.start = 0
+            (self.start, self.limit) = (0, 2 * self.queue.count + 64)
         }
         self.queue.append((connection, tag))
     }

@@ -17,26 +17,44 @@ struct UserQuotas {
         case total
     }
 
+    /// The reserved amount of each resource.
+    ///
+    /// It is a vector instead of a dictionary, because every request reserves and releases.
     private struct Usage {
-        var counts: [Resource: Int] = [:]
-        var isZero: Bool { self.counts.values.allSatisfy { $0 == 0 } }
+        private var counts = SIMD8<Int>.zero
+
+        subscript(resource: Resource) -> Int { self.counts[resource.rawValue] }
+
+        /// Adds to the amount of a resource, and returns whether anything is still reserved.
+        @discardableResult
+        mutating func add(_ count: Int, _ resource: Resource) -> Bool {
+            self.counts[resource.rawValue] += count
+            return self.counts != .zero
+        }
     }
 
-    private let limits: [Resource: APILimits.Quota]
-    private let privileged: Set<UInt32>
+    /// The quota of each resource, by its raw value.
+    private let limits: [APILimits.Quota]
+    private let agentUserID: UInt32
     private var users: [UInt32: Usage] = [:]
-    private var totalUsage: [Resource: Int] = [:]
+    private var totalUsage = Usage()
     /// The combined usage of all users except root and the agent's user.
-    private var unprivilegedUsage: [Resource: Int] = [:]
+    private var unprivilegedUsage = Usage()
 
     init(_ limits: APILimits, agentUserID: UInt32) {
-        self.limits = [
-            .connections: limits.connections, .longRequests: limits.longRequests,
-            .audits: limits.audits,
-            .logStreams: limits.logStreams, .bytes: limits.bufferedBytes,
-        ]
-        self.privileged = [0, agentUserID]
+        self.limits = Resource.allCases.map {
+            switch $0 {
+            case .connections: limits.connections
+            case .longRequests: limits.longRequests
+            case .audits: limits.audits
+            case .logStreams: limits.logStreams
+            case .bytes: limits.bufferedBytes
+            }
+        }
+        self.agentUserID = agentUserID
     }
+
+    private func isPrivileged(_ user: UInt32) -> Bool { user == 0 || user == self.agentUserID }
 
     /// Reserves `count` units of a resource for a user.
     ///
@@ -58,14 +76,13 @@ struct UserQuotas {
 
     func exceededLimit(of resource: Resource, for user: UInt32, _ count: Int = 1) -> ExceededLimit?
     {
-        guard let limit = self.limits[resource] else { return nil }
-        func exceeds(_ used: Int?, _ limit: Int) -> Bool {
-            let used = used ?? 0
-            return used + count > limit && (used > 0 || resource != .bytes)
+        let limit = self.limits[resource.rawValue]
+        func exceeds(_ used: Int, _ limit: Int) -> Bool {
+            used + count > limit && (used > 0 || resource != .bytes)
         }
         if exceeds(self.totalUsage[resource], limit.total) { return .total }
-        guard !self.privileged.contains(user) else { return nil }
-        if exceeds(self.users[user]?.counts[resource], limit.perUser) { return .perUser }
+        guard !self.isPrivileged(user) else { return nil }
+        if exceeds(self.usage(of: resource, by: user), limit.perUser) { return .perUser }
         return exceeds(self.unprivilegedUsage[resource], limit.total - limit.reserved)
             ? .total : nil
     }
@@ -75,33 +92,32 @@ struct UserQuotas {
     }
 
     private mutating func add(_ count: Int, _ resource: Resource, to user: UInt32) {
-        self.totalUsage[resource, default: 0] += count
-        if !self.privileged.contains(user) { self.unprivilegedUsage[resource, default: 0] += count }
-        self.users[user, default: Usage()].counts[resource, default: 0] += count
-        if self.users[user]?.isZero == true { self.users[user] = nil }
+        self.totalUsage.add(count, resource)
+        if !self.isPrivileged(user) { self.unprivilegedUsage.add(count, resource) }
+        if !self.users[user, default: Usage()].add(count, resource) { self.users[user] = nil }
     }
 
     /// Whether no user has any resource reserved.
     var isUnused: Bool { self.users.isEmpty }
 
     func usage(of resource: Resource, by user: UInt32) -> Int {
-        self.users[user]?.counts[resource] ?? 0
+        self.users[user]?[resource] ?? 0
     }
 
     /// Returns the user with the highest usage of a resource.
     ///
     /// Root and the agent's user are considered only if no other user has a reservation.
     func heaviestUser(of resource: Resource) -> UInt32? {
-        let others = self.users.filter { !self.privileged.contains($0.key) }
+        let others = self.users.filter { !self.isPrivileged($0.key) }
         return (others.isEmpty ? self.users : others).max {
-            ($0.value.counts[resource] ?? 0, $0.key) < ($1.value.counts[resource] ?? 0, $1.key)
+            ($0.value[resource], $0.key) < ($1.value[resource], $1.key)
         }?.key
     }
 
     // MARK: Error messages
 
     func failure(_ exceeded: ExceededLimit, of resource: Resource, for user: UInt32) -> APIFailure {
-        let limit = self.limits[resource] ?? APILimits.Quota(total: 0, perUser: 0, reserved: 0)
+        let limit = self.limits[resource.rawValue]
         let noun =
             switch resource {
             case .connections: "connections"
@@ -118,7 +134,7 @@ struct UserQuotas {
                 + "\(noun), and the limit per user is \(limit.perUser)"
         case .total:
             why =
-                "all users together have \(self.totalUsage[resource] ?? 0) \(noun), and the limit is "
+                "all users together have \(self.totalUsage[resource]) \(noun), and the limit is "
                 + "\(limit.total), including \(limit.reserved) reserved for root and the agent's "
                 + "user"
         }

@@ -6,10 +6,13 @@ internal import HoldfastJSON
 /// `subscribe` starts the stream and returns the closure that cancels it.
 extension APIRequest {
     /// Sends a stream of server-sent events.
+    ///
+    /// Events that follow a write within `writeInterval` are collected into one write.
     package func streamEvents<Element: ResumableEvent>(
+        writeInterval: Duration = .zero,
         _ subscribe: (@escaping Subscriber<Element>) -> Cancellation
     ) where Response == StreamedResponse<Element> {
-        self.stream(subscribe) { event in
+        self.stream(subscribe, writeInterval: writeInterval) { event in
             guard let data = try? JSON.encode(event) else { return [] }
             return Array("id: \(event.index)\ndata: ".utf8) + data + Array("\n\n".utf8)
         }
@@ -30,7 +33,7 @@ extension APIRequest {
 
     private func stream<Element>(
         _ subscribe: (@escaping Subscriber<Element>) -> Cancellation,
-        encode: @escaping (Element) -> [UInt8]
+        writeInterval: Duration = .zero, encode: @escaping (Element) -> [UInt8]
     ) {
         let content = self.arguments.endpoint.response
         let type = if case .text = content { MediaType.text } else { content.mediaType }
@@ -38,7 +41,7 @@ extension APIRequest {
         func open() {
             guard !isOpen else { return }
             isOpen = true
-            self.connection.startStream(self.id, type: type)
+            self.connection.startStream(self.id, type: type, writeInterval: writeInterval)
         }
         let cancel = subscribe { event in
             switch event {

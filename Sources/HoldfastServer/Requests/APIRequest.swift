@@ -12,13 +12,12 @@ package struct APIRequest<Body, Response> {
     package let arguments: Arguments
     let connection: APIConnection
     let id: UInt64
-    let body: ByteBuffer
+    /// The body as it was received.
+    package let bytes: [UInt8]
 
     /// The value of a path or query parameter of the endpoint.
     package subscript<Value>(parameter: Parameter<Value>) -> Value { self.arguments[parameter] }
 
-    /// The body as it was received.
-    package var bytes: [UInt8] { Array(self.body.readableBytesView) }
     package var peer: APIClientIdentity { self.connection.peer }
     package var access: APIAuthorizationPolicy { self.server.access }
     /// Whether the client is still waiting for the response.
@@ -63,7 +62,7 @@ extension APIRequest {
     package init(_ request: APIRequest<Any, Any>) {
         self.init(
             arguments: request.arguments, connection: request.connection, id: request.id,
-            body: request.body)
+            bytes: request.bytes)
     }
 }
 
@@ -121,8 +120,8 @@ extension APIRequest where Body: Decodable & Sendable {
         func finish(_ result: Result<Value, any Error>) {
             do { try perform(result.get()) } catch { self.fail(.wrapping(error)) }
         }
-        let bytes = self.body
-        guard isInBackground || bytes.readableBytes > Self.inlineBodyBytes else {
+        let bytes = self.bytes
+        guard isInBackground || bytes.count > Self.inlineBodyBytes else {
             return finish(Result { try validate(decodeStrictly(bytes)) })
         }
         let byteCount = self.connection.detachBodyCharge()
@@ -140,9 +139,9 @@ extension APIRequest where Body: Decodable & Sendable {
     }
 }
 
-private func decodeStrictly<Body: Decodable>(_ bytes: ByteBuffer) throws(APIFailure) -> Body {
+private func decodeStrictly<Body: Decodable>(_ bytes: [UInt8]) throws(APIFailure) -> Body {
     do {
-        return try JSON.decode(Body.self, from: bytes.readableBytesView, isStrict: true)
+        return try JSON.decode(Body.self, from: bytes, isStrict: true)
     } catch {
         throw .invalidBody(error.location, error.reason)
     }

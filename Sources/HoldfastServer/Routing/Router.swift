@@ -23,10 +23,18 @@ package final class Router {
     }
 
     private final class PathNode {
-        var literals: [Substring: PathNode] = [:]
+        /// The children for literal segments, which are few enough to search faster than to hash.
+        var literals: [(segment: [UInt8], node: PathNode)] = []
         var parameter: PathNode?
         /// The routes whose path ends here, in the order of the endpoints.
         var routes: [Route] = []
+
+        func child(for segment: ArraySlice<UInt8>) -> PathNode? {
+            let index = self.literals.firstIndex {
+                $0.segment.count == segment.count && $0.segment.elementsEqual(segment)
+            }
+            return index.map { self.literals[$0].node }
+        }
     }
 
     private static let maxQueryParameterCount = 16
@@ -45,8 +53,11 @@ package final class Router {
         for route in self.routes {
             var node = self.root
             for segment in route.endpoint.segments {
-                let next = (segment.map { node.literals[$0] } ?? node.parameter) ?? PathNode()
-                if let segment { node.literals[segment] = next } else { node.parameter = next }
+                let literal = segment.map { Array($0.utf8) }
+                let existing = literal.map { node.child(for: $0[...]) } ?? node.parameter
+                let next = existing ?? PathNode()
+                if literal == nil { node.parameter = next }
+                if let literal, existing == nil { node.literals.append((literal, next)) }
                 precondition(
                     node.literals.isEmpty || node.parameter == nil,
                     "\(route.endpoint.path) is ambiguous with another path")
@@ -85,18 +96,22 @@ package final class Router {
     ///   or 400 for an invalid parameter.
     package func match(method: String, target: String) throws(APIFailure) -> RoutedRequest {
         let target = Self.originForm(target)
-        let parts = target.utf8.split(
-            separator: UInt8(ascii: "?"), maxSplits: 1, omittingEmptySubsequences: false)
-        var query = parts.count > 1 ? try Self.parseQuery(Substring(parts[1])) : [:]
-        var (node, values) = (self.root, [Substring]())
-        let segments = parts[0].split(
-            separator: UInt8(ascii: "/"), omittingEmptySubsequences: false)
-        for segment in segments.dropFirst() {
-            guard let next = node.parameter ?? node.literals[Substring(segment)] else {
-                throw Self.notFound(target)
+        let bytes = Array(target.utf8)
+        let end = bytes.firstIndex(of: UInt8(ascii: "?")) ?? bytes.count
+        var query = end < bytes.count ? try Self.parseQuery(bytes[(end + 1)...]) : [:]
+        guard bytes.first == UInt8(ascii: "/") else { throw Self.notFound(target) }
+        var (node, values, slash) = (self.root, [String](), 0)
+        values.reserveCapacity(2)
+        while slash < end {
+            let segment = bytes[slash + 1..<end].prefix { $0 != UInt8(ascii: "/") }
+            if let next = node.parameter {
+                values.append(String(decoding: segment, as: UTF8.self))
+                node = next
+            } else {
+                guard let next = node.child(for: segment) else { throw Self.notFound(target) }
+                node = next
             }
-            if node.parameter != nil { values.append(Substring(segment)) }
-            node = next
+            slash = segment.endIndex
         }
         for route in node.routes where route.endpoint.method.rawValue == method {
             if let selector = route.endpoint.selector {
@@ -115,17 +130,21 @@ package final class Router {
         throw Self.methodNotAllowed(allowed.map(\.method.rawValue), method, target)
     }
 
-    private static func parseQuery(_ text: Substring) throws(APIFailure) -> [String: String] {
-        let fields = text.split(separator: "&")
+    private static func parseQuery(_ text: ArraySlice<UInt8>) throws(APIFailure) -> [String: String]
+    {
+        func string(_ bytes: ArraySlice<UInt8>) -> String { String(decoding: bytes, as: UTF8.self) }
+        let fields = text.split(separator: UInt8(ascii: "&"))
         guard fields.count <= Self.maxQueryParameterCount else {
             throw .invalidQuery("there are more than \(Self.maxQueryParameterCount) parameters")
         }
         var query: [String: String] = [:]
         for field in fields {
-            let parts = field.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
-            guard let name = PercentEncoding.decode(parts[0]),
-                let value = PercentEncoding.decode(parts.count > 1 ? parts[1] : "")
-            else { throw .invalidQuery("the percent-encoding of '\(field)' is malformed") }
+            let rawName = field.prefix { $0 != UInt8(ascii: "=") }
+            guard let name = PercentEncoding.decode(string(rawName)[...]),
+                let value = PercentEncoding.decode(string(field.dropFirst(rawName.count + 1))[...])
+            else {
+                throw .invalidQuery("the percent-encoding of '\(string(field))' is malformed")
+            }
             guard query.updateValue(value, forKey: name) == nil else {
                 throw .invalidQuery("'\(name)' is given twice")
             }
@@ -136,6 +155,7 @@ package final class Router {
     /// Returns the path and query of a request target, removing the scheme and host if present (RFC
     /// 9112, section 3.2.2).
     private static func originForm(_ target: String) -> String {
+        guard target.utf8.first != UInt8(ascii: "/") else { return target }
         let scheme = target.prefix { $0 != "/" && $0 != "?" }.lowercased()
         guard scheme == "http:" || scheme == "https:",
             target.dropFirst(scheme.count).hasPrefix("//")

@@ -1,7 +1,6 @@
 internal import HoldfastAPI
 internal import HoldfastAddresses
 internal import HoldfastCore
-internal import NIOHTTP1
 
 /// A read-only site, which ``APIServer`` serves without authentication.
 ///
@@ -57,20 +56,20 @@ package final class StatusPage {
     ///
     /// - Throws: ``APIFailure`` with status 405 for an unsupported method, 421 for an unknown host
     ///   name, or 404 for an unknown path.
-    func match(_ head: HTTPRequestHead) throws(APIFailure) -> RoutedRequest {
-        guard head.method == .GET || head.method == .HEAD else {
+    func match(_ head: RequestHead) throws(APIFailure) -> RoutedRequest {
+        guard head.method == "GET" || head.method == "HEAD" else {
             var failure = APIFailure.badRequest(
                 "cannot serve this request", why: "the status page is read-only",
                 next: "use GET or HEAD", status: 405)
             failure.allow = "GET, HEAD"
             throw failure
         }
-        guard head.headers["host"].allSatisfy(self.isAllowedHost) else {
+        guard head.hosts.allSatisfy(self.isAllowedHost) else {
             throw .badRequest(
                 "cannot serve this request", why: "the Host header does not name this host",
                 next: "use an IP address, localhost, or the name of this host", status: 421)
         }
-        let path = head.uri.prefix { $0 != "?" }
+        let path = head.target.prefix { $0 != "?" }
         guard let route = self.router.routes.first(where: { $0.endpoint.path == path }) else {
             let paths = self.router.routes.map(\.endpoint.path)
             throw .badRequest(

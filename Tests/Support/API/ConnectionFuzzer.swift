@@ -283,8 +283,13 @@ private struct FuzzRequest {
         // Large bodies are decoded on a thread pool. This server has none, to stay deterministic.
         if isPut, size > 0 { self.statuses.insert(500) }
         if !isPut || size > 50_000 { self.statuses.insert(413) }
+        let hasLength = nextChoice(2) == 0
+        // HTTP/1.0 has no chunked encoding (RFC 9112, section 6.1).
+        if !hasLength, self.text.dropFirst(target.count).hasPrefix(" HTTP/1.0") {
+            self.statuses = [400]
+        }
         self.text +=
-            nextChoice(2) == 0
+            hasLength
             ? "content-length: \(body.utf8.count)\r\n\r\n\(body)"
             : "transfer-encoding: chunked\r\n\r\n\(String(body.utf8.count, radix: 16))\r\n\(body)"
                 + "\r\n0\r\ntrailer: 1\r\n\r\n"
