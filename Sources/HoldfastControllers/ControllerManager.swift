@@ -45,7 +45,7 @@ package struct ControllerManager: Sendable {
     /// Notes a change of the cache, and returns `false` if it cannot concern any controller.
     @discardableResult
     package mutating func observe(_ update: Learner.Update) -> Bool {
-        if case .entry(let entry, _, _) = update, !entry.bucket.isInternal { return false }
+        if update.concernsOnlyClients { return false }
         for index in self.runners.indices { self.runners[index].observe(update) }
         return true
     }

@@ -72,6 +72,8 @@ final class ControllerDriver {
     }
 
     private func schedule() {
+        // The pending reconciliation covers this input, and schedules the next one.
+        guard !self.isRefreshing else { return }
         let now = NodeDriver.now()
         let delay = self.manager.nextWakeUp(after: now)
         if delay == .zero { self.wake() } else { self.timer.set(after: delay, from: now) }

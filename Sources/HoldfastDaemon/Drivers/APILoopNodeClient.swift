@@ -117,13 +117,15 @@ package final class APILoopNodeClient {
         self.send(.requested(self.lastRequestID, request))
     }
 
-    /// Sends an event to the node at the end of this loop iteration, or earlier with another
-    /// command.
+    /// Sends an event to the node at the end of this loop iteration.
+    package func send(_ event: NodeEvent) { self.submit(.event(event)) }
+
+    /// Sends a command to the lease loop at the end of this loop iteration.
     ///
     /// The node's thread preempts this one as soon as it is woken. Waking it for each request would
     /// cost one frame and one commit per request, however many more requests are waiting.
-    package func send(_ event: NodeEvent) {
-        self.commands.enqueue(.event(event))
+    private func submit(_ command: NodeCommand) {
+        self.commands.enqueue(command)
         guard !exchange(&self.isWakeUpScheduled, with: true) else { return }
         self.loop.assumeIsolated().execute {
             self.isWakeUpScheduled = false
@@ -138,14 +140,14 @@ package final class APILoopNodeClient {
 
     /// Continues a launch with the host number that it was waiting for, or fails it.
     func launch(_ launch: PendingLaunch, _ number: Result<UInt64, LaunchPreparationError>) {
-        self.commands.post(.launch(launch, number))
+        self.submit(.launch(launch, number))
     }
 
     /// Continues a launch whose port has been assigned.
-    func resume(with launch: PendingLaunch) { self.commands.post(.resumeLaunch(launch)) }
+    func resume(with launch: PendingLaunch) { self.submit(.resumeLaunch(launch)) }
 
     /// Advertises a new address in peer hellos and in the session record.
-    func advertise(_ address: PeerAddress) { self.commands.post(.advertise(address)) }
+    func advertise(_ address: PeerAddress) { self.submit(.advertise(address)) }
 
     /// The cluster's members, each with the address at which this host reaches it.
     var reachableMembers: [Member] {
@@ -154,15 +156,15 @@ package final class APILoopNodeClient {
 
     /// Dials a member at an address where it has presented its key, unless it is already connected.
     func suggestAddress(_ host: HostName, at address: PeerAddress) {
-        self.commands.post(.suggestAddress(host, at: address))
+        self.submit(.suggestAddress(host, at: address))
     }
 
     /// Stops runs on this host gracefully, according to their jobs' stop settings.
-    func stop(_ runs: [RunID]) { self.commands.post(.stop(runs)) }
+    func stop(_ runs: [RunID]) { self.submit(.stop(runs)) }
 
     /// Asks the guard to perform an action on a run of this host.
     func control(_ run: RunID, request: UInt64, _ control: RunControl) {
-        self.commands.post(.control(run, request: request, control))
+        self.submit(.control(run, request: request, control))
     }
 
     /// Stops all remaining processes on this host, releases its session and calls `body`.
@@ -170,17 +172,17 @@ package final class APILoopNodeClient {
     /// `reopenSession` reverses the release.
     func releaseSession(_ body: @escaping () -> Void) {
         self.onSessionReleased = body
-        self.commands.post(.releaseSession)
+        self.submit(.releaseSession)
     }
 
-    func reopenSession() { self.commands.post(.reopenSession) }
+    func reopenSession() { self.submit(.reopenSession) }
 
     /// Fetches the node's current health, and calls `body` once `cache` reflects the node's current
     /// state.
     func refresh(_ detail: NodeHealthDetailOptions = .basic, _ body: @escaping () -> Void) {
         self.lastRequestID += 1
         self.refreshHandlers[self.lastRequestID] = body
-        self.commands.post(.refresh(self.lastRequestID, detail))
+        self.submit(.refresh(self.lastRequestID, detail))
     }
 
     /// Whether the cache has every key and entry.
@@ -313,7 +315,7 @@ package final class APILoopNodeClient {
             self.cache.members = members
             self.onMembers?()
         case .unauthenticatedRequest(let number, let request):
-            self.onUnauthenticatedRequest?(request) { self.commands.post(.reply(number, $0)) }
+            self.onUnauthenticatedRequest?(request) { self.submit(.reply(number, $0)) }
         case .sessionReleased:
             self.onSessionReleased?()
             self.onSessionReleased = nil

@@ -14,8 +14,9 @@ package struct PendingLaunch: Sendable {
 
 /// A command that another event loop sends to the lease loop.
 ///
-/// Every command is cheap to execute, regardless of user input.
-package enum NodeCommand: Sendable {
+/// Every command is cheap to execute, regardless of user input. The enum is indirect, so that the
+/// mailbox copies a reference instead of a large value.
+package indirect enum NodeCommand: Sendable {
     case event(NodeEvent)
     /// Requests a `health` notification, followed by `refreshed` with the same ID.
     case refresh(UInt64, NodeHealthDetailOptions)
@@ -49,8 +50,8 @@ package enum NodeCommand: Sendable {
 
 /// A notification that the lease loop sends to the API loop.
 ///
-/// Notifications arrive in the order of their events.
-package enum NodeNotification: Sendable {
+/// Notifications arrive in the order of their events. The enum is indirect, like `NodeCommand`.
+package indirect enum NodeNotification: Sendable {
     case learned(Learner.Update)
     /// The tombstones of these registers were garbage-collected.
     case collected([RegisterID])
@@ -94,4 +95,19 @@ package enum NodeNotification: Sendable {
     case portNeeded(PendingLaunch)
     /// A launch needs this host's number from a sequence.
     case numberNeeded(PendingLaunch, HostSequenceNumberSetting)
+}
+
+extension NodeNotification {
+    /// Whether the API loop must be woken for this notification, even if it was woken just before.
+    ///
+    /// Clients can change values and locks thousands of times a second, and every host learns each
+    /// change. A client that waits for the result is notified by `response` or `lock`.
+    var isUrgent: Bool {
+        switch self {
+        case .learned(let update): !update.concernsOnlyClients
+        case .event(let event, _): ![.locked, .unlocked, .queued].contains(event.kind)
+        case .collected: false
+        default: true
+        }
+    }
 }

@@ -98,11 +98,12 @@ final class EntryService {
     private func document(
         _ entry: EntryID, _ record: EntryRecord, basis: EntryDocument.Basis, withValue: Bool = true
     ) -> EntryDocument {
-        let isCurrent =
-            self.node.cache.entries[entry]?.record.token == record.token
+        let hasCachedTTL =
+            record.bindings.timeToLive != nil
+            && self.node.cache.entries[entry]?.record.token == record.token
         return EntryDocument(
             entry, record,
-            remaining: isCurrent
+            remaining: hasCachedTTL
                 ? self.node.cache.remainingTTL(of: entry, at: NodeDriver.now()) : nil,
             basis: basis, withValue: withValue)
     }

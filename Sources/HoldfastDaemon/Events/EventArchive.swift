@@ -39,7 +39,11 @@ package final class EventArchive: Sendable {
     ///
     /// The closure that creates them runs on the archive's loop.
     package func append(_ events: @escaping @Sendable () -> [EventDocument]) {
-        self.loop.execute { self.write(events().flatMap(Self.encode)) }
+        self.loop.execute {
+            var bytes: [UInt8] = []
+            for event in events() { Self.encode(event, to: &bytes) }
+            self.write(bytes)
+        }
     }
 
     private func write(_ bytes: [UInt8]) { bytes.withUnsafeBytes { self.file.value.append($0) } }
@@ -89,12 +93,19 @@ package final class EventArchive: Sendable {
         bytes.split(separator: 0x0A)
     }
 
-    private static func encode(_ event: EventDocument) -> [UInt8] {
+    private static func encode(_ event: EventDocument, to bytes: inout [UInt8]) {
         let fields = [
             event.at, "\(event.index)", event.kind, event.host ?? "",
             event.token.map(String.init) ?? "", event.key ?? "", event.text,
         ]
-        return fields.map { $0.utf8.map { max($0, 0x20) } }.joined(separator: [0x09]) + [0x0A]
+        for field in fields {
+            let start = bytes.count
+            bytes += field.utf8
+            // A control character could be taken for the end of a field or a line.
+            for index in start..<bytes.count where bytes[index] < 0x20 { bytes[index] = 0x20 }
+            bytes.append(0x09)
+        }
+        bytes[bytes.count - 1] = 0x0A
     }
 
     private static func fields(_ line: ArraySlice<UInt8>) -> [ArraySlice<UInt8>]? {
