@@ -79,8 +79,6 @@ package final class NodeDriver {
     private var isEndOfTurnScheduled = false
     /// The requests that have not been sent to the guard yet, in order.
     private var pendingGuardRequests: [GuardRequest] = []
-    /// Whether a wake-up of the API loop is scheduled for buffered notifications.
-    private var isNotificationFlushScheduled = false
     private var malformedFrameCount: UInt64 = 0
 
     package init(
@@ -159,6 +157,7 @@ package final class NodeDriver {
         if let writes = self.pendingWrites.take() {
             self.committer.submit(writes, ticket: self.newestTicket)
         }
+        self.notifications.wake()
         if !self.pendingGuardRequests.isEmpty {
             let requests = self.pendingGuardRequests
             self.pendingGuardRequests = []
@@ -176,7 +175,7 @@ package final class NodeDriver {
         self.updatePeers()
         self.sequences?.update(
             members: members.filter { !$0.isLeaving }.map(\.host), hasJoined: self.node.hasJoined)
-        self.notifications.post(.members(members))
+        self.notify(.members(members))
     }
 
     private func updatePeers() {
@@ -198,7 +197,7 @@ package final class NodeDriver {
     ) {
         self.lastJoinRequestID += 1
         self.joinReplies[self.lastJoinRequestID] = completion
-        self.notifications.post(.unauthenticatedRequest(self.lastJoinRequestID, request))
+        self.notify(.unauthenticatedRequest(self.lastJoinRequestID, request))
     }
 
     /// Stops all processes under the guard and releases this host's session.
@@ -206,7 +205,7 @@ package final class NodeDriver {
     /// The node acts as if the guard were shutting down, so it opens no new session.
     private func releaseSession() {
         guard case .serving(let epoch, _) = self.node.status(at: Self.now()).session else {
-            return self.notifications.post(.sessionReleased)
+            return self.notify(.sessionReleased)
         }
         self.isReleasingSession = true
         self.step(.guardReported(.shuttingDown))
@@ -273,22 +272,22 @@ package final class NodeDriver {
         case .releaseSession: self.releaseSession()
         case .reopenSession: self.guardChannel?.reconnect()
         case .refresh(let id, let detail):
-            self.notifications.post(.health(self.health(detail, Self.now())))
+            self.notify(.health(self.health(detail, Self.now())))
             if detail == .warnings {
-                self.notifications.post(.loopLag(self.lagMonitor.statistics))
+                self.notify(.loopLag(self.lagMonitor.statistics))
                 let waiting = self.newestTicket &- (self.durableTicket ?? self.newestTicket)
                 let slowCommit = self.slowCommit.map {
                     HostDiagnosis.SlowCommit(
                         duration: $0.duration, age: Clocks.read().holderElapsed(since: $0.ended),
                         isLatest: $0.number == self.commitCount)
                 }
-                self.notifications.post(
+                self.notify(
                     .disk(
                         commits: self.commitCount, waiting: Int(clamping: waiting),
                         slowCommit: slowCommit))
-                self.notifications.post(.guardPrivileges(self.guardChannel?.privilegeDescription))
+                self.notify(.guardPrivileges(self.guardChannel?.privilegeDescription))
             }
-            self.notifications.post(.refreshed(id))
+            self.notify(.refreshed(id))
         }
     }
 
@@ -346,34 +345,34 @@ package final class NodeDriver {
         case .launch(let name, let epoch, let spec):
             let launch = PendingLaunch(name: name, epoch: epoch, spec: spec)
             guard case .port? = spec.port?.endpoint else { return self.resume(with: launch) }
-            self.notifications.post(.portNeeded(launch))
+            self.notify(.portNeeded(launch))
         case .respond(let id, let response):
             if response.needsHealthUpdate {
-                self.notifications.post(.health(self.health(.basic, now)))
+                self.notify(.health(self.health(.basic, now)))
             }
-            self.notifications.post(.response(id, response))
-        case .watchProcess(let process): self.notifications.post(.watchProcess(process))
+            self.notify(.response(id, response))
+        case .watchProcess(let process): self.notify(.watchProcess(process))
         case .membersChanged(let members): self.updateMembers(members)
         case .learned(let update):
             if case .host(let host, _, let now) = update { self.record(now.record, of: host) }
-            self.notifySoon(.learned(update))
-        case .evicted(let registers): self.notifySoon(.collected(registers))
-        case .missedChanges: self.notifySoon(.missedChanges)
-        case .calendarChanged(let key, let calendar): self.notifySoon(.scheduled(key, calendar))
-        case .logEvent(let event): self.notifications.post(.event(event, at: now.wall))
-        case .loadTimeZone(let name): self.notifications.post(.readZone(name))
+            self.notify(.learned(update))
+        case .evicted(let registers): self.notify(.collected(registers))
+        case .missedChanges: self.notify(.missedChanges)
+        case .calendarChanged(let key, let calendar): self.notify(.scheduled(key, calendar))
+        case .logEvent(let event): self.notify(.event(event, at: now.wall))
+        case .loadTimeZone(let name): self.notify(.readZone(name))
         case .relayed(let bytes, let host):
             if OpaquePeerMessage.isSequence(bytes),
                 case .sequence(let content)? = try? OpaquePeerMessage(bytes: bytes)
             {
                 self.sequences?.receive(content, from: host)
             } else {
-                self.notifications.post(.relayed(bytes, from: host))
+                self.notify(.relayed(bytes, from: host))
             }
-        case .lock(let id, let update): self.notifications.post(.lock(id, update))
+        case .lock(let id, let update): self.notify(.lock(id, update))
         case .readyToExit:
             self.logger.notice("released this host's lease")
-            if self.isReleasingSession { self.notifications.post(.sessionReleased) }
+            if self.isReleasingSession { self.notify(.sessionReleased) }
             self.isReleasingSession = false
         case .halt(let failure): self.onHalt?(failure)
         case .invariantViolated(let violation):
@@ -381,18 +380,10 @@ package final class NodeDriver {
         }
     }
 
-    /// Buffers a non-urgent notification.
-    ///
-    /// The API loop receives it with the next urgent one, or after 2 ms.
-    private func notifySoon(_ notification: NodeNotification) {
-        self.notifications.enqueue(notification)
-        guard !self.isNotificationFlushScheduled else { return }
-        self.isNotificationFlushScheduled = true
-        let bound = NIOLoopBound(self, eventLoop: self.loop)
-        self.loop.scheduleTask(in: .milliseconds(2)) {
-            bound.value.isNotificationFlushScheduled = false
-            bound.value.notifications.wake()
-        }
+    /// Sends a notification to the API loop at the end of the turn.
+    private func notify(_ notification: NodeNotification) {
+        self.notifications.enqueue(notification, isUrgent: notification.isUrgent)
+        self.scheduleEndOfTurn()
     }
 
     // MARK: Disk
@@ -487,10 +478,10 @@ package final class NodeDriver {
         self.collectLog(of: report, logPipe)
         if case .hello = report {
             self.stuckKeys = []
-            self.notifications.post(.guardProcess(self.guardChannel?.processID))
+            self.notify(.guardProcess(self.guardChannel?.processID))
         }
         if case .controlled(_, let request, let result) = report {
-            self.notifications.post(.controlled(request: request, result))
+            self.notify(.controlled(request: request, result))
         }
         if case .stuck(let names) = report {
             self.stuckKeys = names.compactMap { try? Key($0.key) }
@@ -521,7 +512,7 @@ package final class NodeDriver {
 
     private func resume(with launch: PendingLaunch) {
         guard let number = launch.spec.number else { return self.launch(launch, number: nil) }
-        self.notifications.post(.numberNeeded(launch, number))
+        self.notify(.numberNeeded(launch, number))
     }
 
     private func launch(_ launch: PendingLaunch, number: UInt64?) {
