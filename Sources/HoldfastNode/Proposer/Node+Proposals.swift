@@ -74,11 +74,12 @@ extension Node {
     /// (P13).
     private mutating func checkForConflictingValue(_ register: RegisterID?, _ accepted: Accepted?) {
         guard let register, let accepted else { return }
-        let local = [self.learner.value(of: register), self.acceptor.read(register).accepted]
+        func conflicts(_ known: Accepted?) -> Bool {
+            known?.ballot == accepted.ballot && known?.value != accepted.value
+        }
         guard
-            local.contains(where: { known in
-                known?.ballot == accepted.ballot && known?.value != accepted.value
-            })
+            conflicts(self.learner.value(of: register))
+                || conflicts(self.acceptor.read(register).accepted)
         else { return }
         self.haltForConflictingValues(register, accepted.ballot)
     }

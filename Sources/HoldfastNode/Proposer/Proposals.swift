@@ -33,6 +33,11 @@ struct Proposals: Sendable {
         case complete(RegisterID, Accepted?)
     }
 
+    /// The position of a register in `states`, which is valid until a register is added or evicted.
+    ///
+    /// Each step hashes its register once, and then changes the state in place.
+    private typealias Index = Dictionary<RegisterID, ProposerState>.Index
+
     /// The initial timeout of a ballot, which doubles with each failure up to
     /// `maximumTimeoutDoublings` times, so that slow disks and links still make progress.
     private static let ballotTimeout = Duration.milliseconds(400)
@@ -56,6 +61,11 @@ struct Proposals: Sendable {
     init(settings: NodeSettings) {
         self.settings = settings
         self.forwards = ForwardedChanges()
+    }
+
+    private subscript(index: Index) -> ProposerState {
+        _read { yield self.states.values[index] }
+        _modify { yield &self.states.values[index] }
     }
 
     // MARK: Queueing
@@ -94,9 +104,8 @@ struct Proposals: Sendable {
 
     /// Makes the next prepare phase of a register use a counter above `counter` (P7).
     mutating func raiseCounter(to counter: UInt64, at register: RegisterID) {
-        var state = self.states[register] ?? ProposerState(counter: self.counterFloor)
-        state.counter = max(state.counter, counter)
-        self.states[register] = state
+        let known = self.states[register]?.counter ?? self.counterFloor
+        self.states[register, default: ProposerState()].counter = max(known, counter)
     }
 
     /// Makes all further ballots of a register exceed `counter`, including a prepared ballot (P6).
@@ -111,59 +120,60 @@ struct Proposals: Sendable {
     mutating func start(
         _ register: RegisterID, _ view: NodeStateView, _ outbox: inout Outbox
     ) -> [Output] {
-        guard let configuration = view.configuration, var state = self.states[register],
-            state.attempt == nil
+        guard let configuration = view.configuration,
+            let index = self.states.index(forKey: register), !self[index].isInFlight
         else { return [] }
-        outbox.timers.cancel(.retryProposal(register))
-        let expired = state.queue.filter { outbox.hasExpired($0.deadlineNanoseconds) }
-        guard expired.isEmpty else {
-            self.states[register]?.queue.removeAll { outbox.hasExpired($0.deadlineNanoseconds) }
-            return expired.map { self.failure(of: $0) } + [.resume(.start(register))]
+        if self[index].hasRetryTimer {
+            self[index].hasRetryTimer = false
+            outbox.timers.cancel(.retryProposal(register))
         }
-        guard !state.queue.isEmpty else {
+        guard !self[index].queue.isEmpty else {
             self.markIdle(register, view, &outbox)
             return []
         }
+        if self[index].queue.contains(where: { outbox.hasExpired($0.deadlineNanoseconds) }) {
+            let expired = self[index].removeChanges { outbox.hasExpired($0.deadlineNanoseconds) }
+            return expired.map { self.failure(of: $0) } + [.resume(.start(register))]
+        }
         self.idle.cancel(register)
+        let newest = view.newestBallot(of: register)
+        let highest = Self.highestCounter(self[index].counter, newest: newest)
         // P5: peers must be able to decode this ballot and the next, which it also prepares (P6).
-        guard self.highestCounter(register, state, view) < Limits.counter - 1 else {
+        guard highest < Limits.counter - 1 else {
             outbox.warnOnce(
                 "cannot change '\(register.key)': its ballot counter has reached the limit of 2^62")
-            outbox.setTimer(.retryProposal(register), after: Self.maximumBackoff)
+            self.setRetryTimer(index, after: Self.maximumBackoff, &outbox)
             return []
         }
-        if outbox.hasExpired(state.lastEndNanoseconds + Self.failureResetInterval.wholeNanoseconds)
-        {
-            state.failures = 0
+        let lastEnd = self[index].lastEndNanoseconds
+        if outbox.hasExpired(lastEnd + Self.failureResetInterval.wholeNanoseconds) {
+            self[index].failures = 0
         }
         let id = outbox.nextID()
         let size = configuration.voters.count
         // P2: the prepared ballot is removed from the cache before it is used.
-        let prepared = state.prepared
-        state.prepared = nil
+        let prepared = self[index].prepared.take()
         // Without a quorum, start with a prepare phase. A change that was never proposed has
         // certainly not taken effect, so its client can get a definite failure (P9).
-        if let prepared, view.quorum.isAvailable, !self.isSuperseded(prepared, register, view),
+        if let prepared, view.quorum.isAvailable, !Self.isSuperseded(prepared, by: newest),
             // A change that was reclaimed from a primary needs a higher counter, which a prepared
             // ballot may never reach.
-            state.queue.allSatisfy({ $0.above < prepared.ballot.counter })
+            self[index].queue.allSatisfy({ $0.above < prepared.ballot.counter })
         {
             let proposer = Proposer(preparedBallot: prepared.ballot, voterCount: size)
-            state.counter = max(state.counter, prepared.ballot.counter)
-            self.startAttempt(id, register, state, proposer, prepared, &outbox)
-            return self.didPrepare(
-                register, found: prepared.lastChosen, isChosen: true, view, &outbox)
+            self[index].raiseCounter(to: prepared.ballot.counter)
+            self.startAttempt(id, index, proposer, prepared, &outbox)
+            return self.didPrepare(index, found: prepared.lastChosen, isChosen: true, view, &outbox)
         }
-        state.counter = self.highestCounter(register, state, view) + 1
+        self[index].counter = highest + 1
         let ballot = Ballot(
-            counter: state.counter,
+            counter: highest + 1,
             // mutant p2IncarnationInBallot: 0
             incarnation: self.settings.incarnation)
-        let proposer = Proposer(ballot: ballot, voterCount: size)
-        self.startAttempt(id, register, state, proposer, nil, &outbox)
+        self.startAttempt(id, index, Proposer(ballot: ballot, voterCount: size), nil, &outbox)
         outbox.sendToQuorum(
             .prepare(attempt: id, register, ballot), attempt: id, of: register,
-            isContended: state.failures > 0, view)
+            isContended: self[index].failures > 0, view)
         return []
     }
 
@@ -171,52 +181,46 @@ struct Proposals: Sendable {
     ///
     /// A proposal under the prepared ballot would be rejected, and the outcome of a change that was
     /// proposed once may have to be reported as `unknown` (P9).
-    private func isSuperseded(
-        _ prepared: PreparedBallot, _ register: RegisterID, _ view: NodeStateView
-    ) -> Bool {
+    private static func isSuperseded(_ prepared: PreparedBallot, by newest: Ballot?) -> Bool {
         // A non-voter evicts records that do not involve it, and then receives no updates.
-        view.newestBallot(of: register).map { $0 > prepared.lastChosen.ballot } ?? true
+        newest.map { $0 > prepared.lastChosen.ballot } ?? true
     }
 
     /// Records the start of a ballot, and sets its timeout.
     private mutating func startAttempt(
-        _ id: UInt64, _ register: RegisterID, _ state: ProposerState, _ proposer: Proposer,
-        _ prepared: PreparedBallot?, _ outbox: inout Outbox
+        _ id: UInt64, _ index: Index, _ proposer: Proposer, _ prepared: PreparedBallot?,
+        _ outbox: inout Outbox
     ) {
         let now = outbox.now.clocks.monotonicNanoseconds
-        let timeout = Self.ballotTimeout * (1 << min(state.failures, Self.maximumTimeoutDoublings))
+        let doublings = min(self[index].failures, Self.maximumTimeoutDoublings)
+        let timeout = Duration.nanoseconds(Self.ballotTimeout.wholeNanoseconds << doublings)
         // A request must get a response at its deadline, however slow the ballot is.
-        let remaining = state.queue.map(\.deadlineNanoseconds).min().map {
+        let remaining = self[index].queue.lazy.map(\.deadlineNanoseconds).min().map {
             Duration.nanoseconds($0 - now)
         }
         let limit = min(timeout, max(remaining ?? timeout, Self.ballotTimeout))
-        var state = state
-        state.attempt = ProposerState.Attempt(
+        self[index].attempt = ProposerState.Attempt(
             id: id, proposer: proposer, prepared: prepared, startNanoseconds: now,
             deadlineNanoseconds: outbox.deadline(after: limit))
-        self.states[register] = state
-        self.attempts[id] = register
+        self.attempts[id] = self.states.keys[index]
         outbox.setTimer(.ballotTimeout(id), after: min(limit, Self.ballotTimeout))
     }
 
     /// Returns the highest known counter of a register, which the next ballot must exceed (P7).
-    private func highestCounter(
-        _ register: RegisterID, _ state: ProposerState, _ view: NodeStateView
-    ) -> UInt64 {
+    private static func highestCounter(_ seen: UInt64, newest: Ballot?) -> UInt64 {
         // P6: the proposer of the newest record was promised the next ballot. A prepare with that
         // counter would be rejected if the local incarnation is the lower one.
-        max(state.counter, view.newestBallot(of: register)?.next.counter ?? 0)
+        max(seen, newest?.next.counter ?? 0)
     }
 
     // MARK: Idle registers
 
-    /// Marks a register as idle, and evicts the oldest idle registers above the limit.
+    /// Records that a register is idle, and evicts the oldest idle registers above the limit.
     ///
     /// Only recently changed registers keep their prepared ballot (P6) and counter (P7).
     private mutating func markIdle(
         _ register: RegisterID, _ view: NodeStateView, _ outbox: inout Outbox
     ) {
-        guard let state = self.states[register], state.isIdle else { return }
         self.idle.set(register, dueNanoseconds: outbox.now.clocks.monotonicNanoseconds)
         // Each call adds at most one register, so evicting two keeps the set bounded.
         for _ in 0..<2 {
@@ -246,7 +250,7 @@ struct Proposals: Sendable {
         // P2: a ballot that this host may have proposed must never be reused. If a higher ballot is
         // accepted or known, the next ballot exceeds it. Otherwise `counterFloor` preserves the
         // counter.
-        let next = self.highestCounter(register, ProposerState(), view)
+        let next = Self.highestCounter(0, newest: view.newestBallot(of: register))
         if state.counter > next { self.counterFloor = max(self.counterFloor, state.counter) }
     }
 
@@ -259,16 +263,16 @@ struct Proposals: Sendable {
         mayHaveCollected: Bool, _ view: NodeStateView, _ outbox: inout Outbox
     ) -> [Output] {
         for register in self.states.keys.sorted() {
-            guard var state = self.states[register] else { continue }
-            state.prepared = nil
-            for index in state.queue.indices
-            where mayHaveCollected && state.queue[index].firstProposed != nil {
-                state.queue[index].mayBeCollected = true
+            guard let index = self.states.index(forKey: register) else { continue }
+            self[index].prepared = nil
+            for position in self[index].queue.indices
+            where mayHaveCollected && self[index].queue[position].firstProposed != nil {
+                self[index].queue[position].mayBeCollected = true
             }
-            let isInFlight = state.attempt != nil
+            let isInFlight = self[index].isInFlight
             // mutant m7BallotsAreDropped: ()
-            self.endAttempt(register, state, &outbox)
-            if isInFlight { self.retryLater(register, view, &outbox) }
+            self.endAttempt(index, &outbox)
+            if isInFlight { self.retryLater(index, view, &outbox) }
         }
         if mayHaveCollected { self.forwards.recordCollection() }
         return self.forwards.attempts.flatMap { self.reclaim($0, view, &outbox) }
@@ -283,9 +287,10 @@ struct Proposals: Sendable {
     /// Immediately restarts the ballot of every register that has queued changes.
     mutating func retryAll(_ view: NodeStateView, _ outbox: inout Outbox) -> [Output] {
         self.states.keys.sorted().flatMap { register -> [Output] in
-            guard var state = self.states[register], !state.queue.isEmpty else { return [] }
-            state.failures = 0
-            self.endAttempt(register, state, &outbox)
+            guard let index = self.states.index(forKey: register), !self[index].queue.isEmpty
+            else { return [] }
+            self[index].failures = 0
+            self.endAttempt(index, &outbox)
             return self.start(register, view, &outbox)
         }
     }
@@ -294,6 +299,14 @@ struct Proposals: Sendable {
 
     /// Returns the register of a ballot attempt, as long as responses to it are relevant.
     func register(of attempt: UInt64) -> RegisterID? { self.attempts[attempt] }
+
+    /// Returns the position of the register whose in-flight ballot is the attempt `id`.
+    private func index(ofAttempt id: UInt64) -> Index? {
+        guard let register = self.attempts[id], let index = self.states.index(forKey: register),
+            self[index].attemptID == id
+        else { return nil }
+        return index
+    }
 
     /// Handles a voter's response to a prepare or accept request.
     mutating func receive(
@@ -323,27 +336,22 @@ struct Proposals: Sendable {
         _ id: UInt64, _ view: NodeStateView, _ outbox: inout Outbox,
         _ body: (inout Proposer) -> Proposer.Step?
     ) -> [Output] {
-        guard let register = self.attempts[id], var state = self.states[register],
-            var attempt = state.attempt, attempt.id == id
-        else { return [] }
-        let step = body(&attempt.proposer)
-        state.attempt = attempt
-        self.states[register] = state
-        switch step {
+        guard let index = self.index(ofAttempt: id) else { return [] }
+        switch self[index].attempt?.advance(body) {
         case nil:
             // P14: the remaining voters may be down.
             // mutant p14BallotSkipsSilent: false
-            guard attempt.proposer.isStalled else { return [] }
+            guard let attempt = self[index].attempt, attempt.proposer.isStalled else { return [] }
             let wait = view.remainingWait(
                 since: attempt.startNanoseconds, at: outbox.now.clocks,
                 hasResponded: attempt.proposer.hasResponse)
             outbox.setTimer(.ballotTimeout(id), within: wait)
             return []
         case .decide(let highest, let isChosen):
-            return self.didPrepare(register, found: highest, isChosen: isChosen, view, &outbox)
-        case .chosen(let accepted): return self.didChoose(register, accepted, view, &outbox)
+            return self.didPrepare(index, found: highest, isChosen: isChosen, view, &outbox)
+        case .chosen(let accepted): return self.didChoose(index, accepted, view, &outbox)
         case .preempted(let highest):
-            self.didGetPreempted(register, by: highest, view, &outbox)
+            self.didGetPreempted(index, by: highest, view, &outbox)
             return []
         }
     }
@@ -353,24 +361,27 @@ struct Proposals: Sendable {
     /// The voter has restarted or has accepted a late proposal, so it has promised a higher
     /// counter. It rejects this host's ballots for the register until they exceed that counter.
     private mutating func recordLateNack(_ id: UInt64, _ promised: Ballot?) {
-        guard let promised, let register = self.attempts[id], var state = self.states[register],
-            state.attempt?.id != id
+        guard let promised, let register = self.attempts[id],
+            let index = self.states.index(forKey: register), self[index].attemptID != id
         else { return }
-        state.counter = max(state.counter, promised.counter)
+        self[index].raiseCounter(to: promised.counter)
         // P2: any rejection invalidates the prepared ballot.
-        state.prepared = nil
-        self.states[register] = state
+        self[index].prepared = nil
     }
 
     /// Continues with a step after the outputs that preceded it were handled.
     mutating func resume(_ step: Step, _ view: NodeStateView, _ outbox: inout Outbox) -> [Output] {
         switch step {
-        case .start(let register): self.start(register, view, &outbox)
+        case .start(let register): return self.start(register, view, &outbox)
         case .batch(let register, let found, let isChosen):
-            self.batchChanges(register, found: found, isChosen: isChosen, view, &outbox)
+            guard let index = self.states.index(forKey: register) else { return [] }
+            return self.batchChanges(index, found: found, isChosen: isChosen, view, &outbox)
         case .propose(let register, let draft, let found, let isChosen):
-            self.propose(register, draft, found: found, isChosen: isChosen, view, &outbox)
-        case .complete(let register, let accepted): self.complete(register, with: accepted, &outbox)
+            guard let index = self.states.index(forKey: register) else { return [] }
+            return self.propose(index, draft, found: found, isChosen: isChosen, view, &outbox)
+        case .complete(let register, let accepted):
+            guard let index = self.states.index(forKey: register) else { return [] }
+            return self.complete(index, with: accepted, &outbox)
         }
     }
 
@@ -378,11 +389,12 @@ struct Proposals: Sendable {
 
     /// Handles a majority of promises, which report `found` as the newest record.
     private mutating func didPrepare(
-        _ register: RegisterID, found: Accepted?, isChosen: Bool, _ view: NodeStateView,
+        _ index: Index, found: Accepted?, isChosen: Bool, _ view: NodeStateView,
         _ outbox: inout Outbox
     ) -> [Output] {
+        let register = self.states.keys[index]
         guard register == .session(of: self.settings.host), let found else {
-            return self.batchChanges(register, found: found, isChosen: isChosen, view, &outbox)
+            return self.batchChanges(index, found: found, isChosen: isChosen, view, &outbox)
         }
         return [
             .localSessionPromised(found),
@@ -392,72 +404,66 @@ struct Proposals: Sendable {
 
     /// Applies the queued changes to the record that the promises reported, and proposes it (P1).
     private mutating func batchChanges(
-        _ register: RegisterID, found: Accepted?, isChosen: Bool, _ view: NodeStateView,
+        _ index: Index, found: Accepted?, isChosen: Bool, _ view: NodeStateView,
         _ outbox: inout Outbox
     ) -> [Output] {
-        guard var state = self.states[register], var attempt = state.attempt else { return [] }
-        let ballot = attempt.proposer.ballot
+        guard let ballot = self[index].attempt?.proposer.ballot else { return [] }
+        let register = self.states.keys[index]
         var batcher = RegisterChangeBatcher(
             register: register, found: found, isChosen: isChosen, ballot: ballot,
             recoveryBase: view.configuration?.origin?.base ?? 0)
         let now = outbox.now.clocks
-        for index in state.queue.indices {
+        var results: [ProposerState.ChangeResult] = []
+        for position in self[index].queue.indices {
+            let pending = self[index].queue[position]
             let decision = batcher.add(
-                state.queue[index], isClosed: { view.isOver($0, at: now) },
-                isOver: { view.learner.isOver($0) })
+                pending, isClosed: { view.isOver($0, at: now) }, isOver: { view.learner.isOver($0) }
+            )
             switch decision {
             case .deferred: continue
-            case .applied, .alreadyApplied:
-                attempt.results.append(.init(id: state.queue[index].id, refusal: nil))
+            case .applied, .alreadyApplied: results.append(.init(id: pending.id, refusal: nil))
             case .refused(let refusal):
                 if refusal == .tooLarge {
                     outbox.warnOnce("cannot write '\(register)': the record exceeds a size limit")
                 }
-                attempt.results.append(.init(id: state.queue[index].id, refusal: refusal))
+                results.append(.init(id: pending.id, refusal: refusal))
             }
-            let marker = batcher.markers[state.queue[index].id]
             // A rejected change may also modify the record.
-            if decision == .applied || marker != nil {
-                state.queue[index].firstProposed =
-                    min(state.queue[index].firstProposed ?? ballot, ballot)
-                state.queue[index].recordMarker(marker)
+            if decision == .applied || batcher.marker != nil {
+                self[index].queue[position].recordProposal(at: ballot, marker: batcher.marker)
             }
         }
         invariant(
-            !batcher.didChange || state.queue.contains { $0.firstProposed != nil },
+            !batcher.didChange || self[index].queue.contains { $0.firstProposed != nil },
             "P9: a change is marked as proposed before it is sent")
         outbox.report(batcher.violation)
-        let (unknown, outOfRange) = (Set(batcher.indeterminate), Set(batcher.outOfRange))
-        attempt.results.removeAll { unknown.contains($0.id) }
-        let lost = state.queue.filter { unknown.contains($0.id) }
-        let rejected = state.queue.filter { outOfRange.contains($0.id) && !unknown.contains($0.id) }
-        state.queue.removeAll { unknown.contains($0.id) || outOfRange.contains($0.id) }
-        state.attempt = attempt
-        self.states[register] = state
-        guard lost.isEmpty, rejected.isEmpty else {
+        self[index].attempt?.results = results
+        guard batcher.indeterminate.isEmpty, batcher.outOfRange.isEmpty else {
+            let (unknown, outOfRange) = (Set(batcher.indeterminate), Set(batcher.outOfRange))
+            let lost = self[index].removeChanges { unknown.contains($0.id) }
+            let rejected = self[index].removeChanges { outOfRange.contains($0.id) }
             return lost.map { .finished($0.origin, .unknown) }
                 + rejected.map { self.failure(of: $0) }
                 + [.resume(.propose(register, batcher.draft, found: found, isChosen: isChosen))]
         }
-        return self.propose(
-            register, batcher.draft, found: found, isChosen: isChosen, view, &outbox)
+        return self.propose(index, batcher.draft, found: found, isChosen: isChosen, view, &outbox)
     }
 
     private mutating func propose(
-        _ register: RegisterID, _ draft: RegisterChangeBatcher.Draft, found: Accepted?,
-        isChosen: Bool,
+        _ index: Index, _ draft: RegisterChangeBatcher.Draft, found: Accepted?, isChosen: Bool,
         _ view: NodeStateView, _ outbox: inout Outbox
     ) -> [Output] {
-        guard var state = self.states[register], var attempt = state.attempt else { return [] }
+        guard var attempt = self[index].attempt else { return [] }
+        let register = self.states.keys[index]
         if let counter = draft.needsCounterAbove, !draft.isChanged {
             // P12: this ballot is too low for a new token. Nothing was proposed under it.
-            state.counter = max(state.counter, counter)
-            self.endAttempt(register, state, &outbox)
+            self[index].raiseCounter(to: counter)
+            self.endAttempt(index, &outbox)
             return self.start(register, view, &outbox)
         }
         if attempt.results.isEmpty {
             // No queued change is left for this ballot, so it is not used.
-            self.endAttempt(register, state, &outbox)
+            self.endAttempt(index, &outbox)
             return self.start(register, view, &outbox)
         }
         if draft.isReadOnly {
@@ -465,56 +471,56 @@ struct Proposals: Sendable {
             // mutant p8RejectionBypassesCache: false
             if attempt.prepared != nil {
                 // P8: the record of a prepared ballot may be stale, so a new ballot must run.
-                self.endAttempt(register, state, &outbox)
+                self.endAttempt(index, &outbox)
                 return self.start(register, view, &outbox)
             }
             // P8: the promises serve as a read only for changes that were queued before the prepare
             // requests were sent. They may be stale for later changes.
             // mutant p8ReadPrecedesPrepare: ()
             attempt.results.removeAll { $0.id > attempt.id }
-            state.attempt = attempt
-            self.states[register] = state
-            guard isChosen, let found else { return self.complete(register, with: found, &outbox) }
+            self[index].attempt = attempt
+            guard isChosen, let found else { return self.complete(index, with: found, &outbox) }
             return [.learned(register, found), .resume(.complete(register, found))]
         }
         let proposal = attempt.proposer.propose(draft.value)
-        state.recordProposal(of: attempt, basedOn: found)
-        self.states[register] = state
+        self[index].recordProposal(of: attempt, basedOn: found)
         outbox.sendToQuorum(
             .accept(attempt: attempt.id, register, proposal, promiseNext: true),
             attempt: attempt.id, of: register,
-            isContended: state.isContended(proposal, over: found, at: outbox.now.clocks), view)
+            isContended: self[index].isContended(proposal, over: found, at: outbox.now.clocks), view
+        )
         return []
     }
 
     // MARK: Completing a ballot
 
     private mutating func didChoose(
-        _ register: RegisterID, _ accepted: Accepted, _ view: NodeStateView, _ outbox: inout Outbox
+        _ index: Index, _ accepted: Accepted, _ view: NodeStateView, _ outbox: inout Outbox
     ) -> [Output] {
-        guard var state = self.states[register], let attempt = state.attempt else { return [] }
-        state.prepared = PreparedBallot(after: accepted, by: attempt.proposer)
-        state.failures = 0
-        state.counter = max(state.counter, attempt.proposer.highestNack?.counter ?? 0)
-        self.states[register] = state
+        guard let attempt = self[index].attempt else { return [] }
+        let register = self.states.keys[index]
+        self[index].prepared = PreparedBallot(after: accepted, by: attempt.proposer)
+        self[index].failures = 0
+        self[index].raiseCounter(to: attempt.proposer.highestNack?.counter ?? 0)
         outbox.announce(accepted, of: register, chosenBy: attempt, on: self.settings.host, view)
         return [.learned(register, accepted), .resume(.complete(register, accepted))]
     }
 
     /// Reports the outcomes of a completed ballot's changes, and continues with the queue.
     private mutating func complete(
-        _ register: RegisterID, with accepted: Accepted?, _ outbox: inout Outbox
+        _ index: Index, with accepted: Accepted?, _ outbox: inout Outbox
     ) -> [Output] {
-        guard var state = self.states[register], let attempt = state.attempt else { return [] }
-        let results = Dictionary(uniqueKeysWithValues: attempt.results.map { ($0.id, $0.refusal) })
+        guard var results = self[index].attempt?.results[...] else { return [] }
         var outputs: [Output] = []
+        outputs.reserveCapacity(results.count + 1)
         var remaining: [PendingChange] = []
-        for change in state.queue {
-            guard let refusal = results[change.id] else {
+        for change in self[index].queue {
+            guard let result = results.first, result.id == change.id else {
                 remaining.append(change)
                 continue
             }
-            if let refusal {
+            results.removeFirst()
+            if let refusal = result.refusal {
                 outputs.append(.finished(change.origin, .refused(refusal, accepted)))
             } else if let accepted {
                 outputs.append(.finished(change.origin, .chosen(accepted)))
@@ -522,51 +528,46 @@ struct Proposals: Sendable {
                 outputs.append(.finished(change.origin, .refused(.identity, nil)))
             }
         }
-        state.queue = remaining
-        self.endAttempt(register, state, &outbox)
-        return outputs + [.resume(.start(register))]
+        invariant(results.isEmpty, "P7: the changes of a ballot stay queued in their order")
+        self[index].queue = remaining
+        self.endAttempt(index, &outbox)
+        outputs.append(.resume(.start(self.states.keys[index])))
+        return outputs
     }
 
-    private mutating func endAttempt(
-        _ register: RegisterID, _ state: ProposerState, _ outbox: inout Outbox
-    ) {
-        var state = state
-        if let attempt = state.attempt {
-            if let last = state.lastAttempt { self.attempts[last] = nil }
-            state.lastAttempt = attempt.id
-            state.lastEndNanoseconds = outbox.now.clocks.monotonicNanoseconds
-            outbox.timers.cancel(.ballotTimeout(attempt.id))
-            outbox.cancelRequest(attempt: attempt.id)
-        }
-        state.attempt = nil
-        self.states[register] = state
+    private mutating func endAttempt(_ index: Index, _ outbox: inout Outbox) {
+        guard let id = self[index].attemptID else { return }
+        if let last = self[index].lastAttempt { self.attempts[last] = nil }
+        self[index].attempt = nil
+        self[index].lastAttempt = id
+        self[index].lastEndNanoseconds = outbox.now.clocks.monotonicNanoseconds
+        outbox.timers.cancel(.ballotTimeout(id))
+        outbox.cancelRequest(attempt: id)
     }
 
     private mutating func didGetPreempted(
-        _ register: RegisterID, by highest: Ballot?, _ view: NodeStateView, _ outbox: inout Outbox
+        _ index: Index, by highest: Ballot?, _ view: NodeStateView, _ outbox: inout Outbox
     ) {
-        guard var state = self.states[register], let start = state.attempt?.startNanoseconds else {
-            return
-        }
-        state.counter = max(state.counter, highest?.counter ?? 0)
-        state.failures += 1
-        self.endAttempt(register, state, &outbox)
+        guard let start = self[index].attempt?.startNanoseconds else { return }
+        self[index].raiseCounter(to: highest?.counter ?? 0)
+        self[index].failures += 1
+        self.endAttempt(index, &outbox)
         if let highest, highest.isCeiling {
             // P5: no proposer is competing. The voter rejects this counter for every register.
             self.counterFloor = max(self.counterFloor, highest.counter)
-            return outbox.setTimer(.retryProposal(register), after: .zero)
+            return self.setRetryTimer(index, after: .zero, &outbox)
         }
-        if highest != nil { self.forwardToPrimary(register, since: start, view, &outbox) }
-        self.retryLater(register, view, &outbox)
+        if highest != nil { self.forwardToPrimary(index, since: start, view, &outbox) }
+        self.retryLater(index, view, &outbox)
     }
 
     /// Handles the timer of a ballot, and retries the ballot if it has stalled or timed out.
     mutating func attemptTimedOut(_ id: UInt64, _ view: NodeStateView, _ outbox: inout Outbox) {
-        guard let register = self.attempts[id], var state = self.states[register],
-            let attempt = state.attempt, attempt.id == id
-        else { return }
+        guard let index = self.index(ofAttempt: id), let attempt = self[index].attempt else {
+            return
+        }
         guard !attempt.proposer.isStalled else {
-            return self.didGetPreempted(register, by: attempt.proposer.highestNack, view, &outbox)
+            return self.didGetPreempted(index, by: attempt.proposer.highestNack, view, &outbox)
         }
         // The messages of a ballot that started without a quorum were lost, and are not resent.
         guard
@@ -579,23 +580,27 @@ struct Proposals: Sendable {
         }
         // P2: a prepared ballot that may have been proposed is never reused.
         // mutant p2CachedBallotOnce: attempt.prepared
-        state.prepared = nil
-        state.counter = max(state.counter, attempt.proposer.highestNack?.counter ?? 0)
-        state.failures += 1
-        self.endAttempt(register, state, &outbox)
-        self.retryLater(register, view, &outbox)
+        self[index].prepared = nil
+        self[index].raiseCounter(to: attempt.proposer.highestNack?.counter ?? 0)
+        self[index].failures += 1
+        self.endAttempt(index, &outbox)
+        self.retryLater(index, view, &outbox)
     }
 
     /// Schedules the next ballot after a random backoff, to avoid dueling proposers (P7).
-    private mutating func retryLater(
-        _ register: RegisterID, _ view: NodeStateView, _ outbox: inout Outbox
+    private mutating func retryLater(_ index: Index, _ view: NodeStateView, _ outbox: inout Outbox)
+    {
+        if self[index].isIdle { return self.markIdle(self.states.keys[index], view, &outbox) }
+        let factor = Double(1 << min(self[index].failures, 10))
+        let limit = min(Self.baseBackoff.scaled(by: factor), Self.maximumBackoff)
+        self.setRetryTimer(index, after: outbox.randomness.duration(upTo: limit), &outbox)
+    }
+
+    private mutating func setRetryTimer(
+        _ index: Index, after delay: Duration, _ outbox: inout Outbox
     ) {
-        guard let state = self.states[register], !state.queue.isEmpty else {
-            return self.markIdle(register, view, &outbox)
-        }
-        let limit = min(
-            Self.baseBackoff.scaled(by: Double(1 << min(state.failures, 10))), Self.maximumBackoff)
-        outbox.setTimer(.retryProposal(register), after: outbox.randomness.duration(upTo: limit))
+        self[index].hasRetryTimer = true
+        outbox.setTimer(.retryProposal(self.states.keys[index]), after: delay)
     }
 
     private func failure(of change: PendingChange) -> Output {
@@ -607,25 +612,27 @@ struct Proposals: Sendable {
     // MARK: Forwarding to the primary (P7)
 
     private mutating func forwardToPrimary(
-        _ register: RegisterID, since start: Int64, _ view: NodeStateView, _ outbox: inout Outbox
+        _ index: Index, since start: Int64, _ view: NodeStateView, _ outbox: inout Outbox
     ) {
+        let register = self.states.keys[index]
         let primary = view.primary(of: register) {
             // mutant p14PrimaryIsResponsive: !$0.text.isEmpty
             $0 == self.settings.host || view.failureDetector.wasReachable($0, around: start)
         }
-        guard var state = self.states[register], let primary, primary != self.settings.host,
+        guard let primary, primary != self.settings.host,
             register.bucket == RegisterID.keyBucket || register.isEntry
         else { return }
-        let above = self.highestCounter(register, state, view)
+        let above = Self.highestCounter(
+            self[index].counter, newest: view.newestBallot(of: register))
         // The primary may apply the change to the cached record or a later one. If no record is
         // cached, it may apply the change to any record.
         let known = view.lastRequestMarker(of: register) ?? LastRequestMarker(lastRequest: nil)
-        state.queue = state.queue.filter { change in
+        let queue = self[index].queue
+        self[index].queue = queue.filter { change in
             !self.forwards.forward(
                 change, of: register, to: primary, above: above, known: known, view.failureDetector,
                 &outbox)
         }
-        self.states[register] = state
     }
 
     /// Queues a change that another host forwarded, limited to the given range of counters.

@@ -4,7 +4,7 @@ package import HoldfastRecords
 package import HoldfastSessions
 
 /// A change to a register of any record type.
-package enum RegisterChange: Equatable, Sendable {
+package indirect enum RegisterChange: Equatable, Sendable {
     case key(KeyRecordChange)
     case session(SessionChange)
     case entry(EntryRecordChange)
@@ -115,8 +115,9 @@ package struct PendingChange: Equatable, Sendable {
     /// it was proposed (M7 °).
     var mayBeCollected = false
 
-    /// Records the marker of the record to which the change was applied in the latest proposal.
-    mutating func recordMarker(_ found: LastRequestMarker?) {
+    /// Records that the change is proposed at `ballot`, applied to a record with the given marker.
+    mutating func recordProposal(at ballot: Ballot, marker found: LastRequestMarker?) {
+        self.firstProposed = min(self.firstProposed ?? ballot, ballot)
         guard let known = self.marker else {
             self.marker = found
             return
@@ -176,6 +177,8 @@ struct ProposerState: Equatable, Sendable {
         let id: UInt64
         var proposer: Proposer
         /// The changes in this ballot, with the result that each has if the ballot is chosen.
+        ///
+        /// They have the order of the queue.
         var results: [ChangeResult] = []
         /// The prepared ballot that the attempt uses, if it skips the prepare phase (P6).
         let prepared: PreparedBallot?
@@ -184,6 +187,10 @@ struct ProposerState: Equatable, Sendable {
         /// It times out at `deadlineNanoseconds`.
         let startNanoseconds: Int64
         let deadlineNanoseconds: Int64
+
+        mutating func advance(_ body: (inout Proposer) -> Proposer.Step?) -> Proposer.Step? {
+            body(&self.proposer)
+        }
     }
 
     struct ChangeResult: Equatable, Sendable {
@@ -193,7 +200,10 @@ struct ProposerState: Equatable, Sendable {
     }
 
     var queue: [PendingChange] = []
-    var attempt: Attempt?
+    /// The in-flight ballot, if any, which is stored out of line because most registers are idle.
+    private var inFlight: [Attempt] = []
+    /// Whether the `retryProposal` timer may be set.
+    var hasRetryTimer = false
     /// The ID of the previous attempt, for which a late rejection may still arrive.
     var lastAttempt: UInt64?
     var prepared: PreparedBallot?
@@ -209,7 +219,27 @@ struct ProposerState: Equatable, Sendable {
 
     init(counter: UInt64 = 0) { self.counter = counter }
 
-    var isIdle: Bool { self.queue.isEmpty && self.attempt == nil }
+    var attempt: Attempt? {
+        get { self.inFlight.first }
+        // The attempt is moved out while it changes, so that its collections are not copied.
+        _modify {
+            var attempt = self.inFlight.popLast()
+            defer { if let attempt { self.inFlight.append(attempt) } else { self.inFlight = [] } }
+            yield &attempt
+        }
+    }
+
+    var attemptID: UInt64? { self.isInFlight ? self.inFlight[0].id : nil }
+    var isInFlight: Bool { !self.inFlight.isEmpty }
+    var isIdle: Bool { self.queue.isEmpty && !self.isInFlight }
+
+    mutating func raiseCounter(to counter: UInt64) { self.counter = max(self.counter, counter) }
+
+    /// Removes and returns the queued changes that satisfy `predicate`.
+    mutating func removeChanges(where predicate: (PendingChange) -> Bool) -> [PendingChange] {
+        defer { self.queue.removeAll(where: predicate) }
+        return self.queue.filter(predicate)
+    }
 
     /// Returns whether the last ballot failed, another host wrote `found`, or another host has
     /// read the register in the last second (P16).

@@ -47,6 +47,8 @@ package struct RegisterChangeBatcher {
     /// The base counter of the latest recovery (R7), or 0 if the cluster was never recovered.
     private let recoveryBase: Token
     private var content: Content
+    /// The encoding of `content`, if validating the last change has produced it.
+    private var contentBytes: [UInt8]?
     private var didChangeToken = false
     /// Whether a response in this batch returns the current value, which later changes must then
     /// preserve.
@@ -60,8 +62,9 @@ package struct RegisterChangeBatcher {
     /// The IDs of forwarded changes whose permitted counter range is below this ballot (P7 °).
     private(set) var outOfRange: [UInt64] = []
     private(set) var needsCounterAbove: UInt64?
-    /// The record's last request at the time that each change was applied, by change ID (P9 °).
-    private(set) var markers: [UInt64: LastRequestMarker] = [:]
+    /// The last request of the record that the latest `add` changed, or `nil` if it changed none
+    /// (P9 °).
+    private(set) var marker: LastRequestMarker?
     /// The first rule of jobs, locks, values or schedules that a change in this batch broke.
     package private(set) var violation: InvariantViolation?
 
@@ -108,7 +111,7 @@ package struct RegisterChangeBatcher {
             needsCounterAbove: self.needsCounterAbove)
     }
 
-    var encoded: [UInt8] { self.encode(self.content) }
+    var encoded: [UInt8] { self.contentBytes ?? self.encode(self.content) }
 
     private func encode(_ content: Content) -> [UInt8] {
         switch content {
@@ -121,11 +124,15 @@ package struct RegisterChangeBatcher {
         }
     }
 
-    /// Returns whether every host could decode, send and back up the record (P1).
+    /// Encodes a record, or returns `nil` unless every host could decode, send and back it up (P1).
     ///
     /// An undecodable record would block its register, every backup and every reconfiguration.
-    private func isStorable(_ content: Content) -> Bool {
+    private func storableBytes(of content: Content) -> [UInt8]? {
         let bytes = self.encode(content)
+        return self.isStorable(bytes) ? bytes : nil
+    }
+
+    private func isStorable(_ bytes: [UInt8]) -> Bool {
         guard bytes.count <= Limits.recordBytes else { return false }
         switch Self.decode(self.register, Accepted(ballot: self.ballot, value: bytes)) {
         case .undecodable: return false
@@ -137,10 +144,17 @@ package struct RegisterChangeBatcher {
         }
     }
 
+    private mutating func replaceContent(with content: Content, bytes: [UInt8]?) {
+        self.content = content
+        self.contentBytes = bytes
+        self.didChange = true
+    }
+
     package mutating func add(
         _ pending: PendingChange, isClosed: (SessionID) -> Bool,
         isOver: (EntryBoundKeyHolding) -> Bool = { _ in false }
     ) -> Decision {
+        self.marker = nil
         let decision = self.evaluate(pending, isClosed: isClosed, isOver: isOver)
         invariant(
             decision == .deferred
@@ -236,10 +250,11 @@ package struct RegisterChangeBatcher {
         if let found, found.version >= next.version {
             return found == next ? .alreadyApplied : .refused(.otherConfiguration)
         }
-        guard self.isStorable(.nextConfiguration(next)) else { return .refused(.tooLarge) }
+        guard let bytes = self.storableBytes(of: .nextConfiguration(next)) else {
+            return .refused(.tooLarge)
+        }
         invariant(found?.version != next.version, "M1: a successor is never replaced")
-        self.content = .nextConfiguration(next)
-        self.didChange = true
+        self.replaceContent(with: .nextConfiguration(next), bytes: bytes)
         return .applied
     }
 
@@ -258,11 +273,12 @@ package struct RegisterChangeBatcher {
         switch change.apply(to: record) {
         case .keep(let refusal): return .refused(.host(refusal))
         case .write(let next):
-            guard self.isStorable(.host(next)) else { return .refused(.tooLarge) }
+            guard let bytes = self.storableBytes(of: .host(next)) else {
+                return .refused(.tooLarge)
+            }
             if let record { next.checkTransition(from: record) }
-            self.content = .host(next)
-            self.didChange = true
-            self.markers[pending.id] = LastRequestMarker(lastRequest: record?.lastRequest)
+            self.replaceContent(with: .host(next), bytes: bytes)
+            self.marker = LastRequestMarker(lastRequest: record?.lastRequest)
             return .applied
         }
     }
@@ -298,8 +314,13 @@ package struct RegisterChangeBatcher {
             self.needsCounterAbove = above
             return .deferred
         case .write(let next):
+            // One ballot can carry thousands of lock changes, so each change is validated without
+            // encoding the record. `LockChange` limits the number of holders and waiters.
+            let bytes: [UInt8]? = if case .lock = change { nil } else { next.bytes }
             // mutant p1RecordIsReadable: true
-            guard self.isStorable(next, after: change) else { return .refused(.key(.tooLarge)) }
+            guard bytes.map(self.isStorable) ?? Self.isDecodable(change) else {
+                return .refused(.key(.tooLarge))
+            }
             if next.token != record?.token ?? 0 {
                 // P12: one ballot creates at most one holding.
                 guard !self.didChangeToken else { return .deferred }
@@ -308,9 +329,8 @@ package struct RegisterChangeBatcher {
             if self.violation == nil {
                 self.violation = next.violation(after: change, of: record, isClosed: isClosed)
             }
-            self.content = .key(next)
-            self.didChange = true
-            self.markers[pending.id] = LastRequestMarker(lastRequest: record?.lastRequest)
+            self.replaceContent(with: .key(next), bytes: bytes)
+            self.marker = LastRequestMarker(lastRequest: record?.lastRequest)
             return .applied
         }
     }
@@ -322,10 +342,7 @@ package struct RegisterChangeBatcher {
         self.didChangeToken = true
     }
 
-    private func isStorable(_ record: KeyRecord, after change: KeyRecordChange) -> Bool {
-        guard case .lock = change else { return self.isStorable(.key(record)) }
-        // One ballot can carry thousands of lock changes, so each change is validated without
-        // encoding the record. `LockChange` limits the number of holders and waiters.
+    private static func isDecodable(_ change: KeyRecordChange) -> Bool {
         var writer = ByteWriter()
         writer.write(change)
         var reader = ByteReader(writer.bytes)
@@ -358,10 +375,11 @@ package struct RegisterChangeBatcher {
         switch change.apply(to: record, isChosen: isChosen) {
         case .keep(let refusal): return .refused(.session(refusal))
         case .write(let next):
-            guard self.isStorable(.session(next)) else { return .refused(.tooLarge) }
+            guard let bytes = self.storableBytes(of: .session(next)) else {
+                return .refused(.tooLarge)
+            }
             if let record { next.checkTransition(from: record, isChosen: isChosen) }
-            self.content = .session(next)
-            self.didChange = true
+            self.replaceContent(with: .session(next), bytes: bytes)
             return .applied
         }
     }
@@ -412,7 +430,9 @@ package struct RegisterChangeBatcher {
             self.needsCounterAbove = above
             return .deferred
         case .write(let next, let refusal):
-            guard self.isStorable(.entry(next)) else { return .refused(.entry(.tooLarge)) }
+            guard let bytes = self.storableBytes(of: .entry(next)) else {
+                return .refused(.entry(.tooLarge))
+            }
             if next.token != record?.token ?? 0 {
                 // P12: one ballot creates at most one value, identified by its token. Every
                 // response from this ballot must match the value that is chosen.
@@ -420,9 +440,8 @@ package struct RegisterChangeBatcher {
                 self.changeToken(from: record?.token ?? 0, to: next.token)
             }
             if self.violation == nil { self.violation = next.violation(after: change, of: record) }
-            self.content = .entry(next)
-            self.didChange = true
-            self.markers[pending.id] = LastRequestMarker(
+            self.replaceContent(with: .entry(next), bytes: bytes)
+            self.marker = LastRequestMarker(
                 lastRequest: record?.lastRequest, version: record?.version ?? 0)
             if let refusal {
                 self.isValueObserved = true

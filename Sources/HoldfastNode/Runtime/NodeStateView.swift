@@ -19,8 +19,8 @@ struct NodeStateView {
 
     /// Returns the highest ballot of a register that is known to be chosen or was accepted locally.
     func newestBallot(of register: RegisterID) -> Ballot? {
-        [self.acceptor.acceptedBallot(of: register), self.learner.ballot(of: register)]
-            .compactMap(\.self).max()
+        let learned = self.learner.ballot(of: register)
+        return self.acceptor.acceptedBallot(of: register).map { max($0, learned ?? $0) } ?? learned
     }
 
     /// Returns whether a session has ended.

@@ -34,7 +34,8 @@ struct NodeTimers: Sendable {
 
     /// The monotonic time at which the earliest timer is due.
     var earliestNanoseconds: Int64? {
-        [self.urgent.earliestNanoseconds, self.others.earliestNanoseconds].compactMap(\.self).min()
+        let other = self.others.earliestNanoseconds
+        return self.urgent.earliestNanoseconds.map { min($0, other ?? $0) } ?? other
     }
 }
 

@@ -18,18 +18,7 @@ package struct Outbox: Sendable {
     private struct WaitingReply: Sendable {
         var message: PeerMessage
         var host: HostName
-    }
-
-    /// The sort key of a deferred reply.
-    ///
-    /// Replies are sent in the order of the writes that they wait for.
-    private struct ReplyKey: Hashable, Comparable, Sendable {
         var afterWrite: UInt64
-        var number: UInt64
-
-        static func < (left: Self, right: Self) -> Bool {
-            (left.afterWrite, left.number) < (right.afterWrite, right.number)
-        }
     }
 
     private let host: HostName
@@ -42,7 +31,9 @@ package struct Outbox: Sendable {
     /// The messages from this host to itself, which are delivered within the step that sent them.
     private var loopback: [PeerMessage] = []
     /// The replies that wait for a write to become durable (P4).
-    private var replies = SortedMap<ReplyKey, WaitingReply>()
+    ///
+    /// They are sorted by that write, and then by arrival.
+    private var replies: [WaitingReply] = []
     /// The last ID that was assigned to a request, a change or a ballot attempt.
     ///
     /// The first ID is random, so that a response to an earlier agent of this host matches no
@@ -92,22 +83,27 @@ package struct Outbox: Sendable {
     /// Sends a reply once write `number` is durable, or immediately if `number` is 0.
     mutating func reply(_ message: PeerMessage, to host: HostName, afterWrite number: UInt64) {
         guard number > 0 else { return self.send(message, to: host) }
-        let key = ReplyKey(afterWrite: number, number: self.nextID())
-        self.replies[key] = WaitingReply(message: message, host: host)
+        // Nearly every reply waits for the newest write, so the search starts at the end.
+        let previous = self.replies.lastIndex { $0.afterWrite <= number }
+        self.replies.insert(
+            WaitingReply(message: message, host: host, afterWrite: number), at: (previous ?? -1) + 1
+        )
     }
 
-    var hasWaitingReplies: Bool { self.replies.first != nil }
+    var hasWaitingReplies: Bool { !self.replies.isEmpty }
 
     mutating func releaseReplies(through number: UInt64) {
-        while let first = self.replies.first, first.afterWrite <= number {
-            guard let reply = self.replies[first] else { return }
-            self.replies[first] = nil
-            self.send(reply.message, to: reply.host)
+        let count = self.replies.firstIndex { $0.afterWrite > number } ?? self.replies.count
+        for index in 0..<count {
+            self.send(self.replies[index].message, to: self.replies[index].host)
         }
+        self.replies.removeFirst(count)
+        // Release the memory of a large burst of replies.
+        if self.replies.isEmpty, self.replies.capacity > 1024 { self.replies = [] }
     }
 
     /// Discards all replies that wait for a write.
-    mutating func discardReplies() { self.replies = SortedMap() }
+    mutating func discardReplies() { self.replies = [] }
 
     mutating func logEvent(
         _ kind: ClusterEventLogEntry.Kind, key: Key? = nil, host: HostName? = nil,

@@ -3,15 +3,21 @@
 /// A timer that is canceled or rescheduled leaves no stale entry in the heap. Timers with the same
 /// due time fire in the order in which they were set, so that runs are reproducible.
 struct TimerQueue<Name: Hashable & Sendable>: Sendable {
+    /// An element of the heap, which contains no references so that moving it is cheap.
     private struct Entry: Sendable {
         var dueNanoseconds: Int64
         var sequence: UInt64
-        /// The timer's index in `heapIndices`, which is stable while the timer is set.
+        /// The timer's index in `names` and `heapIndices`, which is stable while the timer is set.
         var slot: Int
-        var name: Name
+
+        func isBefore(_ other: Entry) -> Bool {
+            (self.dueNanoseconds, self.sequence) < (other.dueNanoseconds, other.sequence)
+        }
     }
 
     private var heap: [Entry] = []
+    /// The name of each slot's timer, or `nil` if the slot is free.
+    private var names: [Name?] = []
     /// The heap index of each slot's timer.
     private var heapIndices: [Int] = []
     private var freeSlots: [Int] = []
@@ -21,29 +27,25 @@ struct TimerQueue<Name: Hashable & Sendable>: Sendable {
     /// Sets a timer, or reschedules it if it is already set.
     mutating func set(_ name: Name, dueNanoseconds: Int64) {
         self.lastSequence += 1
-        if let slot = self.slots[name] {
-            let index = self.heapIndices[slot]
-            self.heap[index].dueNanoseconds = dueNanoseconds
-            self.heap[index].sequence = self.lastSequence
-            self.restoreHeap(index)
-            return
+        let free = self.freeSlots.last ?? self.names.count
+        // An inout access inserts the default, so the name is hashed only once.
+        let slot = { (slot: inout Int) in slot }(&self.slots[name, default: free])
+        let entry = Entry(dueNanoseconds: dueNanoseconds, sequence: self.lastSequence, slot: slot)
+        guard slot == free else { return self.place(entry, from: self.heapIndices[slot]) }
+        if self.freeSlots.popLast() == nil {
+            self.names.append(nil)
+            self.heapIndices.append(0)
         }
-        let slot = self.freeSlots.popLast() ?? self.heapIndices.count
-        if slot == self.heapIndices.count { self.heapIndices.append(0) }
-        self.slots[name] = slot
-        self.heapIndices[slot] = self.heap.count
-        self.heap.append(
-            Entry(
-                dueNanoseconds: dueNanoseconds, sequence: self.lastSequence, slot: slot, name: name)
-        )
-        self.siftUp(self.heap.count - 1)
+        self.names[slot] = name
+        self.heap.append(entry)
+        self.place(entry, from: self.heap.count - 1)
     }
 
     /// The number of timers that are set.
     var count: Int { self.heap.count }
 
     mutating func cancel(_ name: Name) {
-        guard let slot = self.slots[name] else { return }
+        guard let slot = self.slots.removeValue(forKey: name) else { return }
         self.remove(at: self.heapIndices[slot])
     }
 
@@ -56,63 +58,48 @@ struct TimerQueue<Name: Hashable & Sendable>: Sendable {
 
     /// Removes and returns the earliest timer if it is due at `now`, in monotonic nanoseconds.
     mutating func pop(at now: Int64) -> Name? {
-        guard let first = self.heap.first, first.dueNanoseconds <= now else { return nil }
-        self.remove(at: 0)
-        return first.name
+        guard let first = self.heap.first, first.dueNanoseconds <= now,
+            let name = self.names[first.slot]
+        else { return nil }
+        self.cancel(name)
+        return name
     }
 
     /// The monotonic time at which the earliest timer is due.
     var earliestNanoseconds: Int64? { self.heap.first?.dueNanoseconds }
 
     private mutating func remove(at index: Int) {
-        let last = self.heap.count - 1
-        if index != last { self.swap(index, last) }
-        let removed = self.heap.removeLast()
-        self.slots[removed.name] = nil
-        self.freeSlots.append(removed.slot)
-        if index != last { self.restoreHeap(index) }
+        let slot = self.heap[index].slot
+        self.names[slot] = nil
+        self.freeSlots.append(slot)
+        let last = self.heap.removeLast()
+        if index < self.heap.count { self.place(last, from: index) }
         // Release the memory of a large burst of timers once the queue is empty.
-        if last == 0, self.heapIndices.count > 1024 { self = Self() }
+        if self.heap.isEmpty, self.names.count > 1024 { self = Self() }
     }
 
-    /// Restores the heap order after the entry at `index` has changed.
-    private mutating func restoreHeap(_ index: Int) {
-        self.siftUp(index)
-        self.siftDown(index)
-    }
-
-    private mutating func swap(_ left: Int, _ right: Int) {
-        self.heap.swapAt(left, right)
-        self.heapIndices[self.heap[left].slot] = left
-        self.heapIndices[self.heap[right].slot] = right
-    }
-
-    private func isBefore(_ left: Int, _ right: Int) -> Bool {
-        (self.heap[left].dueNanoseconds, self.heap[left].sequence)
-            < (self.heap[right].dueNanoseconds, self.heap[right].sequence)
-    }
-
-    private mutating func siftUp(_ start: Int) {
-        var child = start
-        while child > 0 {
-            let parent = (child - 1) / 2
-            guard self.isBefore(child, parent) else { return }
-            self.swap(child, parent)
-            child = parent
+    /// Overwrites the entry at `start`, and moves the new entry up or down to restore the order.
+    private mutating func place(_ entry: Entry, from start: Int) {
+        var index = start
+        while index > 0, entry.isBefore(self.heap[(index - 1) / 2]) {
+            let parent = (index - 1) / 2
+            self.store(self.heap[parent], at: index)
+            index = parent
         }
-    }
-
-    private mutating func siftDown(_ start: Int) {
-        var parent = start
-        while true {
-            var least = parent
-            for child in [2 * parent + 1, 2 * parent + 2]
-            where child < self.heap.count && self.isBefore(child, least) {
-                least = child
+        while 2 * index + 1 < self.heap.count {
+            var child = 2 * index + 1
+            if child + 1 < self.heap.count, self.heap[child + 1].isBefore(self.heap[child]) {
+                child += 1
             }
-            guard least != parent else { return }
-            self.swap(parent, least)
-            parent = least
+            guard self.heap[child].isBefore(entry) else { break }
+            self.store(self.heap[child], at: index)
+            index = child
         }
+        self.store(entry, at: index)
+    }
+
+    private mutating func store(_ entry: Entry, at index: Int) {
+        self.heap[index] = entry
+        self.heapIndices[entry.slot] = index
     }
 }
