@@ -9,6 +9,8 @@ package import HoldfastRecords
 ///
 /// A reply that depends on a write becomes an effect only after the driver has reported that the
 /// write is durable (P4). A driver therefore cannot send it too early.
+///
+/// Large payloads are `indirect`, because every copy of an enum costs as much as its largest case.
 package enum NodeEffect: Equatable, Sendable {
     /// Persist these writes in order in one transaction, and then report that commit `number` is
     /// durable.
@@ -17,7 +19,7 @@ package enum NodeEffect: Equatable, Sendable {
     ///
     /// The network may lose, duplicate, delay or reorder it.
     case send(Envelope, to: HostName)
-    case sendToGuard(GuardRequest)
+    indirect case sendToGuard(GuardRequest)
     /// Start to look up this user and group, because a claim of a job that has them is in flight.
     ///
     /// If `mayReuse` is set, the driver may use a lookup that it has just made for another run.
@@ -25,7 +27,7 @@ package enum NodeEffect: Equatable, Sendable {
     /// Resolve the job's user, command and directory, and then ask the guard to launch it.
     ///
     /// Report `launchPreparationFailed` if that fails.
-    case launch(RunID, epoch: Epoch, JobSpec)
+    indirect case launch(RunID, epoch: Epoch, JobSpec)
     case respond(RequestID, NodeResponse)
     /// Load the rules of a time zone, and then report `timeZoneLoaded`.
     case loadTimeZone(String)
@@ -45,20 +47,20 @@ package enum NodeEffect: Equatable, Sendable {
     /// The tick calendar of a key has changed.
     ///
     /// It is `nil` if the key's ticks are no longer computed.
-    case calendarChanged(Key, TickCalendar?)
+    indirect case calendarChanged(Key, TickCalendar?)
     /// The cluster's members or their addresses have changed.
     case membersChanged([Member])
     /// Add an event to the log that `holdfast events` shows.
-    case logEvent(ClusterEventLogEntry)
+    indirect case logEvent(ClusterEventLogEntry)
     /// Deliver a request or response from the API layer of another host (`NodeEvent.relay`).
     case relayed([UInt8], from: HostName)
-    case lock(LockID, LockUpdate)
+    indirect case lock(LockID, LockUpdate)
     /// This host has released its session and its guard is shutting down, so the agent may exit.
     case readyToExit
     /// An invariant is violated or the host cannot continue.
     ///
     /// Report the failure and exit (P13).
-    case halt(FatalNodeError)
+    indirect case halt(FatalNodeError)
     /// A rule of jobs, locks or schedules is broken.
     ///
     /// Log the violation and continue.
@@ -68,9 +70,9 @@ package enum NodeEffect: Equatable, Sendable {
 /// The node's response to a `NodeRequest`.
 package enum NodeResponse: Equatable, Sendable {
     /// The chosen record of a key that a change wrote or a read found.
-    case chosen(KeyRecord?)
+    indirect case chosen(KeyRecord?)
     /// The change was rejected because of the given chosen record.
-    case refused(KeyRecordChange.Refusal, KeyRecord?)
+    indirect case refused(KeyRecordChange.Refusal, KeyRecord?)
     /// The chosen record of an entry, and the reason if the change was rejected.
     case entry(EntryRecord?, EntryRecordChange.Refusal?)
     /// All keys that had a record at the time of the request.
@@ -82,11 +84,11 @@ package enum NodeResponse: Equatable, Sendable {
     /// This host has cached all records (`NodeRequest.syncAll`), or knows the cluster time
     /// (`NodeRequest.syncClock`).
     case synced
-    case membership(MembershipOutcome)
+    indirect case membership(MembershipOutcome)
     /// One page of a backup.
     ///
     /// The page's `last` is `nil` on the final page.
-    case backup(StateTransferPage, longestLease: Duration)
+    indirect case backup(StateTransferPage, longestLease: Duration)
     /// The change may have taken effect, or may still take effect (P9).
     case unknown
     /// The request had no effect, because no quorum responded in time.

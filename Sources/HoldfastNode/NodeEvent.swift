@@ -5,6 +5,8 @@ package import HoldfastPaxos
 package import HoldfastRecords
 
 /// An input to the node's state machine.
+///
+/// Large payloads are `indirect`, because every copy of an enum costs as much as its largest case.
 package enum NodeEvent: Equatable, Sendable {
     /// The agent has started.
     ///
@@ -21,7 +23,7 @@ package enum NodeEvent: Equatable, Sendable {
     case diskStalled(Bool)
     /// This host's advertised address has changed.
     case addressChanged(String)
-    case guardReported(GuardReport)
+    indirect case guardReported(GuardReport)
     /// The connection to the guard was closed.
     ///
     /// `isDead` is true if the guard's process is known to have exited.
@@ -37,14 +39,14 @@ package enum NodeEvent: Equatable, Sendable {
     case requested(RequestID, NodeRequest)
     /// The driver has loaded the rules of a time zone (`NodeEffect.loadTimeZone`), or has failed
     /// to.
-    case timeZoneLoaded(String, TimeZoneRules?, failure: String?)
+    indirect case timeZoneLoaded(String, TimeZoneRules?, failure: String?)
     /// This machine is now a clone of the machine on which the agent started (M4).
     case machineCloned
     /// The local API layer sends a message to the API layer of another host.
     ///
     /// The node does not interpret it.
     case relay([UInt8], to: HostName)
-    case lock(LockEvent)
+    indirect case lock(LockEvent)
 }
 
 /// The agent's local identifier for one user request.
@@ -56,10 +58,10 @@ package typealias RequestID = UInt64
 package enum NodeRequest: Equatable, Sendable {
     /// Reads the record of a key linearizably (P8).
     case read(Key)
-    case change(Key, RequestedJobChange)
+    indirect case change(Key, RequestedJobChange)
     /// Reads a key-value entry linearizably (P8).
     case readEntry(EntryID, within: Duration?)
-    case changeEntry(EntryID, RequestedEntryChange, within: Duration?)
+    indirect case changeEntry(EntryID, RequestedEntryChange, within: Duration?)
     /// Lists all keys that have a record, by scanning a majority of voters (P8).
     case listKeys
     /// Makes this host cache all records for one minute.
@@ -70,14 +72,14 @@ package enum NodeRequest: Equatable, Sendable {
     /// Creates a cluster with this host as its only member.
     case createCluster(name: String)
     /// Joins the cluster that has admitted this host.
-    case join(JoinGrant)
+    indirect case join(JoinGrant)
     /// Admits another host to this cluster.
-    case admit(AdmissionRequest)
+    indirect case admit(AdmissionRequest)
     case remove(HostName)
     /// Replaces the key that authenticates this host's data directory.
     case rekey(Identifier128)
     /// Drains a host, or ends its drain if the second value is `nil`.
-    case drain(HostName, HostRecord.Drain?)
+    indirect case drain(HostName, HostRecord.Drain?)
     /// Recovers the cluster without the permanently lost hosts, although no majority is left.
     ///
     /// `above` is the highest fencing token that was ever issued, if the operator specifies one
@@ -87,7 +89,7 @@ package enum NodeRequest: Equatable, Sendable {
     ///
     /// The first request has no rows, and discards the remains of any earlier attempt. The last
     /// request carries the options. `createCluster` then starts from the restored rows.
-    case restore([RegisterRow], RestoreOptions?)
+    indirect case restore([RegisterRow], RestoreOptions?)
     /// Reads the page after the given register from the point-in-time backup with the given ID
     /// (R5).
     ///

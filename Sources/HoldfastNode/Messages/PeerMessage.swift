@@ -6,6 +6,8 @@ package import HoldfastSessions
 /// A message between two agents.
 ///
 /// `attempt` is the sender's ID for one ballot, read or other request. The response echoes it.
+///
+/// Large payloads are `indirect`, because every copy of an enum costs as much as its largest case.
 package enum PeerMessage: Hashable, Sendable {
     case prepare(attempt: UInt64, RegisterID, Ballot)
     /// The response to `prepare`.
@@ -49,7 +51,7 @@ package enum PeerMessage: Hashable, Sendable {
     /// `next` is the cursor of the next page, or `nil` for the last page.
     case syncResponse(attempt: UInt64, [RegisterRow], next: LearnerCursor?)
 
-    case heartbeat(VoterLeaseTracker.Heartbeat)
+    indirect case heartbeat(VoterLeaseTracker.Heartbeat)
     /// Acknowledges a heartbeat.
     ///
     /// If the sender is the sole voter, `replica` is the host that has an up-to-date replica (R10).
@@ -66,12 +68,13 @@ package enum PeerMessage: Hashable, Sendable {
 
     /// Asks the primary to propose a key change, using only the counters in `above + 1 ... through`
     /// (P7).
-    case forward(attempt: UInt64, Key, KeyRecordChange, above: UInt64, through: UInt64)
-    case forwardResponse(attempt: UInt64, ForwardedChangeOutcome)
+    indirect case forward(attempt: UInt64, Key, KeyRecordChange, above: UInt64, through: UInt64)
+    indirect case forwardResponse(attempt: UInt64, ForwardedChangeOutcome)
 
     /// Asks the primary to propose an entry change, using only the counters in
     /// `above + 1 ... through` (P7).
-    case forwardEntry(attempt: UInt64, EntryID, EntryRecordChange, above: UInt64, through: UInt64)
+    indirect case forwardEntry(
+        attempt: UInt64, EntryID, EntryRecordChange, above: UInt64, through: UInt64)
     /// A pre-vote that asks whether the TTL of the value with this token has elapsed on the voter
     /// (C5).
     case preExpire(attempt: UInt64, EntryID, Token)
@@ -109,7 +112,7 @@ package enum PeerMessage: Hashable, Sendable {
     /// Returns a page of rows.
     ///
     /// `activeVersion` is the configuration version under which the sender votes.
-    case transferPage(
+    indirect case transferPage(
         attempt: UInt64, incarnation: UInt64, activeVersion: UInt64, StateTransferPage)
     /// Announces that the sender votes under `version`, and rejects all ballots up to the counter
     /// `base`.
@@ -119,8 +122,8 @@ package enum PeerMessage: Hashable, Sendable {
     case evict([RegisterID])
     /// Notifies the receiver that it was removed from the cluster at the given cluster time.
     case removed(since: WallTime)
-    case snapshot(BackupSnapshotMessage)
-    case replica(ReplicaMessage)
+    indirect case snapshot(BackupSnapshotMessage)
+    indirect case replica(ReplicaMessage)
 
     /// Requests the highest commit number that the receiver has seen from the sender (D4).
     ///
