@@ -14,12 +14,13 @@ struct DevEventDeduplicator {
         var text: String
     }
 
-    private static let pruneThreshold = 2048
+    private static let minPruneThreshold = 2048
     /// The maximum difference between the timestamps that two hosts give to the same event.
     private static let maxSkewMilliseconds: Int64 = 3000
 
     private var seen: [Fingerprint: WallTime] = [:]
     private var newest: WallTime?
+    private var pruneThreshold = Self.minPruneThreshold
 
     mutating func isNew(_ event: EventDocument) -> Bool {
         let fingerprint = Fingerprint(
@@ -36,7 +37,7 @@ struct DevEventDeduplicator {
         }
         self.newest = max(self.newest ?? at, at)
         self.seen[fingerprint] = at
-        if self.seen.count > Self.pruneThreshold {
+        if self.seen.count > self.pruneThreshold {
             self.prune(before: at.milliseconds - 2 * Self.maxSkewMilliseconds)
         }
         return true
@@ -44,5 +45,7 @@ struct DevEventDeduplicator {
 
     private mutating func prune(before milliseconds: Int64) {
         self.seen = self.seen.filter { $0.value.milliseconds >= milliseconds }
+        // If most events are recent, pruning again at the next event would take quadratic time.
+        self.pruneThreshold = max(Self.minPruneThreshold, 2 * self.seen.count)
     }
 }
