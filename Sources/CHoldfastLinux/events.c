@@ -26,8 +26,16 @@ int holdfast_epoll_remove(int epoll, int fd) {
 }
 
 int holdfast_epoll_set_writing(int epoll, int fd, uint64_t data, bool writing) {
-    struct epoll_event event = {.events = EPOLLOUT, .data.u64 = data};
-    return result_of(epoll_ctl(epoll, writing ? EPOLL_CTL_ADD : EPOLL_CTL_DEL, fd, &event));
+    return holdfast_epoll_set_interest(epoll, fd, data, false, writing);
+}
+
+int holdfast_epoll_set_interest(int epoll, int fd, uint64_t data, bool reading, bool writing) {
+    /* A descriptor without any interest would still report its hangup. */
+    if (!reading && !writing) return holdfast_epoll_remove(epoll, fd);
+    struct epoll_event event = {
+        .events = (reading ? EPOLLIN : 0) | (writing ? EPOLLOUT : 0), .data.u64 = data};
+    if (epoll_ctl(epoll, EPOLL_CTL_ADD, fd, &event) == 0) return 0;
+    return errno == EEXIST ? result_of(epoll_ctl(epoll, EPOLL_CTL_MOD, fd, &event)) : -errno;
 }
 
 int holdfast_epoll_wait(

@@ -48,6 +48,7 @@ static void parse_line(char *line, struct status *status) {
     else if (strcmp(line, "Tgid") == 0) status->leader = atoi(value);
     else if (strcmp(line, "PPid") == 0) process->parent = atoi(value);
     else if (strcmp(line, "Uid") == 0) process->user = (uid_t)strtoul(value, NULL, 10);
+    else if (strcmp(line, "NSpid") == 0) process->is_nested = strchr(value, '\t') != NULL;
     else if (strcmp(line, "VmSize") == 0) process->has_memory = true;
     else if (strcmp(line, "Threads") == 0) status->threads = atoi(value);
     else if (strcmp(line, "SigPnd") == 0 || strcmp(line, "ShdPnd") == 0) {
@@ -128,6 +129,10 @@ static int read_process(int proc, pid_t number, struct holdfast_process *process
     if (process->state == 'Z' && status.threads > 1) adopt_live_thread(proc, process);
     process->waits_for_child = process->state == 'D' && is_in_clone(proc, process->thread);
     return 0;
+}
+
+int holdfast_read_status(pid_t number, struct holdfast_process *process) {
+    return read_status(AT_FDCWD, number, &(struct status){.process = process});
 }
 
 int holdfast_read_state(pid_t number, struct holdfast_process *process) {

@@ -118,6 +118,12 @@ ssize_t holdfast_seqpacket_next_size(int fd) {
     return size < 0 ? -errno : size;
 }
 
+ssize_t holdfast_seqpacket_next_plain_size(int fd) {
+    struct msghdr message = {0};
+    ssize_t size = recvmsg(fd, &message, MSG_DONTWAIT | MSG_PEEK | MSG_TRUNC);
+    return size < 0 ? -errno : message.msg_flags & MSG_CTRUNC ? -EPROTO : size;
+}
+
 int holdfast_seqpacket_pair(int ends[2]) {
     return socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) < 0 ? -errno : 0;
 }

@@ -20,6 +20,7 @@ final class GuardLoop {
         case cgroup = 6
         case sentinel = 7
         case runner = 8
+        case receiver = 9
         case launch = 32
         /// A helper process.
         ///
@@ -73,6 +74,10 @@ final class GuardLoop {
     var launchCount: UInt32 = 0
     /// The attachment requests that are waiting for a helper process.
     var preparations = PendingProcessAttachments()
+    /// The processes whose identity a helper has recently verified.
+    var verifiedProcesses = VerifiedProcesses()
+    /// The names of the released lock cgroups that `removeReleasedCgroups` has not handled yet.
+    var releasedCgroups: [String] = []
     /// The PIDs of the helper processes that have not been reaped.
     var helpers: Set<Int32> = []
     /// When pending launches and helper processes are next checked for timeouts, or `nil` if there
@@ -176,6 +181,7 @@ final class GuardLoop {
             if self.machine.unverifiedKill() != nil { self.startPolling() }
             self.retrySentinel()
             self.closeRetiredDescriptors()
+            self.removeReleasedCgroups()
             self.checkSurvivorsIfDue()
         }
         self.flushConnection()
@@ -271,8 +277,9 @@ final class GuardLoop {
         case .timer: self.timer.drain()
         case .signals: self.handleSignals()
         case .listener: self.acceptConnections()
-        case .agent:
-            if generation == self.connectionGeneration & 0xFF_FFFF { self.serveAgent(event) }
+        case .agent, .receiver:
+            guard generation == self.connectionGeneration & 0xFF_FFFF else { break }
+            self.serveAgent(isForwarded: source == .receiver)
         case .process: self.reap(slot, generation)
         case .cgroup: self.handleCgroupEvent(slot, generation)
         case .runner: self.handleRunnerEvent(slot, generation)
@@ -371,11 +378,12 @@ final class GuardLoop {
     private func replaceConnection(with connection: AgentConnection) {
         self.closeConnection()
         self.connectionGeneration += 1
-        let data = EventSource.data(.agent, generation: self.connectionGeneration)
+        let data = EventSource.data(.receiver, generation: self.connectionGeneration)
         guard (try? self.poller.add(connection.receiver.socket.fileDescriptor, data)) != nil else {
             return connection.close()
         }
         self.connection = connection
+        self.updateInterest()
         self.perform(self.machine.receive(.agentConnected, at: Clocks.read()))
         self.resendSurvivors()
         self.prefetchPolicy()
@@ -392,23 +400,20 @@ final class GuardLoop {
         self.preparations.dropRequests()
         self.policies?.reset()
         self.poller.remove(connection.receiver.socket.fileDescriptor)
-        if connection.isWaitingToWrite {
-            self.poller.remove(connection.socket?.fileDescriptor ?? -1)
-        }
+        self.poller.remove(connection.socket?.fileDescriptor ?? -1)
         connection.close()
     }
 
-    private func serveAgent(_ event: Poller.Event) {
+    /// Handles an event of the agent's socket or, if `isForwarded`, of the receiver's socket.
+    private func serveAgent(isForwarded: Bool) {
         guard let connection = self.connection else { return }
+        defer { self.updateInterest() }
         // A hangup of the agent's socket is not always reported as writability.
-        if connection.isWaitingToWrite {
-            guard connection.flush() else { return self.closeConnection() }
-            self.updateWriteInterest(connection)
-        }
-        guard event.isReadable else { return }
-        for _ in 0..<Self.packetsPerTurn {
+        if connection.hasQueuedFrames, !connection.flush() { return self.closeConnection() }
+        for index in 0..<Self.packetsPerTurn {
             guard self.connection === connection else { return }
-            switch connection.receive() {
+            switch isForwarded && index == 0 ? connection.receiveForwarded() : connection.receive()
+            {
             case .wouldBlock: return
             case .request(let request, let hasConsent):
                 self.authorize(request, hasConsent: hasConsent)
@@ -433,11 +438,16 @@ final class GuardLoop {
 
     func report(_ report: GuardReport, attached: OwnedDescriptor?) {
         guard let connection = self.connection else { return }
+        var report = report
+        if case .hello(var hello) = report {
+            hello.requiresConsent = self.policies != nil
+            report = .hello(hello)
+        }
         guard connection.send(report, attached: attached) else {
             GuardLog.write("closed the connection to an agent that exited or stopped reading")
             return self.closeConnection()
         }
-        if connection.hasQueuedFrames { self.updateWriteInterest(connection) }
+        if connection.hasQueuedFrames { self.updateInterest() }
     }
 
     func disconnectAgent() {
@@ -445,13 +455,20 @@ final class GuardLoop {
         self.closeConnection()
     }
 
-    private func updateWriteInterest(_ connection: AgentConnection) {
-        guard connection.isWaitingToWrite != connection.hasQueuedFrames,
-            let socket = connection.socket?.fileDescriptor
-        else { return }
-        connection.isWaitingToWrite.toggle()
-        let data = EventSource.data(.agent, generation: self.connectionGeneration)
-        self.poller.setWriteInterest(socket, data, connection.isWaitingToWrite)
+    /// Polls the agent's socket for the events that its connection is waiting for.
+    private func updateInterest() {
+        guard let connection = self.connection, let socket = connection.socket else { return }
+        let wanted = (isReading: !connection.awaitsReceiver, isWriting: connection.hasQueuedFrames)
+        guard connection.interest != wanted else { return }
+        connection.interest = wanted
+        do {
+            try self.poller.setInterest(
+                socket.fileDescriptor,
+                EventSource.data(.agent, generation: self.connectionGeneration),
+                isReading: wanted.isReading, isWriting: wanted.isWriting)
+        } catch {
+            self.closeConnection()
+        }
     }
 
     /// Sends the remaining queued reports, for at most half a second.

@@ -44,7 +44,7 @@ struct SerializedGuardStateTests {
             SerializedGuardState.Child(
                 slot: slot, generation: UInt32(slot + 1), cgroup: "abc.3.\(slot + 1)",
                 cgroupNumber: Int32(slot + 1), group: hasGroups ? Int32(20 + slot) : nil,
-                parentPath: slot == 2 ? "/sys/fs/cgroup/a b" : nil, pidfd: Int32(30 + slot),
+                cgroupPath: slot == 2 ? "/sys/fs/cgroup/a b" : nil, pidfd: Int32(30 + slot),
                 stopSignal: 15, hasExited: false, isKilled: slot == 2, isFreezePending: false,
                 isFreezeRequested: slot == 0, wasSignaled: slot == 2)
         }

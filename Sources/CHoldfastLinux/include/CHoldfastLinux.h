@@ -247,6 +247,8 @@ int holdfast_epoll_add(int epoll, int fd, uint64_t data, bool urgent);
 int holdfast_epoll_remove(int epoll, int fd);
 /* Adds or removes a descriptor that is polled only for writability. */
 int holdfast_epoll_set_writing(int epoll, int fd, uint64_t data, bool writing);
+/* Sets the events for which a descriptor is polled. Adds or removes the descriptor if necessary. */
+int holdfast_epoll_set_interest(int epoll, int fd, uint64_t data, bool reading, bool writing);
 
 struct holdfast_event {
     uint64_t data;
@@ -338,6 +340,13 @@ int holdfast_seqpacket_pair(int ends[2]);
  * that carries a descriptor stays in the socket, and the result is -EPROTO.
  */
 ssize_t holdfast_seqpacket_receive_plain(int fd, void *buffer, size_t capacity);
+
+/*
+ * Returns the size of the next packet, 0 at end of file, or -EAGAIN, without removing the packet.
+ *
+ * Fails with -EPROTO if the packet carries a descriptor.
+ */
+ssize_t holdfast_seqpacket_next_plain_size(int fd);
 
 /*
  * Receives one packet. Never blocks.
@@ -488,6 +497,27 @@ int holdfast_suspended_wait(const struct holdfast_suspended *handle, struct hold
  */
 pid_t holdfast_suspended_survivor(const struct holdfast_suspended *handle);
 
+/* ---- starting a lock holder inside its cgroup (G13): lock_cgroup.c ------------------------ */
+
+/* The name of a cgroup that a client has created continues with its PID and a random number. */
+#define HOLDFAST_CLIENT_CGROUP_PREFIX "holdfast-lock.client."
+
+/*
+ * Like fork(2), but starts the child in a new cgroup below the current one, which the guard can
+ * claim for a lock. Moving the child there later would wait about 12 ms for an RCU grace period.
+ *
+ * The child stays in the current cgroup if the kernel does not permit this, or if the user is
+ * neither root nor the owner of `agent_socket`. This process must be single-threaded.
+ */
+pid_t holdfast_fork_for_lock(const char *agent_socket);
+/*
+ * Removes the empty cgroups that this process or a dead one has created and no guard has claimed.
+ * Call it after the child has been reaped. The next `holdfast_fork_for_lock` removes them too.
+ */
+void holdfast_remove_unclaimed_cgroups(void);
+/* Returns whether a cgroup belongs to `owner` and is private. A guard claims it with fchmod(2). */
+bool holdfast_is_unclaimed_cgroup(int at, const char *name, uid_t owner);
+
 /* ---- killing jobs and lock holders when this process dies: sentinel.c --------------------- */
 
 /* Set in `number` for a log pipe, which the sentinel only keeps open (G12). */
@@ -610,6 +640,7 @@ struct holdfast_process {
     uint64_t started;   /* start time in clock ticks; 0 unless a function says it sets it */
     uid_t user;         /* the real user ID */
     bool has_memory;    /* false for a kernel thread, and late in an exit */
+    bool is_nested;     /* in a PID namespace below that of /proc */
     bool is_excluded;   /* for the caller's use */
     /*
      * The process is in state D only because its vfork(2) child has not executed yet. It cannot
@@ -633,6 +664,8 @@ enum { HOLDFAST_PROCESS_BATCH = 512 };
  * `table` needs HOLDFAST_PROCESS_BATCH entries. Sets `*count`. Returns 1, or 0 at the end.
  */
 int holdfast_list_processes(int proc, struct holdfast_process *table, int *count);
+/* Reads the fields that `status` has, of a process or a thread. Fails with -ESRCH if it is gone. */
+int holdfast_read_status(pid_t number, struct holdfast_process *process);
 /* Reads the state of one process. Fails with -ESRCH if it is gone or `number` is a thread ID. */
 int holdfast_read_state(pid_t number, struct holdfast_process *process);
 /* Returns the soft RLIMIT_LOCKS of a process, which is public, or 0 if unlimited or unknown. */

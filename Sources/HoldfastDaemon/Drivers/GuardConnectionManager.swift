@@ -98,7 +98,11 @@ package final class GuardConnectionManager: NodeGuardInterface {
     package func send(_ request: GuardRequest) {
         guard let connection = self.state.withLock({ $0.connection }) else { return }
         do throws(GuardSendError) {
-            try connection.send(request, client: self.lockClients.connection(for: request))
+            // A request without a descriptor reaches the guard without the detour through its
+            // receiver.
+            let client =
+                connection.requiresConsent ? self.lockClients.connection(for: request) : nil
+            try connection.send(request, client: client)
         } catch {
             // The reading thread notices the closed connection and reports it.
             self.logger.warning(

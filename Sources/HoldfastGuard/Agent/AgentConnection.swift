@@ -4,8 +4,8 @@ import HoldfastLinux
 
 /// The guard's end of the connection to one agent.
 ///
-/// It never blocks: frames that do not fit in the socket buffer are queued. Requests arrive through
-/// a `AgentRequestReceiverProcess`.
+/// It never blocks: frames that do not fit in the socket buffer are queued. Requests that carry
+/// a descriptor arrive through an `AgentRequestReceiverProcess`.
 final class AgentConnection {
     private struct Frame {
         var bytes: [UInt8]
@@ -24,11 +24,13 @@ final class AgentConnection {
         case closed(reason: String?)
     }
 
-    /// The agent's socket, which the guard only writes to, or `nil` after `close`.
+    /// The agent's socket, or `nil` after `close`.
     private(set) var socket: UnixSeqpacketSocket?
     let receiver: HelperProcess
-    /// Whether the event loop polls `socket` for buffer space.
-    var isWaitingToWrite = false
+    /// Whether the receiver is reading the next packet, so that the guard must not read `socket`.
+    private(set) var awaitsReceiver = false
+    /// Whether the event loop polls `socket` for input and for buffer space.
+    var interest = (isReading: false, isWriting: false)
     private var sendQueue: [Frame] = []
     private var headIndex = 0
     private var queuedByteCount = 0
@@ -48,25 +50,44 @@ final class AgentConnection {
 
     var hasQueuedFrames: Bool { self.headIndex < self.sendQueue.count }
 
+    /// Reads the next request from the agent, or leaves it to the receiver if it has a descriptor.
     func receive() -> Incoming {
+        guard !self.awaitsReceiver, let socket = self.socket else { return .wouldBlock }
+        switch socket.receivePlain() {
+        case .wouldBlock: return .wouldBlock
+        case .closed, .failed: return .closed(reason: nil)
+        case .packet(let bytes, _): return Self.decode(bytes, .absent)
+        case nil:
+            self.awaitsReceiver = true
+            return self.receiver.socket.send([0]) == .sent ? .wouldBlock : .closed(reason: nil)
+        }
+    }
+
+    /// Reads the request that the receiver has forwarded.
+    func receiveForwarded() -> Incoming {
         switch self.receiver.socket.receive(maxBytes: Limits.guardFrameBytes + 1) {
         case .wouldBlock: return .wouldBlock
         case .closed, .failed: return .closed(reason: nil)
         case .packet(let packet, _):
-            let descriptor = AgentRequestReceiverProcess.Descriptor(rawValue: packet[0])
-            let bytes = Array(packet.dropFirst())
-            do {
-                let request = try GuardFrame.decodeRequest(bytes)
-                if case .attachment(.attach) = request {
-                    return .request(request, hasConsent: descriptor == .authorized)
-                }
-                guard descriptor == .absent else {
-                    return .closed(reason: "the frame has an unexpected file descriptor")
-                }
-                return .request(request, hasConsent: false)
-            } catch {
-                return .closed(reason: error.description)
+            self.awaitsReceiver = false
+            return Self.decode(Array(packet.dropFirst()), .init(rawValue: packet[0]))
+        }
+    }
+
+    private static func decode(
+        _ bytes: [UInt8], _ descriptor: AgentRequestReceiverProcess.Descriptor?
+    ) -> Incoming {
+        do {
+            let request = try GuardFrame.decodeRequest(bytes)
+            if case .attachment(.attach) = request {
+                return .request(request, hasConsent: descriptor == .authorized)
             }
+            guard descriptor == .absent else {
+                return .closed(reason: "the frame has an unexpected file descriptor")
+            }
+            return .request(request, hasConsent: false)
+        } catch {
+            return .closed(reason: error.description)
         }
     }
 

@@ -2,12 +2,12 @@ import HoldfastCore
 import HoldfastGuardCore
 import HoldfastLinux
 
-/// The process `hf-receiver`, which reads an agent's packets and forwards them to the guard without
-/// their descriptors (G12).
+/// The process `hf-receiver`, which reads the agent's packets that carry descriptors (G12).
 ///
 /// Closing a descriptor can block, and the agent chooses which ones it sends. The guard therefore
-/// never reads from the agent's connection, and the receiver closes that connection last. A blocked
-/// receiver delays only the agent that blocked it.
+/// leaves such a packet in the socket, and asks the receiver to forward it without its descriptor.
+/// The receiver also closes the agent's connection last. A blocked receiver delays only the agent
+/// that blocked it.
 enum AgentRequestReceiverProcess {
     /// The byte that precedes each forwarded packet and describes the packet's descriptor.
     enum Descriptor: UInt8 {
@@ -28,23 +28,25 @@ enum AgentRequestReceiverProcess {
             while !parent.waitForInput(orOn: nil) {}
             agent.shutDown()
         }
-        // A busy guard must not keep the receiver from forwarding a renewal.
+        // A renewal may be waiting behind the packet, so a busy guard must not delay the receiver.
         helper.prioritize()
         return helper
     }
 
-    /// Forwards packets until either connection ends.
+    /// Forwards one of the agent's packets for each packet of the guard, until a connection ends.
     private static func forward(from agent: UnixSeqpacketSocket, to parent: UnixSeqpacketSocket) {
-        // The guard sends nothing, so input on its socket means the end.
-        while !parent.waitForInput(orOn: agent) {
-            switch agent.receive() {
+        while true {
+            _ = parent.waitForInput(orOn: nil)
+            switch parent.receive() {
             case .wouldBlock: continue
             case .closed, .failed: return
-            case .packet(let bytes, let attached):
-                let descriptor = attached.map { Self.inspect($0, sentWith: bytes) } ?? .absent
-                attached?.closeInBackground()
-                guard parent.sendBlocking([descriptor.rawValue] + bytes) else { return }
+            case .packet: break
             }
+            guard case .packet(let bytes, let attached) = agent.receive() else { return }
+            let descriptor = attached.map { Self.inspect($0, sentWith: bytes) } ?? .absent
+            // Starting the thread for the close takes longer than everything else.
+            defer { attached?.closeInBackground() }
+            guard parent.sendBlocking([descriptor.rawValue] + bytes) else { return }
         }
     }
 

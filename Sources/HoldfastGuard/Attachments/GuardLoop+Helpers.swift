@@ -23,10 +23,9 @@ extension GuardLoop {
         ///
         /// The error text follows if a move failed.
         case notMoved
-        /// The process was moved.
+        /// The process has a cgroup of its own.
         ///
-        /// The directory of the parent cgroup follows, and the packet carries the descriptor of the
-        /// new cgroup.
+        /// The cgroup's directory follows, and the packet carries its descriptor.
         case moved
     }
 
@@ -50,6 +49,11 @@ extension GuardLoop {
             self.preparations.queuedCount += 1
             return
         }
+        if case .attach(let spec) = request, spec.mode == .processOnly,
+            let pidfd = self.verifiedProcesses.open(spec)
+        {
+            return self.dispatch(request, .ready(pidfd: pidfd, nil))
+        }
         do {
             try self.startPreparation(request, of: key)
         } catch {
@@ -60,13 +64,13 @@ extension GuardLoop {
     /// Returns the PID that a helper process must inspect or move, or `nil` if the request needs no
     /// helper.
     private func targetPID(of request: ProcessAttachmentRequest) -> Int32? {
-        let existing = self.attachedChild(request.nonce)
         switch request {
         case .attach(let spec):
-            return existing == nil && self.preparations.pending.count < Limits.runCount
-                ? spec.processID : nil
-        case .grant:
-            guard let existing, existing.attachment?.mode == .treeAfterGrant,
+            let isNew = self.attachedChild(spec.attachment) == nil
+            return isNew && self.preparations.pending.count < Limits.runCount ? spec.processID : nil
+        case .grant(let nonce, _, _):
+            guard let existing = self.attachedChild(nonce),
+                existing.attachment?.mode == .treeAfterGrant,
                 existing.isAttachedWithoutCgroup,
                 existing.attachment?.isHeld == false, self.strategy.containment == .cgroup
             else { return nil }
@@ -76,7 +80,7 @@ extension GuardLoop {
     }
 
     private func attachedChild(_ nonce: Nonce) -> SupervisedProcessTree? {
-        self.children.firstIndex { $0?.attachment?.nonce == nonce }.flatMap(self.child)
+        self.machine.slot(of: nonce).flatMap(self.child)
     }
 
     private func startPreparation(
@@ -122,7 +126,10 @@ extension GuardLoop {
             if self.helpers.contains(pending.helper.processID) { pending.helper.kill() }
             self.finishPreparation(of: processID, nil)
         }
-        if !self.preparations.pending.isEmpty { self.scheduleTimeoutCheck() }
+        self.verifiedProcesses.removeUnused()
+        if !self.preparations.pending.isEmpty || !self.verifiedProcesses.isEmpty {
+            self.scheduleTimeoutCheck()
+        }
     }
 
     /// Passes a prepared request to the state machine, and resubmits the requests queued behind it.
@@ -141,6 +148,11 @@ extension GuardLoop {
         }
         if result == nil {
             self.releaseLockCgroup(named: LockCgroups.name(self.tag, number: pending.number))
+        }
+        if case .attach(let spec)? = pending.request, spec.mode == .processOnly,
+            case .ready(let pidfd, _)? = result
+        {
+            self.verifiedProcesses.insert(spec, pidfd: pidfd)
         }
         let connectionID = self.connectionID
         if let request = pending.request {
@@ -184,7 +196,7 @@ extension GuardLoop {
             let cgroup = ChildCgroup(
                 name: LockCgroups.name(self.tag, number: pending.number),
                 launchNumber: Int32(truncatingIfNeeded: pending.number), group: group,
-                parentPath: text)
+                path: text)
             return .ready(pidfd: pending.pidfd, cgroup)
         }
     }
@@ -207,9 +219,17 @@ extension GuardLoop {
     }
 
     private func releaseLockCgroup(named name: String) {
-        let groups = self.lockCgroups
-        groups.markReleased(name)
-        self.runInHelper { groups.release(name) }
+        self.lockCgroups.markReleased(name)
+        self.releasedCgroups.append(name)
+    }
+
+    /// Starts a helper for each released cgroup.
+    ///
+    /// This is the last step of a turn, so that the agent does not wait for the forks.
+    func removeReleasedCgroups() {
+        for name in exchange(&self.releasedCgroups, with: []) {
+            self.runInHelper { self.lockCgroups.release(name) }
+        }
     }
 
     /// Releases the cgroups of requests that were still unanswered when the guard re-executed
@@ -242,6 +262,7 @@ extension GuardLoop {
         for processID in self.preparations.pending.keys {
             self.finishPreparation(of: processID, nil)
         }
+        self.removeReleasedCgroups()
         let limit = Clocks.read().advanced(by: .seconds(1))
         while !self.helpers.isEmpty, !Clocks.read().hasReached(limit) {
             CurrentProcess.sleep(milliseconds: 1)
@@ -278,12 +299,11 @@ extension GuardLoop {
             if agent != nil {
                 try Capabilities.setEffective(only: GuardProgram.requiredCapabilities + [CAP_CHOWN])
             }
-            let (group, parent) = try groups.moveToNewCgroup(
-                processID, name: groupName, agent: agent)
+            let (group, path) = try groups.contain(processID, name: groupName, agent: agent)
             defer { withExtendedLifetime(group) {} }
             // The move used the PID, which identified this process only if the process is still
             // alive.
-            if !ProcStat.hasExited(pidfd), reply(.moved, parent, attached: group.directory) {
+            if !ProcStat.hasExited(pidfd), reply(.moved, path, attached: group.directory) {
                 return
             }
             groups.markReleased(groupName)
@@ -314,11 +334,7 @@ extension GuardLoop {
         }
         return holders.first { slot in
             guard let child = self.children[slot] else { return false }
-            if let parent = child.cgroup.parentPath.flatMap({ CgroupPath.path(of: $0) }),
-                CgroupPath.isProcess(spec.processID, under: parent, name: child.cgroup.name) == true
-            {
-                return true
-            }
+            if child.cgroup.containsProcess(spec.processID) == true { return true }
             return !child.hasExited && ancestors.contains(child.processID)
         }
     }

@@ -343,9 +343,8 @@ final class CgroupContainment: ContainmentStrategy {
     }
 
     func containsMainProcess(_ child: SupervisedProcessTree) -> Bool? {
-        let parent = child.cgroup.parentPath.flatMap { CgroupPath.path(of: $0) }
-        return CgroupPath.isProcess(
-            child.processID, under: parent ?? self.runsPath, name: child.cgroup.name)
+        guard child.cgroup.path == nil else { return child.cgroup.containsProcess(child.processID) }
+        return CgroupPath.isProcess(child.processID, under: self.runsPath, name: child.cgroup.name)
     }
 
     func placement(_ cgroup: ChildCgroup) throws(SystemCallFailure) -> ChildLauncher.CgroupPlacement

@@ -120,7 +120,7 @@ extension ByteReader {
             pidfd: try self.integer(), stopSignal: try self.integer(),
             hasExited: try self.bool(), isKilled: try self.bool(), isFreezePending: try self.bool(),
             isGroupLeader: try self.bool())
-        child.parentPath = try self.optional { reader throws(WireFormatError) in
+        child.cgroupPath = try self.optional { reader throws(WireFormatError) in
             try reader.directory()
         }
         child.isFreezeRequested = try self.bool()

@@ -145,7 +145,7 @@ extension SupervisedProcessTree {
         var saved = SerializedGuardState.Child(
             slot: slot, generation: self.generation, cgroup: self.cgroup.name,
             cgroupNumber: self.cgroup.launchNumber, group: self.cgroup.group?.directory,
-            parentPath: self.cgroup.parentPath, pidfd: self.pidfd.rawValue ?? -1,
+            cgroupPath: self.cgroup.path, pidfd: self.pidfd.rawValue ?? -1,
             stopSignal: self.stopSignal, hasExited: self.hasExited, isKilled: self.isKilled,
             isFreezePending: self.isFreezePending, isFreezeRequested: self.isFreezeRequested,
             isGroupLeader: self.isGroupLeader, mode: self.attachment?.mode,
@@ -172,7 +172,7 @@ extension SupervisedProcessTree {
             name: run.name, generation: saved.generation,
             cgroup: ChildCgroup(
                 name: saved.cgroup, launchNumber: saved.cgroupNumber, group: group,
-                parentPath: saved.parentPath),
+                path: saved.cgroupPath),
             processID: run.processID, pidfd: pidfd, stopSignal: saved.stopSignal,
             hasExited: saved.hasExited, isKilled: saved.isKilled,
             isFreezePending: saved.isFreezePending,

@@ -162,7 +162,7 @@ extension ByteWriter {
         self.write(child.isKilled)
         self.write(child.isFreezePending)
         self.write(child.isGroupLeader)
-        self.write(child.parentPath) { writer, path in writer.write(path) }
+        self.write(child.cgroupPath) { writer, path in writer.write(path) }
         self.write(child.isFreezeRequested)
         self.write(child.mode) { writer, mode in writer.write(mode.rawValue) }
         self.write(list: child.killSwitch) { writer, fd in writer.write(fd) }

@@ -22,8 +22,8 @@ package struct SerializedGuardState: Equatable, Sendable {
         package var cgroupNumber: Int32
         /// The directory descriptor of the child's cgroup.
         package var group: Int32?
-        /// The directory of the cgroup that an attached process was moved from.
-        package var parentPath: String?
+        /// The directory of an attachment's cgroup.
+        package var cgroupPath: String?
         package var pidfd: Int32
         package var stopSignal: Int32
         package var hasExited: Bool
@@ -49,7 +49,7 @@ package struct SerializedGuardState: Equatable, Sendable {
 
         package init(
             slot: Int, generation: UInt32, cgroup: String, cgroupNumber: Int32, group: Int32?,
-            parentPath: String? = nil, pidfd: Int32, stopSignal: Int32, hasExited: Bool,
+            cgroupPath: String? = nil, pidfd: Int32, stopSignal: Int32, hasExited: Bool,
             isKilled: Bool, isFreezePending: Bool, isFreezeRequested: Bool = false,
             isGroupLeader: Bool = false, mode: ProcessAttachmentMode? = nil,
             killSwitch: [Int32] = [],
@@ -59,7 +59,7 @@ package struct SerializedGuardState: Equatable, Sendable {
             self.wasSignaled = wasSignaled
             self.launch = launch
             self.killSwitch = killSwitch
-            self.parentPath = parentPath
+            self.cgroupPath = cgroupPath
             self.isFreezeRequested = isFreezeRequested
             self.isGroupLeader = isGroupLeader
             self.mode = mode

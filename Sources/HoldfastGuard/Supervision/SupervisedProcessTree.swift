@@ -95,15 +95,19 @@ struct SupervisedProcessTree {
 ///
 /// It is never reused.
 struct ChildCgroup {
-    /// The directory name: `<hash of the key>.<epoch>.<number>` for a run, or the result of
-    /// `LockCgroups.name` for an attachment.
+    /// The directory name `<hash of the key>.<epoch>.<number>` of a run, or the name of an
+    /// attachment's entry in `LockCgroups`.
     let name: String
     /// The sequence number of the launch within this guard.
     let launchNumber: Int32
     /// The open cgroup, or `nil` if the child is not contained by a cgroup.
     let group: Cgroup?
-    /// The directory of the cgroup that an attached process was moved from.
-    ///
-    /// It is the parent of `group`.
-    var parentPath: String?
+    /// The directory of `group` for an attachment, and `nil` for a run.
+    var path: String?
+
+    /// Returns whether a process is in or below an attachment's cgroup, or `nil` if it is gone.
+    func containsProcess(_ processID: Int32) -> Bool? {
+        guard let path = self.path.flatMap({ CgroupPath.path(of: $0) }) else { return false }
+        return CgroupPath.isProcess(processID, under: "", name: String(path.dropFirst()))
+    }
 }

@@ -109,6 +109,7 @@ extension GuardFrame {
         writer.write(hello.isShuttingDown)
         writer.write(hello.retiredThrough)
         writer.write(hello.highestLaunchField)
+        writer.write(hello.requiresConsent)
         writer.write(UInt32(hello.runs.count))
         var frames: [[UInt8]] = []
         for run in hello.runs {

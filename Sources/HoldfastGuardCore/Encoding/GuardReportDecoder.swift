@@ -75,6 +75,7 @@ package struct GuardReportDecoder: Equatable, Sendable {
             isFenced: try reader.bool(), isShuttingDown: try reader.bool(),
             retiredThrough: try reader.integer(), runs: [])
         hello.highestLaunchField = try reader.byte()
+        hello.requiresConsent = try reader.bool()
         let count = Int(try reader.integer(UInt32.self))
         guard count <= Limits.runCount else { throw GuardFrameError.tooLong(.runs) }
         return try self.readRuns(PartialHello(hello: hello, missingRunCount: count), &reader)

@@ -186,6 +186,10 @@ package struct GuardHello: Hashable, Sendable {
     ///
     /// It lets guards and agents be upgraded in any order.
     package var highestLaunchField = LaunchSpec.highestKnownField
+    /// Whether `attach` must carry the connection of the lock's client (G18).
+    ///
+    /// It is `false` if the agent has the same privileges as the guard.
+    package var requiresConsent = true
 
     package init(
         agentNumber: UInt64, incarnation: UInt64, containment: Containment,

@@ -1,4 +1,4 @@
-import HoldfastCore
+package import HoldfastCore
 
 /// The life cycle of attachments, which are processes that the guard did not start and that hold a
 /// lock once it is granted.
@@ -10,6 +10,9 @@ import HoldfastCore
 ///
 /// Each nonce is attached only once, so a detached attachment can never be granted again (C8).
 extension GuardStateMachine {
+    /// Returns the slot of an attachment, or `nil` if it is unknown.
+    package func slot(of attachment: Nonce) -> Int? { self.slotsByNonce[attachment] }
+
     mutating func receive(_ request: ProcessAttachmentRequest, at now: ClockReading)
         -> [GuardEffect]
     {

@@ -8,10 +8,13 @@ import Glibc
 /// cgroup and removed after it. The link is renamed to `<name>.released` when the processes no
 /// longer hold the lock.
 ///
+/// A cgroup has the name of its link, unless the client created it (`holdfast_fork_for_lock`).
+///
 /// Users can hold the kernel locks of the directories that contain these cgroups. The guard's
 /// thread therefore calls only `name` and `markReleased`.
 package struct LockCgroups: Sendable {
     private static let prefix = "holdfast-lock."
+    private static let clientPrefix = HOLDFAST_CLIENT_CGROUP_PREFIX
     private static let releasedSuffix = ".released"
     /// The maximum length of a parent cgroup's path, in bytes.
     private static let pathLimit = 2048
@@ -56,18 +59,21 @@ package struct LockCgroups: Sendable {
 
     // MARK: - Moving processes
 
-    /// Moves a process into a new cgroup below its current one.
+    /// Gives a process a cgroup of its own.
+    ///
+    /// It claims the cgroup in which a client has started the process, if there is one. Otherwise
+    /// it moves the process into a new cgroup below its current one.
     ///
     /// - Parameters:
-    ///   - processID: The process to move. No other caller may be moving it at the same time.
-    ///   - name: The name of the new cgroup, from `name(_:number:)`.
+    ///   - processID: The process. No other caller may be moving it at the same time.
+    ///   - name: The name of the registry entry, from `name(_:number:)`.
     ///   - agent: A user who is permitted to kill the cgroup. Setting it requires `CAP_CHOWN`.
-    /// - Returns: The new cgroup and the directory of its parent.
+    /// - Returns: The cgroup and its directory.
     /// - Throws: `SystemCallFailure` if the cgroup cannot be created or the process cannot be
     ///   moved. The process then stays in its current cgroup.
-    package func moveToNewCgroup(
+    package func contain(
         _ processID: Int32, name: String, agent: UInt32?
-    ) throws(SystemCallFailure) -> (group: Cgroup, parent: String) {
+    ) throws(SystemCallFailure) -> (group: Cgroup, path: String) {
         for _ in 0..<Self.moveRounds {
             // A path that is not valid UTF-8 would decode to the path of another cgroup.
             guard let path = CgroupPath.directory(processID: processID),
@@ -76,15 +82,18 @@ package struct LockCgroups: Sendable {
             guard path.utf8.count <= Self.pathLimit else {
                 throw SystemCallFailure(call: "mkdirat", errorNumber: ENAMETOOLONG)
             }
-            // The lock prevents `release` from moving the process out of its new cgroup.
+            // The lock prevents `release` from moving the process out of its new cgroup, and
+            // another guard from claiming the same cgroup.
             let parent = try? Cgroup.open(path)
             let lock =
                 Self.lastComponent(path).hasPrefix(Self.prefix) ? parent.flatMap(Self.lock) : nil
             defer { withExtendedLifetime(lock) {} }
             guard let parent, CgroupPath.directory(processID: processID) == path else { continue }
-            guard symlink(path + "/" + name, self.link(name)) == 0 else {
-                throw SystemCallFailure(call: "symlink", errorNumber: errno)
+            if lock != nil, self.isClaimable(parent, at: path, for: processID) {
+                try self.claim(parent, at: path, as: name, agent: agent)
+                return (parent, path)
             }
+            try self.register(path + "/" + name, as: name)
             do throws(SystemCallFailure) {
                 try parent.createChild(name)
                 // The owner of a delegated parent could have replaced the cgroup with its own.
@@ -92,7 +101,7 @@ package struct LockCgroups: Sendable {
                 group.makeReadable()
                 if let agent { try group.permitKill(by: agent) }
                 try group.move(processID)
-                return (group, path)
+                return (group, path + "/" + name)
             } catch {
                 rmdir(path + "/" + name)
                 unlink(self.link(name))
@@ -100,6 +109,32 @@ package struct LockCgroups: Sendable {
             }
         }
         throw SystemCallFailure(call: "open", errorNumber: ENOENT)
+    }
+
+    /// Returns whether a client has created a cgroup for exactly this process.
+    ///
+    /// The owner of a cgroup can thaw it, so it must belong to the guard's user.
+    private func isClaimable(_ group: Cgroup, at path: String, for processID: Int32) -> Bool {
+        Self.lastComponent(path).hasPrefix(Self.clientPrefix)
+            && holdfast_is_unclaimed_cgroup(group.directory, ".", self.owner)
+            && group.processes(upTo: 2) == [processID] && group.children().isEmpty
+    }
+
+    private func claim(
+        _ group: Cgroup, at path: String, as name: String, agent: UInt32?
+    ) throws(SystemCallFailure) {
+        try self.register(path, as: name)
+        do throws(SystemCallFailure) {
+            // The new mode marks the cgroup as claimed, so that it never serves a second lock.
+            guard fchmod(group.directory, 0o711) == 0 else {
+                throw SystemCallFailure(call: "fchmod", errorNumber: errno)
+            }
+            if let agent { try group.permitKill(by: agent) }
+        } catch {
+            fchmod(group.directory, 0o700)
+            unlink(self.link(name))
+            throw error
+        }
     }
 
     /// Records that the processes of a cgroup no longer hold a lock, so that they are not killed
@@ -127,7 +162,8 @@ package struct LockCgroups: Sendable {
                 guard rmdir(path) == 0 || errno == ENOENT else { return }
             }
             unlink(self.link(entry))
-            entry = Self.lastComponent(parentPath) + Self.releasedSuffix
+            guard let next = self.releasedEntry(of: parentPath) else { return }
+            entry = next
         }
     }
 
@@ -185,6 +221,21 @@ package struct LockCgroups: Sendable {
 
     private func link(_ entry: String) -> String { self.directory + "/" + entry }
 
+    private func register(_ path: String, as name: String) throws(SystemCallFailure) {
+        guard symlink(path, self.link(name)) == 0 else {
+            throw SystemCallFailure(call: "symlink", errorNumber: errno)
+        }
+    }
+
+    /// Returns the name that the entry of a cgroup has once it is released, or `nil` if unknown.
+    private func releasedEntry(of path: String) -> String? {
+        let name = Self.lastComponent(path)
+        guard name.hasPrefix(Self.clientPrefix) else { return name + Self.releasedSuffix }
+        return self.entries(of: nil)?.first {
+            $0.hasSuffix(Self.releasedSuffix) && self.target(of: $0) == path
+        }
+    }
+
     /// Returns the names of the registry's links, or `nil` if the registry exists but cannot be
     /// read.
     private func entries(of tag: RunEnvironmentTag?) -> [String]? {
@@ -203,7 +254,8 @@ package struct LockCgroups: Sendable {
     /// user created the link for a cgroup.
     ///
     /// The agent's user can replace or rename an entry at any time. The owner and the target are
-    /// therefore read through one descriptor, and the target must have the name of the entry.
+    /// therefore read through one descriptor, and the target must have the name of the entry or of
+    /// a client's cgroup.
     private func target(of entry: String) -> String? {
         let link = Glibc.open(self.link(entry), __O_PATH | O_NOFOLLOW | O_CLOEXEC)
         guard link >= 0 else { return nil }
@@ -216,7 +268,8 @@ package struct LockCgroups: Sendable {
             entry.hasSuffix(Self.releasedSuffix) ? Self.releasedSuffix.utf8.count : 0)
         guard let path = String(validating: bytes.prefix(max(0, count)), as: UTF8.self),
             entry.hasPrefix(Self.prefix), path.utf8.first == UInt8(ascii: "/"),
-            path.utf8.suffix(name.count + 1).elementsEqual([UInt8(ascii: "/")] + name),
+            path.utf8.last != UInt8(ascii: "/"), case let last = Self.lastComponent(path),
+            last.utf8.elementsEqual(name) || last.hasPrefix(Self.clientPrefix),
             Cgroup.isCgroup(path) || access(path, F_OK) != 0
         else { return nil }
         return path

@@ -1,6 +1,7 @@
+import CHoldfastLinux
 import Glibc
 
-/// Queries that read only the start of a file in /proc.
+/// Queries that read a single fact from /proc.
 extension ProcStat {
     private static let maxCommandBytes = 200
 
@@ -21,10 +22,16 @@ extension ProcStat {
     ///
     /// It reads `status`, which unlike `stat` does not block during an exec of the process.
     package static func parent(of processID: Int32) -> Int32? {
-        let label = Array("PPid:\t".utf8)
-        return Self.head(of: "/proc/\(processID)/status", count: 512)
-            .split(separator: UInt8(ascii: "\n")).first { $0.starts(with: label) }
-            .flatMap { Int32(String(decoding: $0.dropFirst(label.count), as: UTF8.self)) }
+        var process = holdfast_process()
+        return holdfast_read_status(processID, &process) == 0 ? process.parent : nil
+    }
+
+    /// Returns the effective user ID of a process, or `nil` if the process is gone.
+    ///
+    /// It only looks up the owner of /proc/PID, which never blocks.
+    package static func effectiveUserID(of processID: Int32) -> UInt32? {
+        var status = stat()
+        return stat("/proc/\(processID)", &status) == 0 ? status.st_uid : nil
     }
 
     private static func head(of path: String, count: Int) -> [UInt8] {

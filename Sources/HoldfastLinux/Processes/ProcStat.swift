@@ -99,11 +99,10 @@ package struct ProcStat: Hashable, Sendable {
     /// `NSpid` in `status` lists the PID in this namespace, followed by the PID in each nested one
     /// (proc(5), Linux 4.1).
     package static func isInSamePIDNamespace(_ processID: Int32) -> Bool {
-        let text = ProcFile.text(of: "/proc/\(processID)/status") ?? ""
-        let line = text.split(separator: "\n").first { $0.hasPrefix("NSpid:") }
+        var process = holdfast_process()
         // The namespace of a process that has exited is unknown.
-        guard let line else { return processID > 0 }
-        return line.split(whereSeparator: \.isWhitespace).count == 2
+        guard holdfast_read_status(processID, &process) == 0 else { return processID > 0 }
+        return !process.is_nested
     }
 
     /// Returns whether a process is neither a zombie nor dead.

@@ -47,6 +47,7 @@ package final class GuardConnection: Sendable {
     private let hasQueued = Atomic(false)
     /// The highest launch field that the guard can decode, as reported in its hello.
     private let highestLaunchField = Atomic(UInt8.max)
+    private let isConsentRequired = Atomic(true)
     private let reader = Mutex(Reader())
     private let guardProcess: PidFD
     private let path: String
@@ -151,6 +152,9 @@ package final class GuardConnection: Sendable {
         spec.highestField <= self.highestLaunchField.load(ordering: .acquiring)
     }
 
+    /// Whether the guard checks the client's connection that accompanies `attach` (G18).
+    package var requiresConsent: Bool { self.isConsentRequired.load(ordering: .acquiring) }
+
     private func enqueue(
         _ frame: [UInt8], _ attached: OwnedDescriptor? = nil, on queue: inout Queue
     ) -> GuardSendError? {
@@ -213,6 +217,7 @@ package final class GuardConnection: Sendable {
         }
         if case .hello(let hello) = report {
             self.highestLaunchField.store(hello.highestLaunchField, ordering: .releasing)
+            self.isConsentRequired.store(hello.requiresConsent, ordering: .releasing)
         }
         return report
     }

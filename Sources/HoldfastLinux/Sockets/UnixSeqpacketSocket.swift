@@ -71,7 +71,20 @@ package final class UnixSeqpacketSocket: Sendable {
     /// A packet larger than `maxBytes` fails with `EMSGSIZE`.
     package func receive(maxBytes: Int = Limits.guardFrameBytes) -> ReceiveResult {
         // Peek at the size first, so that a small packet does not need a maximum-size buffer.
-        let size = holdfast_seqpacket_next_size(self.fileDescriptor)
+        self.receive(size: holdfast_seqpacket_next_size(self.fileDescriptor), maxBytes: maxBytes)
+    }
+
+    /// Receives one packet, unless it carries a descriptor.
+    ///
+    /// No other process may read from the socket at the same time.
+    ///
+    /// - Returns: `nil` if the next packet carries a descriptor. It then stays in the socket.
+    package func receivePlain() -> ReceiveResult? {
+        let size = holdfast_seqpacket_next_plain_size(self.fileDescriptor)
+        return size == -EPROTO ? nil : self.receive(size: size, maxBytes: Limits.guardFrameBytes)
+    }
+
+    private func receive(size: Int, maxBytes: Int) -> ReceiveResult {
         switch size {
         case 0: return .closed
         case 1...maxBytes: break

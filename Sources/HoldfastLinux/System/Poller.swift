@@ -40,11 +40,13 @@ package final class Poller {
         _ = holdfast_epoll_remove(self.epoll, descriptor)
     }
 
-    /// Starts or stops polling a descriptor for writability.
-    ///
-    /// It must not be polled for input.
-    package func setWriteInterest(_ descriptor: Int32, _ data: UInt64, _ isWriting: Bool) {
-        _ = holdfast_epoll_set_writing(self.epoll, descriptor, data, isWriting)
+    /// Sets whether a descriptor is polled for input, for writability, for both or not at all.
+    package func setInterest(
+        _ descriptor: Int32, _ data: UInt64, isReading: Bool, isWriting: Bool
+    ) throws(SystemCallFailure) {
+        try SystemCallFailure.check(
+            "epoll_ctl",
+            holdfast_epoll_set_interest(self.epoll, descriptor, data, isReading, isWriting))
     }
 
     /// Blocks until events are available, and calls `body` for each event of one batch.
