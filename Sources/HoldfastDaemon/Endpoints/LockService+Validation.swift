@@ -11,13 +11,12 @@ import HoldfastServer
 extension LockService {
     private static let maxEarlierNonces = 64
 
-    /// Validates a client's lock request, determines its owner and converts it for the node.
+    /// Validates a client's lock request and converts it for the node.
     ///
-    /// It reads `/proc` and the user database, so it must not run on the API loop.
-    static func validate(
-        _ key: Key, _ input: AcquireLockRequest, _ peer: APIClientIdentity
-    ) throws(APIFailure) -> LockRequest {
-        let summary = "cannot lock '\(key)' for process \(input.pid)"
+    /// `LockRequester.complete` adds the facts about its processes.
+    static func validate(_ key: Key, _ input: AcquireLockRequest) throws(APIFailure) -> LockRequest
+    {
+        var summary: String { Self.summary(key, input) }
         guard !key.text.hasPrefix(TaskAttempt.prefix) else {
             throw APIFailure(
                 status: 409, summary: summary,
@@ -57,23 +56,42 @@ extension LockService {
                     + "\(Self.maxEarlierNonces) nonces",
                 next: "generate a new nonce, or omit both fields")
         }
-        let process = try Self.process(
-            of: input.pid, isNamed: input.scope == .process, summary, peer)
         var request = LockRequest(
-            key: key, processID: input.pid, startTime: process.startTicks,
+            key: key, processID: input.pid, startTime: 0,
             hold: Self.hold(input), onDeadline: Self.action(input), stopSignal: signal,
             permits: UInt32(permits), waits: input.waits ?? true,
             requiresCgroup: input.contain != nil)
         request.resumes = resumes
         request.nonce = nonce
         request.fallbackNonce = SystemRandomness.identifier()
-        request.owner = LockOwner(
-            userID: process.userID, name: UserAccount.name(of: process.userID),
-            isPrivileged: peer.userID == 0 || peer.userID == getuid())
         request.earlierNonces = earlier.compactMap { Identifier128($0) }
         request.requiresConfirmation = input.scope == .process
-        request.ancestors = ProcessAncestry.ancestors(of: peer.processID)
         return request
+    }
+
+    /// Checks that the client may lock for the process that it names, and determines the owner.
+    ///
+    /// It reads `/proc` and the user database, so it must not run on the API loop.
+    static func inspect(
+        _ key: Key, _ input: AcquireLockRequest, _ peer: APIClientIdentity
+    ) throws(APIFailure) -> LockRequester {
+        // Only this scope lets a process lock repeatedly. The pidfds are opened first, so that the
+        // facts below are about these processes if they are still alive later.
+        let pidfds =
+            input.scope == .connection
+            ? try? Set([input.pid, peer.processID]).map { try ProcStat.openPidFD($0) } : nil
+        let process = try Self.process(
+            of: input.pid, isNamed: input.scope == .process, Self.summary(key, input), peer)
+        return LockRequester(
+            startTicks: process.startTicks,
+            owner: LockOwner(
+                userID: process.userID, name: UserAccount.name(of: process.userID),
+                isPrivileged: peer.userID == 0 || peer.userID == getuid()),
+            ancestors: ProcessAncestry.ancestors(of: peer.processID), pidfds: pidfds)
+    }
+
+    private static func summary(_ key: Key, _ input: AcquireLockRequest) -> String {
+        "cannot lock '\(key)' for process \(input.pid)"
     }
 
     private static func hold(_ input: AcquireLockRequest) -> ProcessAttachmentMode {

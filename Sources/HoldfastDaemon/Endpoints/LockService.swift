@@ -40,6 +40,7 @@ final class LockService {
     private var subscriptions: [LockID: Subscription] = [:]
     /// The subscriptions that hold a lock, by holding ID.
     private var holdings: [String: LockID] = [:]
+    private var requesters = LockRequesterCache()
     private var throttle = LockNameThrottle()
     private var lastLockID: LockID = 0
     private var isProbeScheduled = false
@@ -64,11 +65,9 @@ final class LockService {
         self.lastLockID += 1
         let id = self.lastLockID
         var isCancelled = false
-        self.node.blocking.run(in: .requests(user: peer.userID)) {
-            Result { () throws(APIFailure) in try Self.validate(key, input, peer) }
-        } then: { result in
+        self.prepare(key, input, peer) { result in
             guard !isCancelled else { return }
-            switch result ?? .failure(Self.unreadableProcess(key, input.pid)) {
+            switch result {
             case .failure(let failure): subscriber(.ended(failure))
             case .success(let request):
                 guard self.isAdmitted(request) else {
@@ -77,9 +76,9 @@ final class LockService {
                 self.subscriptions[id] = Subscription(
                     key: key, hold: request.hold, owner: request.owner,
                     processID: request.processID, ancestors: request.ancestors,
-                    subscriber: subscriber)
-                self.subscriptions[id]?.registration = self.node.lockClients?.register(
-                    peer.socket, key: key, processID: request.processID)
+                    subscriber: subscriber,
+                    registration: self.node.lockClients?.register(
+                        peer.socket, key: key, processID: request.processID))
                 self.node.send(.lock(.requested(id, request)))
             }
         }
@@ -95,6 +94,43 @@ final class LockService {
             }
             self.remove(id)
             self.node.send(.lock(.abandoned(id)))
+        }
+    }
+
+    /// Validates a request and inspects its processes, unless they were recently inspected.
+    ///
+    /// `completion` may be called before this method returns.
+    private func prepare(
+        _ key: Key, _ input: AcquireLockRequest, _ peer: APIClientIdentity,
+        _ completion: @escaping (Result<LockRequest, APIFailure>) -> Void
+    ) {
+        let request: LockRequest
+        do {
+            request = try Self.validate(key, input)
+        } catch {
+            return completion(.failure(error))
+        }
+        if input.scope == .connection,
+            let known = self.requesters.requester(peer, holderID: input.pid)
+        {
+            return completion(.success(known.complete(request)))
+        }
+        self.node.blocking.run(in: .requests(user: peer.userID)) {
+            Result { () throws(APIFailure) in try Self.inspect(key, input, peer) }
+        } then: { result in
+            let result = result ?? .failure(Self.unreadableProcess(key, input.pid))
+            if case .success(let requester) = result { self.remember(requester, peer, input.pid) }
+            completion(result.map { $0.complete(request) })
+        }
+    }
+
+    private func remember(_ requester: LockRequester, _ peer: APIClientIdentity, _ holderID: Int32)
+    {
+        let wasEmpty = self.requesters.isEmpty
+        self.requesters.insert(requester, peer: peer, holderID: holderID)
+        guard wasEmpty, !self.requesters.isEmpty else { return }
+        self.node.loop.assumeIsolated().scheduleTask(in: TimeAmount(LockRequesterCache.lifetime)) {
+            self.requesters = LockRequesterCache()
         }
     }
 

@@ -100,14 +100,49 @@ struct LockServiceTests {
 
     @Test("C13: The agent generates each request's ID, which hides the node's random state")
     func randomIDs() throws {
-        let peer = APIClientIdentity(userID: getuid(), groupID: getgid(), processID: getpid())
         let ids = try (0..<2).map { _ in
             try LockService.validate(
-                Key("k"), AcquireLockRequest(pid: getpid(), scope: .connection), peer
+                Key("k"), AcquireLockRequest(pid: getpid(), scope: .connection)
             )
             .fallbackNonce
         }
         #expect(Set(ids.compactMap(\.self)).count == 2)
+    }
+
+    @Test("An inspection is reused only for the same client, and while its processes are alive")
+    func cachedInspection() throws {
+        var holder: pid_t = 0
+        let arguments: [UnsafeMutablePointer<CChar>?] = [strdup("sleep"), strdup("60"), nil]
+        defer { for argument in arguments { free(argument) } }
+        try #require(posix_spawn(&holder, "/bin/sleep", nil, nil, arguments, nil) == 0)
+        defer {
+            kill(holder, SIGKILL)
+            waitpid(holder, nil, 0)
+        }
+        let peer = APIClientIdentity(userID: getuid(), groupID: getgid(), processID: getpid())
+        let requester = try LockService.inspect(
+            Key("k"), AcquireLockRequest(pid: holder, scope: .connection), peer)
+        var cache = LockRequesterCache()
+        cache.insert(requester, peer: peer, holderID: holder)
+        #expect(cache.requester(peer, holderID: holder)?.ancestors.first == getpid())
+        #expect(cache.requester(peer, holderID: getpid()) == nil)
+        var other = peer
+        other.userID += 1
+        #expect(cache.requester(other, holderID: holder) == nil)
+
+        // The holding process has changed its user since this inspection.
+        let earlier = LockRequester(
+            startTicks: requester.startTicks,
+            owner: LockOwner(userID: other.userID, name: nil, isPrivileged: false), ancestors: [],
+            pidfds: requester.pidfds)
+        cache.insert(earlier, peer: other, holderID: holder)
+        #expect(cache.requester(other, holderID: holder) == nil)
+
+        // A zombie keeps its PID and its directory in /proc, so only the pidfd shows the exit.
+        kill(holder, SIGKILL)
+        var exit = siginfo_t()
+        try #require(waitid(P_PID, id_t(holder), &exit, WEXITED | WNOWAIT) == 0)
+        #expect(cache.requester(peer, holderID: holder) == nil)
     }
 
     @Test("C13: While many tombstones exist, each user gets one new lock name per second")

@@ -1,0 +1,23 @@
+import HoldfastLinux
+import HoldfastNode
+import HoldfastRecords
+
+/// The facts about a lock's client and its holding process that only a blocking call can find.
+struct LockRequester: Sendable {
+    /// The start time of the holding process, in clock ticks since boot.
+    let startTicks: UInt64
+    let owner: LockOwner
+    /// The PIDs of the client and its ancestors.
+    let ancestors: [Int32]
+    /// The pidfds of the client and the holding process, or `nil` if the facts serve one request.
+    let pidfds: [OwnedDescriptor]?
+
+    /// Returns `request` with these facts added.
+    func complete(_ request: LockRequest) -> LockRequest {
+        var request = request
+        request.startTime = self.startTicks
+        request.owner = self.owner
+        request.ancestors = self.ancestors
+        return request
+    }
+}
