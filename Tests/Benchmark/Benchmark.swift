@@ -5,8 +5,8 @@ import Glibc
 ///     holdfast-benchmark DIRECTORY [PART…]
 ///
 /// DIRECTORY must be empty, have a short path, and be on the disk to measure. PART is one of
-/// `guard`, `runner`, `changes`, `locks`, `child`, `host`, `crowd`, `sizes`, `schedules`,
-/// `sequences`, `votes`, `failures` and `forgetting`. By default all parts run.
+/// `peers`, `footprint`, `guard`, `runner`, `changes`, `child`, `host`, `crowd`, `sizes`,
+/// `schedules`, `sequences`, `votes`, `failures` and `forgetting`. By default all parts run.
 ///
 /// The results are printed to standard output as a table. The exit status is 0 if every target was
 /// met, 1 if a target was missed, and 70 if a measurement failed.
@@ -15,7 +15,7 @@ import Glibc
 @main
 enum Benchmark {
     private static let parts = [
-        "sizes", "guard", "runner", "changes", "locks", "child", "crowd", "host", "schedules",
+        "sizes", "guard", "runner", "peers", "footprint", "changes", "child", "crowd", "host", "schedules",
         "sequences", "votes", "failures", "forgetting",
     ]
     private static let shortLeaseSeconds = 2.0
@@ -34,7 +34,7 @@ enum Benchmark {
         do {
             let report = try Self.measure(
                 directory, Set(requestedParts.isEmpty ? Self.parts[...] : requestedParts))
-            report.printTable()
+            report.printTables()
             print("load average at the end: \(try ProcessMetrics.read("/proc/loadavg"))")
             exit(report.meetsAllTargets ? 0 : 1)
         } catch {
@@ -75,7 +75,7 @@ enum Benchmark {
     ) throws {
         var measured = report
         defer { report = measured }
-        if !parts.isDisjoint(with: ["changes", "locks", "child", "host", "crowd"]) {
+        if !parts.isDisjoint(with: ["changes", "child", "host", "crowd"]) {
             try Self.measureOnDefaultCluster(directory, parts, baselines, &measured)
         }
         if parts.contains("schedules") {
@@ -100,11 +100,14 @@ enum Benchmark {
             }
         }
         let isolatedParts = [
+            ("peers", PeerComparison.measure),
+            ("footprint", FootprintBenchmark.measureValues),
+            ("footprint", FootprintBenchmark.measureSchedules),
             ("failures", MassFailureBenchmark.measure),
             ("forgetting", TombstoneGCBenchmark.measure),
         ]
-        for (name, measure) in isolatedParts where parts.contains(name) {
-            try BenchmarkCluster.run("\(directory)/\(name)", leaseSeconds: Self.defaultLeaseSeconds)
+        for (index, (name, measure)) in isolatedParts.enumerated() where parts.contains(name) {
+            try BenchmarkCluster.run("\(directory)/\(name)\(index)", leaseSeconds: Self.defaultLeaseSeconds)
             {
                 try measure($0, &measured)
             }
@@ -126,9 +129,6 @@ enum Benchmark {
             cluster in
             if parts.contains("changes") {
                 try JobLatencyBenchmark.measure(cluster, baselines, &measured)
-            }
-            if parts.contains("locks") {
-                try LockBenchmark.measure(cluster, baselines, &measured)
             }
             if parts.contains("child") {
                 try FailoverBenchmark.measureRestart(cluster, baselines, &measured)

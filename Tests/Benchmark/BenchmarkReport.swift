@@ -1,6 +1,6 @@
 import Glibc
 
-/// The results of a benchmark run, printed as one table.
+/// The results of a benchmark run, printed as tables.
 struct BenchmarkReport {
     private struct Row {
         var cells: [String]
@@ -10,10 +10,14 @@ struct BenchmarkReport {
     private static let headers = [
         "measurement", "p50", "p99", "baseline", "p50/baseline", "target", "",
     ]
+    private static let comparisonHeaders = [
+        "workload", "Holdfast", "peer", "", "ratio", "worst to best round", "target", "",
+    ]
     private var rows: [Row] = []
+    private var comparisons: [Row] = []
 
     /// Whether every target was met.
-    var meetsAllTargets: Bool { !self.rows.contains { $0.isMet == false } }
+    var meetsAllTargets: Bool { !(self.rows + self.comparisons).contains { $0.isMet == false } }
 
     /// Adds a latency row, with an optional baseline and an optional upper limit for the median.
     ///
@@ -50,6 +54,33 @@ struct BenchmarkReport {
         self.printProgress()
     }
 
+    /// Adds the comparison of Holdfast with a peer.
+    ///
+    /// - Parameters:
+    ///   - name: The name of the workload.
+    ///   - ours: Holdfast's result in each round.
+    ///   - peer: The name of the peer.
+    ///   - theirs: The peer's result in each round.
+    ///   - isRate: Whether the results are operations per second, instead of seconds.
+    ///   - target: The lower limit for the ratio of the medians.
+    mutating func addComparison(
+        _ name: String, _ ours: [Double], with peer: String, _ theirs: [Double], isRate: Bool,
+        target: Double?
+    ) {
+        let ratio = { (ours: Double, theirs: Double) in isRate ? ours / theirs : theirs / ours }
+        let format = { isRate ? Self.formatNumber($0) + "/s" : Self.formatDuration($0) }
+        let medians = (ours: LatencySample(ours).median, theirs: LatencySample(theirs).median)
+        let (median, rounds) = (ratio(medians.ours, medians.theirs), zip(ours, theirs).map(ratio))
+        let spread = [rounds.min(), rounds.max()].map { Self.formatNumber($0 ?? 0) }
+        self.comparisons.append(
+            Row(
+                cells: [
+                    name, format(medians.ours), peer, format(medians.theirs),
+                    Self.formatNumber(median), spread.joined(separator: " to "),
+                    target.map { "≥ " + Self.formatNumber($0) } ?? "",
+                ], isMet: target.map { median >= $0 }))
+    }
+
     /// Adds a row that explains why a measurement was skipped.
     mutating func addNote(_ text: String) {
         self.rows.append(
@@ -68,14 +99,21 @@ struct BenchmarkReport {
         _ = write(STDERR_FILENO, line, line.utf8.count)
     }
 
-    func printTable() {
-        let rows = self.rows.map { row in
+    func printTables() {
+        Self.printTable(self.rows, Self.headers)
+        guard !self.comparisons.isEmpty else { return }
+        print("\nA ratio above 1 means that Holdfast is faster.")
+        Self.printTable(self.comparisons, Self.comparisonHeaders)
+    }
+
+    private static func printTable(_ rows: [Row], _ headers: [String]) {
+        let rows = rows.map { row in
             row.cells + [row.isMet.map { $0 ? "met" : "MISSED" } ?? ""]
         }
-        let widths = Self.headers.indices.map { column in
-            ([Self.headers] + rows).map { $0[column].count }.max() ?? 0
+        let widths = headers.indices.map { column in
+            ([headers] + rows).map { $0[column].count }.max() ?? 0
         }
-        for row in [Self.headers] + rows {
+        for row in [headers] + rows {
             let cells = row.indices.map { column in
                 let padding = String(repeating: " ", count: widths[column] - row[column].count)
                 return column == 0 ? row[column] + padding : padding + row[column]

@@ -1,52 +1,14 @@
-import Glibc
-
 /// A persistent, blocking HTTP connection that carries one request at a time.
-///
-/// The client is minimal, and the same for every system that is measured.
 final class BlockingHTTPConnection {
-    private let descriptor: Int32
-    private var buffer: [UInt8] = []
-    private var position = 0
-    private static let readBufferBytes = 64 * 1024
-    /// How long to wait for a response, in seconds.
-    private static let timeoutSeconds = 60
+    let socket: BufferedSocket
 
     init(unixSocket path: String) throws(BenchmarkError) {
-        self.descriptor = socket(AF_UNIX, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
-        var address = sockaddr_un()
-        address.sun_family = sa_family_t(AF_UNIX)
-        withUnsafeMutableBytes(of: &address.sun_path) { $0.copyBytes(from: path.utf8) }
-        try self.connect(&address, path)
+        self.socket = try BufferedSocket(unixSocket: path)
     }
 
     init(port: UInt16) throws(BenchmarkError) {
-        self.descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
-        var address = sockaddr_in()
-        address.sin_family = sa_family_t(AF_INET)
-        address.sin_port = port.bigEndian
-        address.sin_addr.s_addr = UInt32(0x7F00_0001).bigEndian
-        var one: Int32 = 1
-        setsockopt(self.descriptor, Int32(IPPROTO_TCP), TCP_NODELAY, &one, 4)
-        try self.connect(&address, "port \(port)")
+        self.socket = try BufferedSocket(port: port)
     }
-
-    deinit { close(self.descriptor) }
-
-    private func connect<Address>(_ address: inout Address, _ endpoint: String)
-        throws(BenchmarkError)
-    {
-        var timeout = timeval(tv_sec: Self.timeoutSeconds, tv_usec: 0)
-        let size = socklen_t(MemoryLayout<timeval>.size)
-        setsockopt(self.descriptor, SOL_SOCKET, SO_RCVTIMEO, &timeout, size)
-        let result = withUnsafePointer(to: &address) { pointer in
-            pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) {
-                Glibc.connect(self.descriptor, $0, socklen_t(MemoryLayout<Address>.size))
-            }
-        }
-        guard self.descriptor >= 0, result == 0 else { throw .system("connect to \(endpoint)") }
-    }
-
-    // MARK: - Requests
 
     /// Sends a request and returns the complete response body.
     ///
@@ -56,18 +18,7 @@ final class BlockingHTTPConnection {
         -> [UInt8]
     {
         try self.send(method, path, body)
-        let head = try self.readHead()
-        var response: [UInt8] = []
-        if let count = head.byteCount {
-            response = try self.readBytes(count)
-        } else {
-            while let chunk = try self.nextChunk() { response += chunk }
-        }
-        guard head.status == 200 else {
-            throw BenchmarkError(
-                "\(method) \(path): \(head.status) \(String(decoding: response, as: UTF8.self))")
-        }
-        return response
+        return try self.readResponse()
     }
 
     /// Sends a request that has a chunked response.
@@ -77,7 +28,7 @@ final class BlockingHTTPConnection {
         try self.send(method, path, body)
         let head = try self.readHead()
         guard head.status == 200, head.byteCount == nil else {
-            throw BenchmarkError("\(method) \(path): \(head.status)")
+            throw BenchmarkError("\(method) \(path) returned status \(head.status)")
         }
     }
 
@@ -85,66 +36,67 @@ final class BlockingHTTPConnection {
     ///
     /// - Returns: The chunk, or `nil` at the end of the response.
     func nextChunk() throws(BenchmarkError) -> [UInt8]? {
-        let line = try self.readTextLine()
+        let line = try self.readLine()
         guard let count = Int(line, radix: 16) else {
             throw BenchmarkError("invalid chunk size '\(line)'")
         }
         let chunk = try self.readBytes(count)
-        _ = try self.readTextLine()
+        _ = try self.readLine()
         return count == 0 ? nil : chunk
     }
 
-    private func send(_ method: String, _ path: String, _ body: [UInt8]) throws(BenchmarkError) {
+    func send(_ method: String, _ path: String, _ body: [UInt8]) throws(BenchmarkError) {
         let head =
-            "\(method) \(path) HTTP/1.1\r\nhost: localhost\r\ncontent-type: application/json\r\n"
-            + "content-length: \(body.count)\r\n\r\n"
-        let request = Array(head.utf8) + body
-        guard
-            Glibc.send(self.descriptor, request, request.count, Int32(MSG_NOSIGNAL))
-                == request.count
-        else { throw .system("send a request") }
+            "\(method) \(path) HTTP/1.1\r\nhost: localhost\r\ncontent-length: \(body.count)\r\n\r\n"
+        try self.socket.send(Array(head.utf8) + body)
     }
 
-    // MARK: - Responses
+    /// Reads a complete response and returns its body.
+    ///
+    /// Throws `BenchmarkError` unless the status is 200.
+    func readResponse() throws(BenchmarkError) -> [UInt8] {
+        let head = try self.readHead()
+        var body: [UInt8] = []
+        if let count = head.byteCount {
+            body = try self.readBytes(count)
+        } else {
+            while let chunk = try self.nextChunk() { body += chunk }
+        }
+        guard head.status == 200 else {
+            throw BenchmarkError("status \(head.status): \(String(decoding: body, as: UTF8.self))")
+        }
+        return body
+    }
 
     private func readHead() throws(BenchmarkError) -> (status: Int, byteCount: Int?) {
-        let words = try self.readTextLine().split(separator: " ")
-        guard words.count > 1, let status = Int(words[1]) else {
-            throw BenchmarkError("this is not HTTP")
-        }
+        let code = try self.readLine().utf8.dropFirst("HTTP/1.1 ".utf8.count).prefix(3)
+        guard let status = Int(Substring(code)) else { throw BenchmarkError("this is not HTTP") }
+        let lengthName = "content-length: ".utf8
         var byteCount: Int?
         while true {
-            let line = try self.readTextLine().lowercased()
+            let line = try self.readLine().utf8
             guard !line.isEmpty else { return (status, byteCount) }
-            if line.hasPrefix("content-length:") {
-                byteCount = Int(line.dropFirst("content-length: ".count))
+            // Setting the bit 0x20 converts a letter to lower case.
+            if line.starts(with: lengthName, by: { $0 | 0x20 == $1 }) {
+                byteCount = Int(Substring(line.dropFirst(lengthName.count)))
             }
         }
     }
 
-    private func readTextLine() throws(BenchmarkError) -> String {
+    private func readLine() throws(BenchmarkError) -> String {
         while true {
-            if let end = self.buffer[self.position...].firstIndex(of: UInt8(ascii: "\n")) {
-                defer { self.position = end + 1 }
-                return String(decoding: self.buffer[self.position..<end].dropLast(), as: UTF8.self)
+            let unread = self.socket.unread
+            if let end = unread.firstIndex(of: UInt8(ascii: "\n")) {
+                self.socket.consume(end + 1 - unread.startIndex)
+                return String(decoding: unread[..<end].dropLast(), as: UTF8.self)
             }
-            try self.receive()
+            try self.socket.receive()
         }
     }
 
     private func readBytes(_ count: Int) throws(BenchmarkError) -> [UInt8] {
-        while self.buffer.count - self.position < count { try self.receive() }
-        defer { self.position += count }
-        return Array(self.buffer[self.position..<self.position + count])
-    }
-
-    private func receive() throws(BenchmarkError) {
-        self.buffer.removeFirst(self.position)
-        self.position = 0
-        var chunk = [UInt8](repeating: 0, count: Self.readBufferBytes)
-        let count = recv(self.descriptor, &chunk, chunk.count, 0)
-        guard count != 0 else { throw BenchmarkError("the connection was closed") }
-        guard count > 0 else { throw .system("receive a response") }
-        self.buffer += chunk[..<count]
+        while self.socket.unread.count < count { try self.socket.receive() }
+        defer { self.socket.consume(count) }
+        return Array(self.socket.unread.prefix(count))
     }
 }

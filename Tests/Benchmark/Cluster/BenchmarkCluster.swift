@@ -51,11 +51,7 @@ final class BenchmarkCluster {
             lease: {term: \(Int(self.leaseSeconds))s}
 
             """
-        let file = open(host.configurationPath, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o644)
-        defer { close(file) }
-        guard write(file, text, text.utf8.count) == text.utf8.count else {
-            throw .system("write \(host.configurationPath)")
-        }
+        try BenchmarkExecutables.write(text, to: host.configurationPath)
     }
 
     private func bootstrap() throws {
@@ -108,6 +104,16 @@ final class BenchmarkCluster {
             file: "jobs.yaml")
         guard let job = file.jobs.first else { throw BenchmarkError("there is no job") }
         return JobDocument(job.spec)
+    }
+
+    /// Runs `holdfast apply` on a jobs file with these sections.
+    func apply(_ sections: String) throws {
+        let (file, log) = (self.directory + "/jobs.yaml", self.directory + "/apply.log")
+        try BenchmarkExecutables.write("version: 1\n\(sections)\n", to: file)
+        let command = [BenchmarkExecutables.cli, "apply", "--socket", self.hosts[0].socketPath, file]
+        guard try SpawnedProcess.run(command, output: log) == 0 else {
+            throw BenchmarkError("apply failed: \(try ProcessMetrics.read(log).suffix(500))")
+        }
     }
 
     func createJobs(_ keys: [String], _ job: JobDocument) throws {

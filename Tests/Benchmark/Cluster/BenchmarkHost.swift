@@ -28,7 +28,8 @@ final class BenchmarkHost {
         }
     }
 
-    var api: HoldfastClient { HoldfastClient(socket: self.hostDirectory + "/holdfast.sock") }
+    var socketPath: String { self.hostDirectory + "/holdfast.sock" }
+    var api: HoldfastClient { HoldfastClient(socket: self.socketPath) }
     var configurationPath: String { self.hostDirectory + "/holdfast.yaml" }
 
     /// Starts the guard and then the agent.

@@ -25,7 +25,7 @@ enum ReconfigurationBenchmark {
         _ cluster: BenchmarkCluster, values count: Int, target: Double,
         _ report: inout BenchmarkReport
     ) throws {
-        let sockets = cluster.hosts.map { $0.hostDirectory + "/holdfast.sock" }
+        let sockets = cluster.hosts.map(\.socketPath)
         let start = BenchmarkClock.now()
         try WorkerThreads.run(Self.loaderCount) { number in
             let connection = try BlockingHTTPConnection(unixSocket: sockets[number % sockets.count])

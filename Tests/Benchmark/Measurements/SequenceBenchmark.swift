@@ -17,7 +17,7 @@ enum SequenceBenchmark {
     static func measure(
         _ cluster: BenchmarkCluster, _ baselines: Baselines, _ report: inout BenchmarkReport
     ) throws {
-        let sockets = cluster.hosts.map { $0.hostDirectory + "/holdfast.sock" }
+        let sockets = cluster.hosts.map(\.socketPath)
         let client = try BlockingHTTPConnection(unixSocket: sockets[0])
         let one = try Self.latency { try client.request("POST", "/v1/sequences/one/next") }
         report.add("next, one client", one, baseline: baselines.changeSeconds)

@@ -6,7 +6,7 @@ enum TombstoneGCBenchmark {
 
     static func measure(_ cluster: BenchmarkCluster, _ report: inout BenchmarkReport) throws {
         let host = cluster.hosts[0]
-        let sockets = cluster.hosts.map { $0.hostDirectory + "/holdfast.sock" }
+        let sockets = cluster.hosts.map(\.socketPath)
         func reportUsage(_ when: String, store: Double? = nil) throws {
             report.add("\(when): agent, RSS", try host.agentResidentMegabytes(), "MB")
             let anonymous = try ProcessMetrics.memoryKilobytes(
