@@ -173,7 +173,9 @@ package struct RunStateMachine: Sendable {
             return self.effects.append(.start(.preStart(index)))
         }
         self.phase = .launching
-        guard !self.plan.needsKeeper else { return self.effects.append(.startMain) }
+        guard !self.plan.needsKeeper else {
+            return self.effects += [.report(.forking), .startMain]
+        }
         self.effects += [
             .report(.status(RunStatus(processID: self.processID, isReady: false))), .execute,
         ]

@@ -15,7 +15,8 @@ import Glibc
 @main
 enum Benchmark {
     private static let parts = [
-        "sizes", "guard", "runner", "peers", "footprint", "changes", "child", "crowd", "host", "schedules",
+        "sizes", "guard", "runner", "peers", "footprint", "changes", "child", "crowd", "host",
+        "schedules",
         "sequences", "votes", "failures", "forgetting",
     ]
     private static let shortLeaseSeconds = 2.0
@@ -107,8 +108,9 @@ enum Benchmark {
             ("forgetting", TombstoneGCBenchmark.measure),
         ]
         for (index, (name, measure)) in isolatedParts.enumerated() where parts.contains(name) {
-            try BenchmarkCluster.run("\(directory)/\(name)\(index)", leaseSeconds: Self.defaultLeaseSeconds)
-            {
+            try BenchmarkCluster.run(
+                "\(directory)/\(name)\(index)", leaseSeconds: Self.defaultLeaseSeconds
+            ) {
                 try measure($0, &measured)
             }
         }

@@ -33,7 +33,7 @@ extension RecordSamples {
             reports.append(("controlled-\(name)", GuardReport.controlled(run, request: 9, result)))
         }
         let runnerReports: [(String, RunnerReport)] = [
-            ("status", .status(status)), ("executing", .executing),
+            ("status", .status(status)), ("executing", .executing), ("forking", .forking),
             ("failed", .failed(.unhealthy, RunDetails(message: "timed out", lastLine: "busy"))),
             ("exited", .exited(.exited(code: 3))), ("controlled", .controlled(request: 9, .done)),
         ]

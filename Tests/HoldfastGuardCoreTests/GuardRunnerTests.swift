@@ -123,6 +123,13 @@ struct GuardRunnerTests {
         #expect(exit.cause == .setupFailed && exit.details.message?.hasPrefix("timed out") == true)
     }
 
+    @Test("C15: A run whose runner dies after the fork may have executed its command")
+    func runnerDiesAfterFork() throws {
+        var simulated = Self.launched()
+        simulated.runner(.forking)
+        #expect(try simulated.finish(.signaled(9, dumpedCore: false)).cause == .natural)
+    }
+
     @Test("G20: A signal reaches only the run with its token, while that run can execute")
     func signalWithoutRunner() {
         var simulated = Self.launched(hasPlan: false)

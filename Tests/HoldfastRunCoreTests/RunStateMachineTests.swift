@@ -81,6 +81,14 @@ struct RunStateMachineTests {
         #expect(slow.failure?.cause == .preStartFailed)
     }
 
+    @Test("C15: An exec that hangs does not count as a run that never started")
+    func hangingExec() {
+        var run = Run(executes: false) { $0.listener = .port(80) }
+        #expect(run.effects == [.report(.forking), .startMain])
+        run.wait(.seconds(90))
+        #expect(run.failure?.cause == .notReady)
+    }
+
     @Test("A run is ready only when every condition is met, and then sleeps")
     func readiness() {
         var run = Run {

@@ -19,6 +19,10 @@ package enum RunnerReport: Hashable, Sendable {
     ///
     /// The run is ready when the exec closes the connection, unless `failed` comes first.
     case executing
+    /// The runner is about to start the job's command as its child.
+    ///
+    /// From now on the command may have run, even if the runner dies before its next report (C15).
+    case forking
 
     /// The maximum size of an encoded report.
     package static let byteLimit = 1024
@@ -41,6 +45,7 @@ package enum RunnerReport: Hashable, Sendable {
             writer.write(request)
             ByteCodec.controlResult.write(&writer, result)
         case .executing: writer.write(UInt8(5))
+        case .forking: writer.write(UInt8(6))
         }
         return writer.bytes
     }
@@ -60,6 +65,7 @@ package enum RunnerReport: Hashable, Sendable {
             self = .controlled(
                 request: try reader.integer(), try ByteCodec.controlResult.read(&reader))
         case 5: self = .executing
+        case 6: self = .forking
         default: throw .unknown
         }
         try reader.finish()

@@ -14,6 +14,7 @@ extension GuardStateMachine {
         case .executing:
             self.runs[slot]?.runner?.stage = .executing
             self.runs[slot]?.runner?.commandStartedAt = now
+        case .forking: self.runs[slot]?.runner?.commandStartedAt = now
         case .exited(let status): self.runs[slot]?.runner?.jobExit = status
         case .failed(let cause, let details):
             // mutant g19FirstCauseCounts: true
@@ -38,7 +39,7 @@ extension GuardStateMachine {
         var status = reported
         // A run that is being stopped must not receive clients or release the jobs that wait for it.
         status.isReady = run.isReady || reported.isReady && run.stopState == .notRequested
-        if status.processID != run.processID, run.runner?.commandStartedAt == nil {
+        if status.processID != run.processID, run.runner?.status == nil {
             self.runs[slot]?.runner?.commandStartedAt = now
         }
         guard status != run.runner?.status else { return [] }

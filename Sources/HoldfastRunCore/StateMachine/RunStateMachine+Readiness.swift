@@ -42,8 +42,8 @@ extension RunStateMachine {
                 RunStepFailure("\(self.hookPrefix(index))the command \(timeout); \(advice)"))
         }
         guard self.phase == .starting else {
-            return self.fail(
-                .setupFailed, RunStepFailure("\(timeout); a file system may be hanging"))
+            // The exec may still succeed, so the run must not count as one that never started.
+            return self.fail(.notReady, RunStepFailure("\(timeout); a file system may be hanging"))
         }
         let obstacle = self.readiness.obstacle ?? RunStepFailure("the probe has not finished")
         self.fail(.notReady, obstacle.prefixed("\(timeout): "))

@@ -110,7 +110,9 @@ final class BenchmarkCluster {
     func apply(_ sections: String) throws {
         let (file, log) = (self.directory + "/jobs.yaml", self.directory + "/apply.log")
         try BenchmarkExecutables.write("version: 1\n\(sections)\n", to: file)
-        let command = [BenchmarkExecutables.cli, "apply", "--socket", self.hosts[0].socketPath, file]
+        let command = [
+            BenchmarkExecutables.cli, "apply", "--socket", self.hosts[0].socketPath, file,
+        ]
         guard try SpawnedProcess.run(command, output: log) == 0 else {
             throw BenchmarkError("apply failed: \(try ProcessMetrics.read(log).suffix(500))")
         }

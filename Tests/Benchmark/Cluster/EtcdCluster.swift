@@ -29,8 +29,8 @@ final class EtcdCluster {
             members.append(
                 try SpawnedProcess(
                     [
- // The kernel kills etcd when the benchmark exits for any reason.
-"/usr/bin/setpriv", "--pdeathsig", "KILL",
+                        // The kernel kills etcd when the benchmark exits for any reason.
+                        "/usr/bin/setpriv", "--pdeathsig", "KILL",
                         etcd, "--name", "e\(number)", "--data-dir", "\(directory)/e\(number)",
                         "--listen-client-urls", client, "--advertise-client-urls", client,
                         "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
@@ -44,7 +44,9 @@ final class EtcdCluster {
 
     /// The version of the server, such as `3.5.30`.
     var version: String {
-        get throws { String(decoding: try self.status(self.ports[0]).field(2).bytes, as: UTF8.self) }
+        get throws {
+            String(decoding: try self.status(self.ports[0]).field(2).bytes, as: UTF8.self)
+        }
     }
 
     /// Returns the cluster's service, with the current leader as its first member.

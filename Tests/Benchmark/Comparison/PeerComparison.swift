@@ -99,7 +99,10 @@ enum PeerComparison {
         var ours = try pipe.next(within: 10).processID
         // SIGTERM makes runsv stop its service.
         let runsv = try SpawnedProcess(
-            ["/usr/bin/setpriv", "--pdeathsig", "TERM", BenchmarkExecutables.find("runsv"), service],
+            [
+                "/usr/bin/setpriv", "--pdeathsig", "TERM", BenchmarkExecutables.find("runsv"),
+                service,
+            ],
             output: "/dev/null")
         defer { runsv.terminate(within: 5) }
         var theirs = try pipe.next(within: 10).processID
