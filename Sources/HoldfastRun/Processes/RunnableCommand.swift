@@ -12,12 +12,15 @@ struct RunnableCommand {
     private let arguments: [String]
     private let environment: [String]
     private let runsAsRoot: Bool
+    /// Whether this is the job's own command, which messages call "its command".
+    private let isMain: Bool
 
     /// Creates the command of a hook or probe.
     init(_ arguments: [String], _ run: PreparedRun, adding extra: [String], asRoot: Bool = false) {
         self.program = arguments[0]
         self.arguments = arguments
         self.runsAsRoot = asRoot
+        self.isMain = false
         self.environment = run.environment.entries(
             adding: extra, isRootHook: asRoot && run.spec.userID != 0)
     }
@@ -32,6 +35,7 @@ struct RunnableCommand {
         self.program = run.spec.executable
         self.arguments = run.spec.arguments
         self.runsAsRoot = false
+        self.isMain = true
         self.environment = run.environment.entries(adding: extra)
     }
 
@@ -64,7 +68,7 @@ struct RunnableCommand {
             if holdfast_launch_enter_directory(&launch) < 0 {
                 let user = self.runsAsRoot ? "root" : identity.userName
                 let isRule = launch.failed_step == HOLDFAST_STEP_DIRECTORY_RULE.rawValue
-                throw Self.failure(of: launch, isRule ? "" : " \(run.directory) as user \(user)")
+                throw self.failure(of: launch, isRule ? "" : " \(run.directory) as user \(user)")
             }
             path = try self.findProgram()
             try run.ulimits.apply()
@@ -77,7 +81,7 @@ struct RunnableCommand {
         willExecute()
         holdfast_run_block_signals(false)
         holdfast_launch_execute(&launch)
-        var failure = Self.failure(of: launch, "")
+        var failure = self.failure(of: launch, "")
         if launch.error == ENOENT, exists {
             failure.message += "; the program exists, but its interpreter does not"
         }
@@ -88,10 +92,11 @@ struct RunnableCommand {
     /// The name of the program, which omits any directory that came from PATH.
     private var displayName: String { RunDetails.truncated(self.arguments[0]) }
 
-    private static func failure(of launch: holdfast_launch, _ detail: String) -> RunStepFailure {
+    private func failure(of launch: holdfast_launch, _ detail: String) -> RunStepFailure {
         let step = LaunchStep(rawValue: UInt8(truncatingIfNeeded: launch.failed_step)) ?? .execute
         let reason = step == .execute || step == .directory ? ": " + System.text(launch.error) : ""
-        return RunStepFailure("cannot " + step.description + detail + reason)
+        let action = step == .execute && !self.isMain ? "execute the command" : step.description
+        return RunStepFailure("cannot " + action + detail + reason)
     }
 
     private func findProgram() throws(RunStepFailure) -> String {
@@ -105,7 +110,9 @@ struct RunnableCommand {
                 }
             }
         }
-        throw RunStepFailure("its program was not found in PATH", lastLine: self.displayName)
+        throw RunStepFailure(
+            "\(self.isMain ? "its" : "the") program was not found in PATH",
+            lastLine: self.displayName)
     }
 
     /// Returns a null-terminated array of C strings, which lives until the exec or the exit.
