@@ -389,6 +389,8 @@ final class CgroupContainment: ContainmentStrategy {
     func kill(_ child: SupervisedProcessTree) {
         do {
             try child.cgroup.group?.kill()
+            // A process needs CPU time to exit, and its key stays in use until then.
+            child.cgroup.group?.removeCPULimit()
         } catch {
             GuardLog.write(
                 "cannot kill a cgroup", ["group": child.cgroup.name, "error": error.why])

@@ -175,6 +175,11 @@ package final class Cgroup: Sendable {
         try SystemCallFailure.check("write", holdfast_cgroup_kill(self.directory))
     }
 
+    /// Removes the cgroup's limit on CPU bandwidth, if it has one.
+    package func removeCPULimit() {
+        _ = holdfast_write_file(self.directory, "cpu.max", "max")
+    }
+
     /// Lets every user read the state of the cgroup, regardless of the umask at its creation.
     package func makeReadable() {
         fchmod(self.directory, 0o711)
