@@ -232,12 +232,15 @@ struct SupervisionFieldTests {
             ("reload: [kill, -HUP, $MAINPID]", "is not expanded"),
             ("reload: kill -HUP $MAINPID", nil),
             ("pre_start: source /a", "as in bash"),
+            ("runtime_directory: once", "empties it"),
+            ("runtime_directory: a", nil),
             ("depends_on: once", "if that job is a service"),
             ("depends_on: onse", "not in this file"),
         ] as [(String, String?)])
     func notes(fields: String, expected: String?) throws {
         let file = try Self.file(
-            "jobs: {once: {command: [x], restart: on-failure}, a: {command: [x], \(fields)}}")
+            "jobs: {once: {command: [x], restart: on-failure, runtime_directory: once}, "
+                + "a: {command: [x], \(fields)}}")
         let notes = (file.warnings + file.advice + file.externalDependencyNotes).map(\.message)
         #expect(
             notes.map { $0.contains(expected ?? "") } == (expected == nil ? [] : [true]), "\(notes)"

@@ -21,6 +21,7 @@ extension JobsFile {
                 !$0.spec.isService && $0.spec.schedule == nil
                     && $0.spec.restart.condition == .onFailure
             }.map(\.key))
+        var runtimeDirectoryOwners: [String: Key] = [:]
         for job in self.jobs {
             func add(_ field: JobField, _ message: String) {
                 notes.insert(self.note(on: field, of: job, message))
@@ -33,6 +34,17 @@ extension JobsFile {
                     .stateDirectory,
                     "'state_directory' is local to each host and does not move with the job; "
                         + "mount shared storage there, or pin the job with 'hosts.require'")
+            }
+            if let name = spec.plan.runtimeDirectory {
+                if let other = runtimeDirectoryOwners[name] {
+                    add(
+                        .runtimeDirectory,
+                        "\(quoted(job.key.text)) has the same 'runtime_directory' as "
+                            + "\(quoted(other.text)), and a start of either empties it; give each "
+                            + "job its own")
+                } else {
+                    runtimeDirectoryOwners[name] = job.key
+                }
             }
             if let variable = spec.environment.first(where: Self.looksSecret) {
                 add(
