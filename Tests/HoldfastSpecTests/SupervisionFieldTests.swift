@@ -114,6 +114,8 @@ struct SupervisionFieldTests {
             ("depends_on: {db: {condition: service_healthy}}", "list of job names"),
             ("depends_on: a", "cycle: 'a' -> 'a'"),
             ("runtime_directory: ../etc", "below /run"),
+            ("runtime_directory: tmpfiles.d", "belongs to Holdfast or the system"),
+            ("state_directory: holdfast/data", "belongs to Holdfast or the system"),
             ("state_directory: /srv/a", "below /var/lib"),
             ("socket: a.sock\nstate_directory: a", "set 'directory'"),
             ("socket: /tmp/a.sock\nprotect: tmp", "put the socket elsewhere"),

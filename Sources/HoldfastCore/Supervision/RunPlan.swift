@@ -101,4 +101,24 @@ package struct RunPlan: Hashable, Sendable {
     package var protections: [Protection] = []
 
     package init() {}
+
+    /// The directory below /run and /var/lib in which any name is harmless.
+    ///
+    /// Many names directly below them are not: the owner of /run/tmpfiles.d can become root.
+    package static let confinedDirectoryName = "holdfast-run"
+    /// The entry of that directory that holds the notification sockets.
+    package static let socketsDirectoryName = ".notify"
+
+    /// Returns whether Holdfast or the system owns a runtime or state directory with this name.
+    package static func isReservedDirectory(_ name: String, isRuntime: Bool) -> Bool {
+        let first = String(decoding: name.utf8.prefix { $0 != UInt8(ascii: "/") }, as: UTF8.self)
+        let own = [
+            "holdfast", "holdfast-guard", Self.confinedDirectoryName, Self.socketsDirectoryName,
+        ]
+        // A job that runs as root would empty these, and root obeys the files in some of them.
+        let isSystems =
+            ["dbus", "systemd", "udev", "user"].contains(first) || first.hasSuffix(".d")
+            || ["lock", "log", "log/journal"].contains(name)
+        return own.contains(first) || isSystems && isRuntime
+    }
 }

@@ -1,5 +1,6 @@
 import CHoldfastRun
 import Glibc
+import HoldfastCore
 import HoldfastRunCore
 
 /// The `runtime_directory` or `state_directory` of a job.
@@ -9,13 +10,6 @@ struct ManagedDirectory {
     enum Kind {
         case runtime, state
     }
-
-    /// The directory below /run and /var/lib in which any name is harmless.
-    ///
-    /// Many names directly below them are not: the owner of /run/tmpfiles.d can become root.
-    static let confinedName = "holdfast-run"
-    /// The entry of that directory that holds the notification sockets.
-    static let socketsName = ".notify"
 
     private static let depthLimit = 128
     private static let flags = O_RDONLY | O_DIRECTORY | O_CLOEXEC
@@ -44,14 +38,7 @@ struct ManagedDirectory {
                 "'\(self.field)' needs \(variable), because this host's guard is not root; set "
                     + "that variable for holdfastd")
         }
-        let first = self.components[0]
-        let isHoldfasts = ["holdfast", "holdfast-guard", Self.confinedName, Self.socketsName]
-            .contains(first)
-        // A job that runs as root would empty these, and root obeys the files in some of them.
-        let isSystems =
-            ["dbus", "systemd", "udev", "user"].contains(first) || first.hasSuffix(".d")
-            || ["lock", "log", "log/journal"].contains(name)
-        guard !isHoldfasts, !isSystems || kind == .state else {
+        guard !RunPlan.isReservedDirectory(name, isRuntime: kind == .runtime) else {
             throw RunStepFailure(
                 "'\(self.field)' cannot be \(self.base)/\(name); choose another name")
         }
@@ -64,7 +51,7 @@ struct ManagedDirectory {
         if !self.identity.isRunnerRoot {
             components = self.base.fields(separatedBy: "/") + components
         } else if !self.identity.allowsRoot, !self.isProvided {
-            components.insert(Self.confinedName, at: 0)
+            components.insert(RunPlan.confinedDirectoryName, at: 0)
         }
         var path = self.identity.isRunnerRoot ? self.base : ""
         var directory = try System.checkErrno(Glibc.open(path + "/", Self.flags), "open \(path)/")

@@ -36,14 +36,14 @@ struct NotifySocket {
     private static func makePath(_ spec: LaunchSpec, _ plan: RunnerPlan) -> String? {
         let base = geteuid() == 0 ? "/run" : plan.userRuntimeDirectory
         guard !base.isEmpty else { return nil }
-        let directory = base + "/" + ManagedDirectory.confinedName
+        let directory = base + "/" + RunPlan.confinedDirectoryName
         let mask = umask(0o022)
         defer { umask(mask) }
         mkdir(directory, 0o755)
-        mkdir(directory + "/" + ManagedDirectory.socketsName, 0o755)
+        mkdir(directory + "/" + RunPlan.socketsDirectoryName, 0o755)
         let tag = getenv("HOLDFAST_GUARD_RUN").map { String(cString: $0) } ?? ""
         let hash = StableHash.of(tag.fields(separatedBy: "/").first ?? "", spec.name.key)
-        return "\(directory)/\(ManagedDirectory.socketsName)/\(String(hash, radix: 16))"
+        return "\(directory)/\(RunPlan.socketsDirectoryName)/\(String(hash, radix: 16))"
     }
 
     /// Returns the waiting messages that processes of the run have sent, up to a bound.

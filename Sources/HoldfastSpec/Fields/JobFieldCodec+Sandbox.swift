@@ -45,6 +45,15 @@ extension JobFieldCodec {
                         "'\(field.rawValue)' is \(quoted(text.value)), which is not one directory "
                             + "below \(parent); use a name such as 'app', without spaces or '..'")
                 }
+                guard
+                    !RunPlan.isReservedDirectory(
+                        String(name), isRuntime: field == .runtimeDirectory)
+                else {
+                    return diagnostics.report(
+                        text.position,
+                        "'\(field.rawValue)' cannot be \(parent)/\(name), which belongs to Holdfast "
+                            + "or the system; choose another name")
+                }
                 job.spec.plan[keyPath: path] = String(name)
             },
             write: { spec, _ in spec.plan[keyPath: path].map { .string($0) } },
