@@ -47,6 +47,10 @@ package struct IDSequenceStateMachine: Sendable {
     /// The hosts that would have formed the view at the last check.
     private var lastFollowers: [HostName] = []
     private var disk = SequenceDiskHealth()
+    /// Whether a client has asked this host for a number since it started.
+    private var wasAskedForNumbers = false
+    /// Whether a peer has asked for heartbeats since the last heartbeat interval began (N13).
+    private var isPeerAwake = false
 
     /// Creates the state machine from its stored state.
     ///
@@ -100,7 +104,7 @@ package struct IDSequenceStateMachine: Sendable {
         case .requested(let id, let request): self.handleRequest(id, request, at: now)
         case .timerFired: break
         }
-        if !self.failureDetector.members.isEmpty,
+        if self.isAwake,
             now.clocks.monotonicNanoseconds >= self.nextHeartbeatNanoseconds
         {
             self.handleHeartbeatTimer(at: now, &effects)
@@ -108,9 +112,9 @@ package struct IDSequenceStateMachine: Sendable {
         return effects + self.member.drainEffects()
     }
 
-    /// Returns the time until the next timer event is due, or `nil` if no timer is needed yet.
+    /// Returns the time until the next timer event is due, or `nil` if no timer is needed.
     package func nextWakeUp(after now: EventTime) -> Duration? {
-        guard !self.failureDetector.members.isEmpty else { return nil }
+        guard self.isAwake else { return nil }
         return .nanoseconds(max(0, self.nextHeartbeatNanoseconds - now.clocks.monotonicNanoseconds))
     }
 
@@ -121,12 +125,31 @@ package struct IDSequenceStateMachine: Sendable {
 
     // MARK: Failure detection and view formation
 
+    /// Whether heartbeat intervals elapse on this host.
+    private var isAwake: Bool {
+        !self.failureDetector.members.isEmpty && (self.needsHeartbeats || self.isPeerAwake)
+    }
+
+    /// Whether this host needs the heartbeats of its peers (N13).
+    ///
+    /// They are unnecessary only while no sequence exists and all hosts share an open view.
+    private var needsHeartbeats: Bool {
+        guard !self.wasAskedForNumbers, self.member.durableState.sequences.isEmpty,
+            self.disk.isHealthy, self.member.pendingWrite == nil, self.member.openView != nil,
+            let view = self.member.view, view.leader == self.leader
+        else { return true }
+        // mutant n13SleepsOnlyInFullView: return false
+        return !view.includesAllHosts || view.hosts != self.failureDetector.members
+            || !self.failureDetector.hasRecentEchoes
+    }
+
     private mutating func receive(
         _ message: IDSequencePeerMessage, from host: HostName, _ effects: inout [IDSequenceEffect]
     ) {
         switch message {
         case .heartbeat(let heartbeat):
             self.failureDetector.record(heartbeat, from: host)
+            if heartbeat.needsHeartbeats { self.isPeerAwake = true }
             self.updateLeader(&effects)
             if let opened = heartbeat.opened { self.member.receive(.opened(opened), from: host) }
         case .prepare(let view, _):
@@ -175,7 +198,8 @@ package struct IDSequenceStateMachine: Sendable {
             heartbeatCount: self.failureDetector.heartbeatCount,
             membersHash: self.failureDetector.membersHash, echoes: self.failureDetector.echoes,
             leader: self.leader, promised: self.member.durableState.promised,
-            opened: leaderState?.isOpen == true ? leaderState?.view.ballot : nil)
+            opened: leaderState?.isOpen == true ? leaderState?.view.ballot : nil,
+            needsHeartbeats: self.needsHeartbeats)
         let bytes = IDSequencePeerMessage.heartbeat(heartbeat).bytes
         for host in self.failureDetector.members where host != self.host {
             effects.append(.send(bytes, to: host))
@@ -190,6 +214,7 @@ package struct IDSequenceStateMachine: Sendable {
             now.clocks.monotonicNanoseconds + Self.heartbeatInterval.wholeNanoseconds
         self.failureDetector.advance()
         self.hasSentExtraHeartbeat = false
+        self.isPeerAwake = false
         if self.disk.check(self.member.pendingWrite, at: self.failureDetector.heartbeatCount) {
             self.disk.recordProbe(self.member.probeDisk(), at: self.failureDetector.heartbeatCount)
         }
@@ -271,8 +296,11 @@ package struct IDSequenceStateMachine: Sendable {
         let time = now.clocks.monotonicNanoseconds
         switch request {
         case .next(let name, let count):
+            self.wasAskedForNumbers = true
             self.member.request(id, next: name, count: count, at: time)
-        case .mine(let name): self.member.requestHostNumber(id, name, at: time)
+        case .mine(let name):
+            self.wasAskedForNumbers = true
+            self.member.requestHostNumber(id, name, at: time)
         case .acknowledge(let name, let reader, let position):
             self.member.acknowledge(id, name, reader, through: position)
         case .info(let name): self.member.respond(id, self.member.summaries(of: name))

@@ -18,6 +18,41 @@ struct IDSequenceStateMachineTests {
         #expect(cluster.call(0, .next(self.name, count: 1)) == .success(.numbers([9...9])))
     }
 
+    @Test("N13: Hosts without sequences fall silent, also after a restart or a partition")
+    func sleepsWithoutSequences() throws {
+        var cluster = try SequenceTestCluster(3)
+        func expectSilence() {
+            cluster.advance(3000)
+            #expect(cluster.nodes.allSatisfy { $0?.openView?.hosts == cluster.names })
+            #expect(cluster.nodes.allSatisfy { $0?.nextWakeUp(after: cluster.now) == nil })
+        }
+        expectSilence()
+        try cluster.start(0)
+        expectSilence()
+        cluster.partitions = [0, 0, 1]
+        try cluster.start(2)
+        cluster.advance(3000)
+        cluster.partitions = [0, 0, 0]
+        expectSilence()
+        #expect(
+            cluster.call(2, .next(self.name, count: 1), within: 0) == .success(.numbers([1...1])))
+        #expect(
+            cluster.call(1, .next(self.name, count: 1), within: 0) == .success(.numbers([2...2])))
+        cluster.advance(3000)
+        #expect(cluster.nodes.allSatisfy { $0?.nextWakeUp(after: cluster.now) != nil })
+    }
+
+    @Test("N13: The first request is served although the leader failed while the hosts slept")
+    func leaderFailsDuringSleep() throws {
+        var cluster = try SequenceTestCluster(3)
+        cluster.advance(3000)
+        cluster.nodes[0] = nil
+        cluster.advance(3000)
+        let first = cluster.call(2, .next(self.name, count: 1), within: 1200)
+        #expect(first == .success(.numbers([1...1])))
+        #expect(cluster.call(1, .next(self.name, count: 1)) == .success(.numbers([2...2])))
+    }
+
     @Test("An isolated host responds within a second")
     func isolatedHost() throws {
         var cluster = try SequenceTestCluster(3)

@@ -164,6 +164,7 @@ extension ByteWriter {
         self.write(heartbeat.leader) { $0.write($1.text) }
         self.write(heartbeat.promised) { $0.write($1) }
         self.write(heartbeat.opened) { $0.write($1) }
+        self.write(heartbeat.needsHeartbeats)
     }
 }
 
@@ -193,6 +194,7 @@ extension ByteReader {
             },
             leader: try self.optional { (r) throws(WireFormatError) in try r.hostName() },
             promised: try self.optional { (r) throws(WireFormatError) in try r.ballot() },
-            opened: try self.optional { (r) throws(WireFormatError) in try r.ballot() })
+            opened: try self.optional { (r) throws(WireFormatError) in try r.ballot() },
+            needsHeartbeats: try self.bool())
     }
 }

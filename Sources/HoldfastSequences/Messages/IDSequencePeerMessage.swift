@@ -67,4 +67,6 @@ struct SequenceViewHeartbeat: Hashable, Sendable {
     var promised: Ballot?
     /// The ballot of the view that the sender has opened as its leader, if any.
     var opened: Ballot?
+    /// Whether the receiver must send heartbeats, even if it has no use for them itself (N13).
+    var needsHeartbeats: Bool
 }

@@ -77,6 +77,15 @@ struct SequenceViewFailureDetector: Hashable, Sendable {
         return self.heartbeatCount - echoed <= Self.timeoutHeartbeats
     }
 
+    /// Whether every peer stays reachable for two more intervals, even without a new echo (N13).
+    var hasRecentEchoes: Bool {
+        self.members.allSatisfy { host in
+            guard host != self.host else { return true }
+            guard let echoed = self.peers[host]?.echoed else { return false }
+            return self.heartbeatCount - echoed + 2 <= Self.timeoutHeartbeats
+        }
+    }
+
     /// The other hosts that this host can reach, in name order.
     var reachablePeers: [HostName] {
         self.members.filter { $0 != self.host && self.isReachable($0) }

@@ -733,4 +733,5 @@ package enum Mutant: UInt16, Hashable, Sendable, CaseIterable {
 
     /// A host whose disk rejects writes keeps taking part in sequence views.
     case n10DiskIsHealthy
+    case n13SleepsOnlyInFullView
 }

@@ -68,7 +68,8 @@ package struct SequenceSimulation: Sendable {
         for host in names.indices {
             self.queue.add(.start(host), at: .zero + self.random.duration(upTo: .milliseconds(50)))
             self.queue.add(
-                .request(host), at: .zero + self.random.duration(upTo: settings.thinkTime * 2))
+                .request(host),
+                at: .zero + settings.idlePhase + self.random.duration(upTo: settings.thinkTime * 2))
         }
         for fault in [Fault.partition, .oneWayCut, .restart, .fullDisk, .slowDisk, .lostDisk] {
             self.scheduleNext(fault)

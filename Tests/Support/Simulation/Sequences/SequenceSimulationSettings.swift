@@ -31,6 +31,8 @@ package struct SequenceSimulationSettings: Sendable {
     package var crashAfterStep = 0.0
     /// The mean time between two client requests on one host.
     package var thinkTime: Duration = .milliseconds(100)
+    /// The time before clients start to send requests, during which the hosts may sleep (N13).
+    package var idlePhase: Duration = .zero
     package var sequenceCount = 1
     /// The maximum count of numbers in one request.
     package var maximumCount = 3
@@ -78,5 +80,6 @@ package struct SequenceSimulationSettings: Sendable {
         self.thinkTime = random.pick([.milliseconds(50), .milliseconds(150), .milliseconds(500)])
         self.sequenceCount = random.pick([1, 1, 2, 10])
         self.maximumCount = random.pick([1, 3, 20])
+        self.idlePhase = random.pick([.zero, .zero, .zero, .seconds(3), .seconds(10)])
     }
 }
