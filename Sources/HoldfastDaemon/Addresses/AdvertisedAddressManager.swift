@@ -41,9 +41,8 @@ final class AdvertisedAddressManager {
         self.savedBook = plan.book
         node.onRoute = { self.record($1, of: $0) }
         let this = NIOLoopBound(self, eventLoop: node.loop)
-        node.loop.scheduleRepeatedTask(initialDelay: .zero, delay: Self.checkInterval) { _ in
-            this.value.check()
-        }
+        node.loop.execute { this.value.check() }
+        node.loop.scheduleHousekeeping(every: Self.checkInterval) { this.value.check() }
     }
 
     /// The machine's other addresses at which the agent listens.

@@ -39,7 +39,7 @@ final class HostSequenceNumberController {
     private var keysInFlight: Set<Key> = []
 
     /// The interval at which failed notifications are retried.
-    private static let interval = TimeAmount.seconds(5)
+    private static let interval = TimeAmount.seconds(4)
     private static let signalTimeout = Duration.seconds(10)
 
     init(
@@ -60,9 +60,7 @@ final class HostSequenceNumberController {
         self.node.onNumberNeeded = { self.assign($1, for: $0) }
         client.onRenumbering(on: self.node.loop) { _ in self.reconcile() }
         let bound = NIOLoopBound(self, eventLoop: self.node.loop)
-        self.node.loop.scheduleRepeatedTask(
-            initialDelay: Self.interval, delay: Self.interval
-        ) { _ in bound.value.reconcile() }
+        self.node.loop.scheduleHousekeeping(every: Self.interval) { bound.value.reconcile() }
     }
 
     private func assign(_ number: HostSequenceNumberSetting, for launch: PendingLaunch) {

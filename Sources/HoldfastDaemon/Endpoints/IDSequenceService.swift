@@ -13,7 +13,7 @@ import NIOCore
 ///
 /// Confined to the API loop.
 final class IDSequenceService {
-    private static let reconcileInterval = TimeAmount.seconds(5)
+    private static let reconcileInterval = TimeAmount.seconds(4)
     /// How long `holdfast status` and watchers report that the free numbers of a name are void.
     private static let conflictWarningMilliseconds: Int64 = 86_400_000
 
@@ -47,9 +47,7 @@ final class IDSequenceService {
     func start() {
         let loop = self.context.node.loop
         let bound = NIOLoopBound(self, eventLoop: loop)
-        loop.scheduleRepeatedTask(
-            initialDelay: Self.reconcileInterval, delay: Self.reconcileInterval
-        ) { _ in bound.value.reconcile() }
+        loop.scheduleHousekeeping(every: Self.reconcileInterval) { bound.value.reconcile() }
     }
 
     private func reconcile() {

@@ -41,6 +41,8 @@ final class JobPortProxyController {
     private var routes: [Key: PortProxy.Route] = [:]
     private var listenErrorRounds: [HostName: Int] = [:]
     private var round = 0
+    /// The timer of the next round, if rounds are being skipped.
+    private var idleTimer: Scheduled<Void>?
     /// The number of consecutive rounds in which this host has known all jobs that have ports.
     private var informedRounds = 0
     private var isUpdateScheduled = false
@@ -97,14 +99,13 @@ final class JobPortProxyController {
         }
         self.node.onPortNeeded = { self.launch($0) }
         self.node.onKeyChange.append { key, _, now in
-            if now.job?.spec.port != nil || self.routes[key] != nil { self.scheduleUpdate() }
+            guard now.job?.spec.port != nil || self.routes[key] != nil else { return }
+            self.scheduleUpdate()
+            if self.idleTimer != nil { self.scheduleRound() }
         }
-        let interval = TimeAmount(
-            min(self.context.hostInfo.lease.heartbeatInterval / 2, .milliseconds(500)))
-        self.node.loop.scheduleRepeatedTask(initialDelay: .zero, delay: interval) { _ in
-            this.value.runRound()
-        }
-        self.node.loop.scheduleRepeatedTask(initialDelay: .zero, delay: interval) { task in
+        self.node.loop.execute { this.value.runRound() }
+        self.node.loop.scheduleRepeatedTask(initialDelay: .zero, delay: self.roundInterval) {
+            task in
             this.value.node.refresh {
                 guard this.value.hasRequestedAllPorts() else { return }
                 task.cancel()
@@ -135,8 +136,35 @@ final class JobPortProxyController {
         (self.isVoter ? nil : self.portsFromVoter) ?? self.node.cache.ports
     }
 
+    /// Whether rounds have nothing to do, because this voter knows of no port.
+    private var isIdle: Bool {
+        self.isVoter && self.ports.isEmpty && self.routes.isEmpty && self.listenErrorRounds.isEmpty
+            && self.round > 3 * Self.roundsPerReport
+    }
+
+    private var roundInterval: TimeAmount {
+        TimeAmount(min(self.context.hostInfo.lease.heartbeatInterval / 2, .milliseconds(500)))
+    }
+
+    /// Schedules the next round.
+    ///
+    /// An idle controller runs only every second report round, to notice that it has lost its vote.
+    private func scheduleRound() {
+        self.idleTimer?.cancel()
+        let count = self.isIdle ? 2 * Self.roundsPerReport : 1
+        let timer = self.node.loop.assumeIsolated().scheduleTask(
+            deadline: .nextMultiple(of: self.roundInterval * count)
+        ) {
+            self.idleTimer = nil
+            self.round += count - 1 - self.round % count
+            self.runRound()
+        }
+        self.idleTimer = count > 1 ? timer : nil
+    }
+
     private func runRound() {
         self.round += 1
+        self.scheduleRound()
         let isReportRound = self.round % Self.roundsPerReport == 0
         if isReportRound, self.node.cache.hosts.count > 1 {
             self.node.refresh { self.requestPortList() }
