@@ -17,7 +17,9 @@ extension Node {
     /// Periodically checks whether the voters should change or tombstones should be collected, and
     /// starts the reconfiguration.
     mutating func reconcileVoters() {
-        self.outbox.setTimer(.reconcileVoters, after: Self.voterCheckInterval)
+        self.outbox.setTimer(
+            .reconcileVoters, every: Self.voterCheckInterval,
+            orWithHeartbeatEvery: self.settings.lease.heartbeatInterval)
         self.observeDownVoters()
         self.appointReplicaIfNeeded()
         if let next = self.voterChange.next, self.isMajorityActive,

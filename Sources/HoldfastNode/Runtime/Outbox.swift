@@ -163,6 +163,19 @@ package struct Outbox: Sendable {
         self.setTimer(name, after: delay)
     }
 
+    /// Sets a periodic timer that fires with the next heartbeat, if both have about the same period.
+    ///
+    /// An idle host then wakes once for both.
+    mutating func setTimer(
+        _ name: Node.TimerName, every period: Duration, orWithHeartbeatEvery interval: Duration
+    ) {
+        let latest = self.deadline(after: period.scaled(by: 1.1))
+        guard interval >= period, let due = self.timers.dueNanoseconds(.heartbeat),
+            !self.hasExpired(due), due <= latest
+        else { return self.setTimer(name, after: period) }
+        self.timers.set(name, dueNanoseconds: due)
+    }
+
     /// Returns the monotonic time in nanoseconds at which `delay` will have elapsed.
     func deadline(after delay: Duration) -> Int64 {
         self.now.clocks.monotonicNanoseconds + delay.wholeNanoseconds

@@ -46,6 +46,8 @@ struct LocalSession: Sendable {
     /// The first number is random. A new guard restarts the agent numbers, and the voters may
     /// remember an earlier agent with the same number (S11).
     private(set) var lastHeartbeat: UInt64
+    /// Whether the lease was extended since the heartbeat timer last fired.
+    private var wasExtendedSinceHeartbeat = false
 
     /// Creates the session state of an agent.
     ///
@@ -284,7 +286,9 @@ struct LocalSession: Sendable {
             }
         }
         self.phase = .serving(lease)
-        self.renewGuard(&outbox)
+        // Each extension of the lease already tests whether the guard responds, so a second renewal
+        // in the same interval would only wake the guard.
+        if !exchange(&self.wasExtendedSinceHeartbeat, with: false) { self.renewGuard(&outbox) }
     }
 
     private mutating func send(
@@ -321,6 +325,7 @@ struct LocalSession: Sendable {
         let isExtended = lease.acknowledged(by: host, sequence: sequence)
         self.phase = .serving(lease)
         guard isExtended else { return .none }
+        self.wasExtendedSinceHeartbeat = true
         self.renewGuard(&outbox)
         return isFirst ? .started : .extended
     }
