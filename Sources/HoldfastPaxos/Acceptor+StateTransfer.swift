@@ -212,7 +212,7 @@ extension Acceptor {
     /// - Returns: The writes and their write number, or `nil` if there are no rows.
     package mutating func clear() -> (writes: [DurableAcceptorWrite], number: UInt64)? {
         guard !self.slots.isEmpty else { return nil }
-        self.slots = SortedMap()
+        self.slots = BucketedMap()
         // Rows that are copied from now on must not be mistaken for this acceptor's votes.
         self.activeConfiguration = ActiveConfiguration(version: 0, base: 0)
         self.newestWrite += 1

@@ -42,10 +42,20 @@ package struct Acceptor: Hashable, Sendable {
 
     /// The acceptor's state for one register.
     struct Slot: Hashable, Sendable {
-        var promised: Ballot?
+        /// Stands for `nil` in `storedPromise`, because an optional would add a word to each slot.
+        private static var noPromise: Ballot { Ballot(counter: 0, incarnation: 0) }
+
+        private var storedPromise = Self.noPromise
         var accepted: Accepted?
         /// The number of the last write that stored this register's accepted value.
         var write: UInt64 = 0
+
+        init(accepted: Accepted? = nil) { self.accepted = accepted }
+
+        var promised: Ballot? {
+            get { self.storedPromise == Self.noPromise ? nil : self.storedPromise }
+            set { self.storedPromise = newValue ?? Self.noPromise }
+        }
 
         mutating func promise(_ ballot: Ballot) {
             invariant(
@@ -55,7 +65,7 @@ package struct Acceptor: Hashable, Sendable {
         }
     }
 
-    var slots: SortedMap<RegisterID, Slot>
+    var slots = BucketedMap<RegisterID, Slot>()
     /// The ballot through which every register counts as promised (P5 °).
     private var minimumPromise: Ballot?
     /// An upper bound on all promised ballot counters.
@@ -103,8 +113,10 @@ package struct Acceptor: Hashable, Sendable {
         }
         self.activeConfiguration =
             state.activeConfiguration ?? ActiveConfiguration(version: 1, base: 0)
-        self.slots = SortedMap(
-            state.registers.mapValues { Slot(promised: nil, accepted: $0) })
+        // Insertions in ascending order move no elements.
+        for register in state.registers.keys.sorted() {
+            self.slots[register] = Slot(accepted: state.registers[register])
+        }
     }
 
     /// Handles a prepare request (phase 1).
@@ -188,6 +200,12 @@ package struct Acceptor: Hashable, Sendable {
         return (slot.accepted, self.requiredWrite(for: slot))
     }
 
+    /// Returns the accepted row of `register`, which shares its storage with this acceptor.
+    package func row(of register: RegisterID) -> RegisterRow? {
+        guard let (stored, slot) = self.slots.element(for: register) else { return nil }
+        return slot.accepted.map { RegisterRow(register: stored, accepted: $0) }
+    }
+
     /// Records that all writes through `number` are durable.
     package mutating func didWrite(through number: UInt64) {
         invariant(number <= self.newestWrite, "P4: only an issued write becomes durable")
@@ -242,7 +260,12 @@ package struct Acceptor: Hashable, Sendable {
     /// Returns the highest ballot that counts as promised for a register's slot.
     private func promise(of slot: Slot) -> Ballot? {
         // mutant p3AcceptedIsPromised: [self.minimumPromise, slot.promised].compactMap { $0 }.max()
-        [self.minimumPromise, slot.promised, slot.accepted?.ballot].compactMap { $0 }.max()
+        Self.higher(Self.higher(self.minimumPromise, slot.promised), slot.accepted?.ballot)
+    }
+
+    private static func higher(_ left: Ballot?, _ right: Ballot?) -> Ballot? {
+        guard let left, let right else { return left ?? right }
+        return max(left, right)
     }
 
     /// Raises the durable ceiling if necessary, before `counter` is promised (P5).

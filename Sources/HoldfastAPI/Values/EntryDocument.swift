@@ -42,12 +42,12 @@ public struct EntryDocument: Codable, Hashable, Sendable {
         _ entry: EntryID, _ record: EntryRecord, remaining: Duration? = nil, basis: Basis,
         withValue: Bool = true
     ) {
-        let value = record.value ?? []
+        let value = withValue ? record.value ?? [] : []
         self.bucket = entry.bucket.text
         self.key = entry.key.text
         self.token = record.token
         self.version = record.version
-        self.bytes = value.count
+        self.bytes = record.valueSize
         if withValue {
             self.text = EntryValueEncoding.text(value)
             self.base64 = EntryValueEncoding.base64(value)

@@ -65,7 +65,7 @@ struct AlertController: Controller {
         // A new job with the same name must not inherit the state. Every host that has the state
         // tries to delete it, because the first voter may fail before it succeeds.
         for entry in exchange(&self.deletedKeys, with: []).map(Self.entry) {
-            guard let cached = cache.entries[entry]?.record, cached.value != nil else { continue }
+            guard let cached = cache.entries[entry]?.record, cached.hasValue else { continue }
             let request = NodeRequest.write(
                 nil, to: entry, if: .unchanged(cached), keep: nil, at: now.wall)
             requests.append(.node(request, .stateWrite))

@@ -13,7 +13,7 @@ package struct ClusterCache: Sendable {
     /// The name of this host.
     package let host: HostName
     package private(set) var keys: [Key: Learner.Chosen<KeyRecord>] = [:]
-    package private(set) var entries: [EntryID: Learner.Chosen<EntryRecord>] = [:]
+    package private(set) var entries = BucketedMap<EntryID, Learner.Chosen<EntryRecord>>()
     package private(set) var sessions: [HostName: Learner.Chosen<SessionRecord>] = [:]
     /// The chosen host records, including those of removed hosts.
     package private(set) var hostRecords: [HostName: HostRecord] = [:]
@@ -38,8 +38,7 @@ package struct ClusterCache: Sendable {
     /// The number of records in `keys` that are tombstones awaiting collection (X2).
     package private(set) var keyTombstoneCount = 0
     private var keyOrder = SortedKeyCache<Key>()
-    private var entryOrder = SortedKeyCache<EntryID>()
-    /// An upper bound on the number of removed records that the sorted key lists still contain.
+    /// An upper bound on the number of removed keys that `keyOrder` still contains.
     private var collectedCount = 0
 
     package init(host: HostName, health: NodeHealth) {
@@ -66,31 +65,27 @@ package struct ClusterCache: Sendable {
     package mutating func learn(_ update: Learner.Update) {
         switch update {
         case .key(let key, _, let now):
-            if now.record.job?.spec.number != nil {
-                self.numberedKeys.insert(key)
-            } else if !self.numberedKeys.isEmpty {
-                self.numberedKeys.remove(key)
-            }
-            self.ports[key] = now.record.job.flatMap { PublishedPort(of: $0.spec) }
-            if now.record.job?.spec.queue == nil {
-                self.queueKeys.remove(key)
-            } else {
-                self.queueKeys.insert(key)
-            }
-            if self.keys[key] == nil { self.keyOrder.add(key) }
-            if self.keys[key]?.record.isEmpty == true { self.keyTombstoneCount -= 1 }
+            let cached = self.keys.updateValue(now, forKey: key)
+            if cached == nil { self.keyOrder.add(key) }
+            if cached?.record.isEmpty == true { self.keyTombstoneCount -= 1 }
             if now.record.isEmpty { self.keyTombstoneCount += 1 }
-            self.keys[key] = now
+            // Most changes leave the specification alone, and then share it with the cached record.
+            guard cached?.record.job != now.record.job else { return }
+            let spec = now.record.job?.spec
+            self.ports[key] = spec.flatMap { PublishedPort(of: $0) }
+            if spec?.number == nil {
+                self.numberedKeys.remove(key)
+            } else {
+                self.numberedKeys.insert(key)
+            }
+            if spec?.queue == nil { self.queueKeys.remove(key) } else { self.queueKeys.insert(key) }
         case .session(let host, _, let now): self.sessions[host] = now
         case .host(let host, _, let now): self.hostRecords[host] = now.record
         case .nextConfiguration: break
         case .entry(let entry, let before, let now):
-            self.updateTaskIndex(entry, now.record)
-            if self.entries[entry] == nil { self.entryOrder.add(entry) }
-            guard let cached = self.entries[entry], before?.token == now.record.token else {
-                self.entries[entry] = now
-                return
-            }
+            let cached = self.entries.updateValue(now, for: entry)
+            self.updateTaskIndex(entry, before: cached?.record, now.record)
+            guard let cached, before?.token == now.record.token else { return }
             // A value that was rewritten unchanged keeps the time at which it was first learned,
             // because its time to live keeps running (C5).
             self.entries[entry] = Learner.Chosen(
@@ -98,10 +93,12 @@ package struct ClusterCache: Sendable {
         }
     }
 
-    private mutating func updateTaskIndex(_ entry: EntryID, _ record: EntryRecord?) {
+    private mutating func updateTaskIndex(
+        _ entry: EntryID, before: EntryRecord?, _ record: EntryRecord?
+    ) {
         guard let name = QueuedTaskID(entry) else { return }
-        let before = self.entries[entry]?.record.task
-        self.tasks[name.queue, default: TaskIndex()].update(name.id, before: before, record?.task)
+        self.tasks[name.queue, default: TaskIndex()].update(
+            name.id, before: before?.task, record?.task)
         if self.tasks[name.queue]?.isEmpty == true { self.tasks[name.queue] = nil }
     }
 
@@ -109,41 +106,33 @@ package struct ClusterCache: Sendable {
     package mutating func remove(_ registers: [RegisterID]) {
         for register in registers {
             if let entry = EntryID(register) {
-                self.updateTaskIndex(entry, nil)
-                self.entries[entry] = nil
+                let removed = self.entries.updateValue(nil, for: entry)
+                self.updateTaskIndex(entry, before: removed?.record, nil)
             } else if let key = try? Key(register.key) {
                 if self.keys[key]?.record.isEmpty == true { self.keyTombstoneCount -= 1 }
                 (self.keys[key], self.ports[key]) = (nil, nil)
                 self.queueKeys.remove(key)
                 self.numberedKeys.remove(key)
+                self.collectedCount += 1
             }
         }
-        self.collectedCount += registers.count
         self.keys.shrink()
-        self.entries.shrink()
-        if self.collectedCount > self.keys.count + self.entries.count { self.compactSortedKeys() }
+        if self.collectedCount > self.keys.count { self.compactSortedKeys() }
     }
 
-    /// Removes collected keys from the sorted lists.
+    /// Removes collected keys from the sorted list.
     ///
     /// It runs before the next listing, or once they outnumber the live keys.
     private mutating func compactSortedKeys() {
         guard self.collectedCount > 0 else { return }
         self.collectedCount = 0
         self.keyOrder.remove { self.keys[$0] == nil }
-        self.entryOrder.remove { self.entries[$0] == nil }
     }
 
     /// Returns all cached keys in sorted order.
     package mutating func sortedKeys() -> [Key] {
         self.compactSortedKeys()
         return self.keyOrder.all()
-    }
-
-    /// Returns the IDs of all cached entries in sorted order.
-    package mutating func sortedEntries() -> [EntryID] {
-        self.compactSortedKeys()
-        return self.entryOrder.all()
     }
 
     package mutating func setCalendar(_ key: Key, _ calendar: TickCalendar?) {

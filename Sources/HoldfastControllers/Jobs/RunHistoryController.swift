@@ -130,7 +130,7 @@ struct RunHistoryController: Controller {
                 self.pending[key] = isWritten ? nil : update
                 if isWritten { continue }
             }
-            let round = update.round + (entry?.value?.count ?? 0) / Self.bytesPerRound
+            let round = update.round + (entry?.valueSize ?? 0) / Self.bytesPerRound
             if round < self.round { due.append((round, key)) }
         }
         self.pending.shrink()

@@ -6,7 +6,7 @@ package import HoldfastRecords
 extension EntryCondition {
     /// Returns the condition that the entry still has the value of `record`, or still has none.
     static func unchanged(_ record: EntryRecord?) -> Self {
-        record?.value == nil ? .absent : .token(record?.token ?? 0)
+        record?.hasValue != true ? .absent : .token(record?.token ?? 0)
     }
 }
 

@@ -151,6 +151,14 @@ package struct SortedMap<Key: Hashable & Comparable & Sendable, Value: Sendable>
             self.chunks = [Chunk(keys: [key], values: [value])]
             return
         }
+        // Arrays double their capacity by default, which would leave a third of it unused.
+        let count = self.chunks[position.chunk].keys.count
+        if count >= 16, count == self.chunks[position.chunk].keys.capacity {
+            self.chunks[position.chunk].keys.reserveCapacity(count + 12)
+        }
+        if count >= 16, count == self.chunks[position.chunk].values.capacity {
+            self.chunks[position.chunk].values.reserveCapacity(count + 12)
+        }
         self.chunks[position.chunk].keys.insert(key, at: position.index)
         self.chunks[position.chunk].values.insert(value, at: position.index)
         let size = self.chunks[position.chunk].keys.count

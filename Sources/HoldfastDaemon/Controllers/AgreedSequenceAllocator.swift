@@ -26,8 +26,8 @@ struct AgreedSequenceAllocator {
 
     /// All agreed sequences in this host's cache, sorted by name.
     var all: [(IDSequenceName, AgreedSequenceRecord)] {
-        self.node.sortedEntries().dropSortedPrefix { $0.bucket < .sequences }
-            .prefix { $0.bucket == .sequences }.compactMap { entry in
+        self.node.cache.entries.dropSortedPrefix { $0.bucket < .sequences }
+            .prefix { $0.key.bucket == .sequences }.compactMap { entry, _ in
                 guard let name = try? IDSequenceName(entry.key.text) else { return nil }
                 return self.cachedRecord(name).map { (name, $0) }
             }

@@ -269,8 +269,6 @@ package final class APILoopNodeClient {
 
     /// Returns all cached keys in sorted order.
     func sortedKeys() -> [Key] { self.cache.sortedKeys() }
-    /// Returns the IDs of all cached entries in sorted order.
-    func sortedEntries() -> [EntryID] { self.cache.sortedEntries() }
 
     /// Handles a notification from the lease loop.
     ///

@@ -73,7 +73,7 @@ final class EntryService {
     private func readResult(
         _ entry: EntryID, _ record: EntryRecord?, basis: EntryDocument.Basis
     ) -> Result<EntryDocument, APIFailure> {
-        guard let record, record.value != nil else {
+        guard let record, record.hasValue else {
             return .failure(
                 APIFailure(
                     status: 404, summary: "cannot find '\(entry.key)' in bucket '\(entry.bucket)'",
@@ -110,17 +110,9 @@ final class EntryService {
 
     /// The cached entries of user buckets that currently have a value (P10).
     var liveEntries: [(EntryID, EntryRecord)] {
-        self.node.sortedEntries().compactMap { entry in
-            guard !entry.bucket.isInternal else { return nil }
-            return self.liveRecord(of: entry).map { (entry, $0) }
+        self.node.cache.entries.compactMap { entry, cached in
+            !entry.bucket.isInternal && cached.record.hasValue ? (entry, cached.record) : nil
         }
-    }
-
-    private func liveRecord(of entry: EntryID) -> EntryRecord? {
-        guard let record = self.node.cache.entries[entry]?.record, record.value != nil else {
-            return nil
-        }
-        return record
     }
 
     func buckets(_ completion: @escaping ReplyHandler<BucketList>) {
@@ -148,18 +140,19 @@ final class EntryService {
     private func list(in bucket: BucketName, _ range: KeyPageBounds) -> Result<
         EntryList, APIFailure
     > {
-        let remaining = self.node.sortedEntries().dropSortedPrefix {
+        let remaining = self.node.cache.entries.dropSortedPrefix {
             $0.bucket < bucket || $0.bucket == bucket && range.starts(after: $0.key)
         }
         var list = EntryList(entries: [])
-        for entry in remaining {
+        for (entry, cached) in remaining {
             guard entry.bucket == bucket, range.contains(entry.key) else { break }
-            guard let record = self.liveRecord(of: entry) else { continue }
+            guard cached.record.hasValue else { continue }
             guard list.entries.count < range.limit else {
                 list.next = list.entries.last?.key
                 break
             }
-            list.entries.append(self.document(entry, record, basis: .cached, withValue: false))
+            list.entries.append(
+                self.document(entry, cached.record, basis: .cached, withValue: false))
         }
         guard list.entries.isEmpty, bucket != .defaultBucket, range.after == nil,
             !self.hasEntries(bucket)
@@ -175,10 +168,8 @@ final class EntryService {
     }
 
     private func hasEntries(_ bucket: BucketName) -> Bool {
-        self.node.sortedEntries().dropSortedPrefix { $0.bucket < bucket }.prefix {
-            $0.bucket == bucket
-        }
-        .contains { self.liveRecord(of: $0) != nil }
+        self.node.cache.entries.dropSortedPrefix { $0.bucket < bucket }
+            .first { $0.key.bucket != bucket || $0.value.record.hasValue }?.key.bucket == bucket
     }
 
     // MARK: Writes
@@ -216,7 +207,7 @@ final class EntryService {
         switch response {
         case .entry(let record, let refusal) where refusal != .tooLarge:
             if refusal == .bindingEnded { return .failure(Self.endedBindingError(entry)) }
-            let exists = record?.value != nil
+            let exists = record?.hasValue == true
             let document = record.flatMap {
                 exists ? self.document(entry, $0, basis: .consistent) : nil
             }
@@ -469,7 +460,7 @@ final class EntryService {
     func event(_ change: EntryChangeLog.Change) -> EntryEventDocument {
         let isDeleted = change.record.deletionCause ?? .deleted == .deleted
         let kind: EntryEventDocument.Kind =
-            switch (change.record.value != nil, change.predatesAgent) {
+            switch (change.record.hasValue, change.predatesAgent) {
             case (true, true): .present
             case (true, false): .put
             case (false, _): isDeleted ? .deleted : .ended

@@ -55,19 +55,18 @@ final class QueueService {
                 prefix: "\(queue.text)/\(range.prefix)",
                 after: range.after.flatMap { QueuedTaskID($0, in: queue)?.entry.key },
                 limit: range.limit)
-            let entries = self.node.sortedEntries().dropSortedPrefix {
+            let entries = self.node.cache.entries.dropSortedPrefix {
                 $0.bucket < .tasks || $0.bucket == .tasks && entryRange.starts(after: $0.key)
             }
             var (list, bytes) = (TaskList(), 0)
-            for entry in entries {
+            for (entry, cached) in entries {
                 guard let name = QueuedTaskID(entry), entryRange.contains(entry.key) else { break }
-                let record = self.node.cache.entries[entry]?.record
-                if let task = record?.task,
+                if let task = cached.record.task,
                     states.isEmpty || states.contains(self.displayedState(of: task, in: queue))
                 {
                     list.tasks.append(self.describe(name, task))
                 }
-                bytes += entry.key.text.utf8.count + (record?.value?.count ?? 0)
+                bytes += entry.key.text.utf8.count + cached.record.valueSize
                 if bytes > Self.pageBytes || list.tasks.count >= range.limit {
                     list.next = name.id.text
                     break

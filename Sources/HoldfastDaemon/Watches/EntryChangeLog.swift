@@ -51,11 +51,8 @@ final class EntryChangeLog {
         // This compares the wall clocks of two hosts. That is acceptable, because only the labeling
         // of watch events depends on it.
         let isOld = before == nil && now.modifiedAt.milliseconds < self.startMilliseconds
-        // Watchers never see the recent request IDs, and each retained list would pin a heap page.
-        var record = now
-        record.recentRequests = []
         let change = Change(
-            number: self.lastNumber, entry: entry, record: record,
+            number: self.lastNumber, entry: entry, record: now,
             missedCount: isOld ? 0 : missed, predatesAgent: isOld)
         self.changes.append(change)
         self.bytes += Self.size(now)
@@ -69,7 +66,7 @@ final class EntryChangeLog {
     ///   higher fencing token.
     private static func missedCount(between before: EntryRecord, and now: EntryRecord) -> UInt64? {
         guard now.token != before.token || now.version != before.version,
-            now.version > 0 || before.value != nil
+            now.version > 0 || before.hasValue
         else { return nil }
         // A recovery has lost the newer record (R1).
         guard now.token >= before.token else { return 1 }
@@ -79,7 +76,7 @@ final class EntryChangeLog {
             if ancestor == nil || ancestor == before.lastRequest { return distance - 1 }
         }
         // The entry was deleted and its tombstone collected, so its versions restarted at 1 (X1).
-        return now.version - 1 + (before.value == nil ? 0 : 1)
+        return now.version - 1 + (before.hasValue ? 1 : 0)
     }
 
     /// Records that this host may have missed changes (X5).
@@ -93,7 +90,7 @@ final class EntryChangeLog {
         for subscriber in self.subscriberOrder { self.subscribers[subscriber]?(nil) }
     }
 
-    private static func size(_ record: EntryRecord) -> Int { 512 + (record.value?.count ?? 0) }
+    private static func size(_ record: EntryRecord) -> Int { 512 + record.valueSize }
 
     /// Drops the oldest changes in batches, so that appending stays cheap.
     private func trim() {

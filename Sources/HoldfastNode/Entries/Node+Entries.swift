@@ -27,7 +27,7 @@ extension Node {
     mutating func reconcile(_ entry: EntryID) {
         self.visitCount += 1
         guard self.configuration != nil, let cached = self.learner.entries[entry],
-            cached.record.value != nil, !cached.record.bindings.isEmpty
+            cached.record.hasValue, cached.record.hasBindings
         else {
             self.outbox.timers.cancel(.entryExpiry(entry))
             self.expiryPreVotes.cancel(for: entry)
@@ -148,7 +148,7 @@ extension Node {
     // MARK: Deleting entries
 
     mutating func deleteIfBindingEnded(_ entry: EntryID) {
-        guard let record = self.learner.entries[entry]?.record, record.value != nil else {
+        guard let record = self.learner.entries[entry]?.record, record.hasValue else {
             return
         }
         if let cause = self.endedBinding(of: record.bindings) {
@@ -222,7 +222,7 @@ extension Node {
     /// become unreachable or reachable.
     mutating func checkLiveness() {
         let interval = self.settings.lease.heartbeatInterval
-        self.outbox.setTimer(.livenessCheck, after: interval)
+        self.outbox.setTimer(.livenessCheck, every: interval, orWithHeartbeatEvery: interval)
         // Without a session, this host sends no heartbeats that would update the quorum state.
         if self.localSessionID == nil { self.updateQuorumState() }
         self.surveySurvivors()

@@ -260,7 +260,7 @@ extension Node {
 
     mutating func didClaim(_ key: Key, _ nonce: Nonce, _ outcome: RegisterChangeOutcome) {
         var record: KeyRecord?
-        if case .chosen(let accepted) = outcome { record = try? KeyRecord(bytes: accepted.value) }
+        if case .chosen(let accepted) = outcome { record = self.learner.keyRecord(accepted) }
         let spec = record.flatMap { self.launchSpec(for: $0) }
         let outputs = self.runs.didClaim(key, nonce, record, launching: spec, &self.outbox)
         if let run = self.runs[key], run.nonce == nonce, run.phase == .launching {

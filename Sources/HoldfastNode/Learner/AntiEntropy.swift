@@ -28,6 +28,8 @@ struct AntiEntropy: Sendable {
     /// The registers whose chosen record is newer than the locally accepted one, ordered by the
     /// time of their repair (P11).
     private var missing = TimerQueue<RegisterID>()
+    /// Whether the timer that polls `unlearned` has stopped, because no read was pending.
+    private var isPollingSuspended = false
     private var scan: BallotScan?
     /// The monotonic time at which the last ballot scan started.
     private var lastScanNanoseconds: Int64 = 0
@@ -132,6 +134,15 @@ struct AntiEntropy: Sendable {
     mutating func scheduleRead(of register: RegisterID, dueNanoseconds: Int64) {
         self.unlearned.set(register, dueNanoseconds: dueNanoseconds)
     }
+
+    /// Returns whether any read is pending, and otherwise suspends polling.
+    mutating func continuePolling() -> Bool {
+        self.isPollingSuspended = self.unlearned.count == 0
+        return !self.isPollingSuspended
+    }
+
+    /// Returns whether polling was suspended, in which case the caller must set its timer.
+    mutating func resumePolling() -> Bool { exchange(&self.isPollingSuspended, with: false) }
 
     func isReadPending(_ register: RegisterID) -> Bool {
         self.unlearned.dueNanoseconds(register) != nil

@@ -7,13 +7,16 @@ package import HoldfastSessions
 ///
 /// The cache serves listings, hints and `--stale` reads. It never serves a linearizable read and
 /// never justifies a claim. Its only permanent fact is that the close of a session was chosen (C1).
+@usableFromInline
 package struct Learner: Sendable {
     /// A chosen record with its ballot.
     ///
     /// Copies share their storage, because the agent's API keeps a second index of all records.
+    @usableFromInline
     package struct Chosen<Record: Sendable & Equatable>: Sendable, Equatable {
-        private final class Storage: Sendable {
-            let record: Record
+        @usableFromInline
+        final class Storage: Sendable {
+            @usableFromInline let record: Record
             let ballot: Ballot
             let learnedAt: ClockReading
 
@@ -24,13 +27,14 @@ package struct Learner: Sendable {
             }
         }
 
-        private let storage: Storage
+        @usableFromInline let storage: Storage
 
         package init(record: Record, ballot: Ballot, learnedAt: ClockReading) {
             self.storage = Storage(record, ballot, learnedAt)
         }
 
-        package var record: Record { _read { yield self.storage.record } }
+        /// The record, whose accessor other modules specialize.
+        @inlinable package var record: Record { _read { yield self.storage.record } }
         package var ballot: Ballot { self.storage.ballot }
         /// The time at which the record's restart delay started (C3).
         ///
@@ -38,6 +42,7 @@ package struct Learner: Sendable {
         /// learned.
         package var learnedAt: ClockReading { self.storage.learnedAt }
 
+        @usableFromInline
         package static func == (left: Self, right: Self) -> Bool {
             left.storage === right.storage
                 || left.ballot == right.ballot && left.learnedAt == right.learnedAt
@@ -49,13 +54,38 @@ package struct Learner: Sendable {
     /// The digest buckets of the host and session records, which every host needs.
     static let commonBuckets = 0..<4
 
+    /// The cached record of a register, in one word.
+    fileprivate enum Slot: Sendable {
+        /// An entry, whose record already contains its encoding.
+        case entry(Chosen<EntryRecord>)
+        /// The encoding of any other record, which `keys`, `sessions` or `hosts` has decoded.
+        indirect case encoded(Accepted)
+
+        var entry: Chosen<EntryRecord>? { if case .entry(let entry) = self { entry } else { nil } }
+
+        var ballot: Ballot {
+            switch self {
+            case .entry(let entry): entry.ballot
+            case .encoded(let accepted): accepted.ballot
+            }
+        }
+
+        var accepted: Accepted {
+            switch self {
+            case .entry(let entry): Accepted(ballot: entry.ballot, value: entry.record.bytes)
+            case .encoded(let accepted): accepted
+            }
+        }
+    }
+
     /// The chosen records, grouped by digest bucket.
-    private var accepted = [SortedMap<RegisterID, Accepted>](
-        repeating: SortedMap(), count: Learner.bucketCount)
+    private var slots = [BucketedMap<RegisterID, Slot>](
+        repeating: BucketedMap(), count: Learner.bucketCount)
+    private var keyDecoder = KeyRecordDecoder()
     package private(set) var keys = SortedMap<Key, Chosen<KeyRecord>>()
     package private(set) var sessions: [HostName: Chosen<SessionRecord>] = [:]
     package private(set) var hosts: [HostName: Chosen<HostRecord>] = [:]
-    package private(set) var entries = SortedMap<EntryID, Chosen<EntryRecord>>()
+    package var entries: Entries { Entries(slots: self.slots) }
     /// The keys and entries to reconcile when a session, holding or process ends.
     private(set) var dependencies = DependencyIndex()
     /// The registers whose record is a tombstone (X2).
@@ -67,13 +97,15 @@ package struct Learner: Sendable {
     private(set) var digest = [UInt64](repeating: 0, count: Learner.bucketCount)
 
     /// A newly learned record, with the cached record that it replaces.
+    ///
+    /// The large cases are boxed, because every effect and notification has room for an update.
     package enum Update: Sendable, Equatable {
-        case key(Key, before: KeyRecord?, now: Chosen<KeyRecord>)
-        case session(HostName, before: SessionRecord?, now: Chosen<SessionRecord>)
+        indirect case key(Key, before: KeyRecord?, now: Chosen<KeyRecord>)
+        indirect case session(HostName, before: SessionRecord?, now: Chosen<SessionRecord>)
         case entry(EntryID, before: EntryRecord?, now: Chosen<EntryRecord>)
-        case host(HostName, before: HostRecord?, now: Chosen<HostRecord>)
+        indirect case host(HostName, before: HostRecord?, now: Chosen<HostRecord>)
         /// The next configuration of the cluster (M1).
-        case nextConfiguration(ClusterConfiguration)
+        indirect case nextConfiguration(ClusterConfiguration)
     }
 
     /// Adds a chosen record to the cache.
@@ -83,22 +115,26 @@ package struct Learner: Sendable {
     mutating func learn(_ register: RegisterID, _ accepted: Accepted, at now: ClockReading)
         -> Update?
     {
-        let bucket = Self.bucket(of: register)
-        let existing = self.accepted[bucket][register]
+        let hash = register.stableHash
+        let bucket = Self.bucket(of: register, hash: hash)
+        let existing = self.slots[bucket][register]
         if let existing,
             // mutant p10NewestIsKept: existing.ballot == accepted.ballot
             existing.ballot >= accepted.ballot
         {
             return nil
         }
-        guard let update = self.decode(register, accepted, at: now) else { return nil }
-        if let existing { self.digest[bucket] ^= Self.hash(register, existing.ballot) }
-        self.digest[bucket] ^= Self.hash(register, accepted.ballot)
-        self.accepted[bucket][register] = accepted
+        guard let update = self.decode(register, accepted, over: existing, at: now) else {
+            return nil
+        }
+        if let existing { self.digest[bucket] ^= Self.mix(hash, existing.ballot) }
+        self.digest[bucket] ^= Self.mix(hash, accepted.ballot)
+        self.slots[bucket][register] =
+            if case .entry(_, _, let entry) = update { .entry(entry) } else { .encoded(accepted) }
         if update.isTombstone {
             invariant(register.isKeyOrEntry, "X2: only keys and entries have tombstones")
             self.tombstones.insert(register)
-        } else {
+        } else if update.replacesTombstone {
             self.tombstones.remove(register)
         }
         return update
@@ -116,14 +152,13 @@ package struct Learner: Sendable {
     /// - Returns: Whether the record was cached.
     mutating func evict(_ register: RegisterID) -> Bool {
         let bucket = Self.bucket(of: register)
-        guard let existing = self.accepted[bucket][register] else { return false }
-        self.digest[bucket] ^= Self.hash(register, existing.ballot)
-        self.accepted[bucket][register] = nil
+        guard let existing = self.slots[bucket][register] else { return false }
+        self.digest[bucket] ^= Self.mix(register.stableHash, existing.ballot)
+        self.slots[bucket][register] = nil
         self.tombstones.remove(register)
         if let entry = EntryID(register) {
             self.dependencies.update(
-                entry, self.entries[entry]?.record.bindings, EntryLifetimeBindings())
-            self.entries[entry] = nil
+                entry, existing.entry?.record.bindings, EntryLifetimeBindings())
         } else if let key = try? Key(register.key) {
             self.dependencies.remove(key, self.keys[key]?.record)
             self.keys[key] = nil
@@ -153,15 +188,15 @@ package struct Learner: Sendable {
     }
 
     /// The number of cached registers.
-    var count: Int { self.accepted.reduce(0) { $0 + $1.count } }
+    var count: Int { self.slots.reduce(0) { $0 + $1.count } }
 
     private mutating func decode(
-        _ register: RegisterID, _ accepted: Accepted, at now: ClockReading
+        _ register: RegisterID, _ accepted: Accepted, over existing: Slot?, at now: ClockReading
     ) -> Update? {
         switch register.bucket {
         case RegisterID.keyBucket:
             guard let key = try? Key(register.key),
-                let record = try? KeyRecord(bytes: accepted.value)
+                let record = try? self.keyDecoder.decodeAndCache(accepted.value)
             else { return nil }
             let before = self.keys[key]
             let learned = Chosen(
@@ -193,18 +228,28 @@ package struct Learner: Sendable {
             guard let entry = EntryID(register),
                 let record = try? EntryRecord(bytes: accepted.value)
             else { return nil }
-            let before = self.entries[entry]?.record
+            let before = existing?.entry?.record
             let learned = Chosen(record: record, ballot: accepted.ballot, learnedAt: now)
-            self.entries[entry] = learned
-            self.dependencies.update(entry, before?.bindings, record.bindings)
+            if record.hasBindings || before?.hasBindings == true {
+                self.dependencies.update(entry, before?.bindings, record.bindings)
+            }
             return .entry(entry, before: before, now: learned)
         }
     }
 
-    func ballot(of register: RegisterID) -> Ballot? { self.value(of: register)?.ballot }
+    /// Decodes any key record, and reuses what the learner has already decoded of it.
+    ///
+    /// - Returns: `nil` if the record cannot be decoded.
+    func keyRecord(_ accepted: Accepted) -> KeyRecord? {
+        try? self.keyDecoder.decode(accepted.value)
+    }
+
+    func ballot(of register: RegisterID) -> Ballot? {
+        self.slots[Self.bucket(of: register)][register]?.ballot
+    }
 
     func value(of register: RegisterID) -> Accepted? {
-        self.accepted[Self.bucket(of: register)][register]
+        self.slots[Self.bucket(of: register)][register]?.accepted
     }
 
     /// Returns whether the close of a session is known to be chosen (C1).
@@ -241,17 +286,21 @@ package struct Learner: Sendable {
     }
 
     static func bucket(of register: RegisterID) -> Int {
-        let common = Self.commonBuckets.count
-        guard register.isKeyOrEntry else { return Int(register.stableHash % UInt64(common)) }
-        return common + Int(register.stableHash % UInt64(Self.bucketCount - common))
+        Self.bucket(of: register, hash: register.stableHash)
     }
 
-    func count(of bucket: Int) -> Int { self.accepted[bucket].count }
+    private static func bucket(of register: RegisterID, hash: UInt64) -> Int {
+        let common = Self.commonBuckets.count
+        guard register.isKeyOrEntry else { return Int(hash % UInt64(common)) }
+        return common + Int(hash % UInt64(Self.bucketCount - common))
+    }
+
+    func count(of bucket: Int) -> Int { self.slots[bucket].count }
 
     /// Returns the first `limit` registers of a digest bucket with their ballots, in order.
     func inventory(of bucket: Int, limit: Int) -> [RegisterBallot] {
-        guard self.accepted.indices.contains(bucket) else { return [] }
-        return self.accepted[bucket].prefix(limit).map {
+        guard self.slots.indices.contains(bucket) else { return [] }
+        return self.slots[bucket].prefix(limit).map {
             RegisterBallot(register: $0.key, ballot: $0.value.ballot)
         }
     }
@@ -280,8 +329,8 @@ package struct Learner: Sendable {
         }
         while Int(cursor.bucket) < bucketLimit {
             var isLast = true
-            self.accepted[Int(cursor.bucket)].walk(after: cursor.last) { register, accepted in
-                isLast = add(register, accepted)
+            self.slots[Int(cursor.bucket)].walk(after: cursor.last) { register, slot in
+                isLast = add(register, slot.accepted)
                 return isLast
             }
             guard isLast else { return (rows, cursor) }
@@ -304,13 +353,13 @@ package struct Learner: Sendable {
             first ?? LearnerCursor(bucket: 0),
             last ?? LearnerCursor(bucket: UInt8(Self.bucketCount))
         )
-        for bucket in self.accepted.indices where bucket >= first.bucket && bucket <= last.bucket {
-            self.accepted[bucket].walk(after: bucket == first.bucket ? first.last : nil) {
-                register, accepted in
+        for bucket in self.slots.indices where bucket >= first.bucket && bucket <= last.bucket {
+            self.slots[bucket].walk(after: bucket == first.bucket ? first.last : nil) {
+                register, slot in
                 guard bucket < last.bucket || last.last.map({ register <= $0 }) ?? false else {
                     return false
                 }
-                found.append(RegisterBallot(register: register, ballot: accepted.ballot))
+                found.append(RegisterBallot(register: register, ballot: slot.ballot))
                 return true
             }
         }
@@ -332,14 +381,53 @@ package struct Learner: Sendable {
         return keys.map { .key($0) } + (entries ?? []).map(\.register)
     }
 
-    private static func hash(_ register: RegisterID, _ ballot: Ballot) -> UInt64 {
+    private static func mix(_ registerHash: UInt64, _ ballot: Ballot) -> UInt64 {
         StableHash.mix(
-            register.stableHash ^ StableHash.mix(ballot.counter)
+            registerHash ^ StableHash.mix(ballot.counter)
                 ^ StableHash.mix(ballot.incarnation &+ 1))
     }
 }
 
+extension Learner {
+    /// A view of the cached entries, ordered by digest bucket and then by ID.
+    package struct Entries: Sequence, Sendable {
+        fileprivate let slots: [BucketedMap<RegisterID, Slot>]
+
+        package subscript(entry: EntryID) -> Chosen<EntryRecord>? { self[entry.register] }
+
+        subscript(register: RegisterID) -> Chosen<EntryRecord>? {
+            self.slots[Learner.bucket(of: register)][register]?.entry
+        }
+
+        /// Returns up to `limit` IDs that follow `last` in the order of this view.
+        func keys(after last: EntryID?, limit: Int) -> [EntryID] {
+            var found: [EntryID] = []
+            let first = last.map { Learner.bucket(of: $0.register) } ?? Learner.commonBuckets.count
+            let keyBucket = ByteEqualString(RegisterID.keyBucket)
+            for bucket in first..<Learner.bucketCount where found.count < limit {
+                let cursor = bucket == first ? last?.register : nil
+                self.slots[bucket].walk(after: cursor, skipping: keyBucket) { register, _ in
+                    if let entry = EntryID(register) { found.append(entry) }
+                    return found.count < limit
+                }
+            }
+            return found
+        }
+
+        /// The number of entries, which takes linear time to count.
+        package var count: Int { self.count { _ in true } }
+
+        package func makeIterator() -> AnyIterator<(key: EntryID, value: Chosen<EntryRecord>)> {
+            let entries = self.slots.joined().lazy.compactMap { register, slot in
+                slot.entry.flatMap { value in EntryID(register).map { (key: $0, value: value) } }
+            }
+            return AnyIterator(entries.makeIterator())
+        }
+    }
+}
+
 /// A position in the learner's cache, used to paginate its records.
+@usableFromInline
 package struct LearnerCursor: Hashable, Sendable {
     package var bucket: UInt8
     /// The last register that was returned from the bucket.
@@ -365,6 +453,14 @@ extension Learner.Update {
         case .key(_, _, let now): now.record.isEmpty
         case .entry(_, _, let now): now.record.isEmpty
         // These records are permanent: a removed host must not return, and epochs must not restart.
+        case .session, .host, .nextConfiguration: false
+        }
+    }
+
+    fileprivate var replacesTombstone: Bool {
+        switch self {
+        case .key(_, let before, _): before?.isEmpty == true
+        case .entry(_, let before, _): before?.isEmpty == true
         case .session, .host, .nextConfiguration: false
         }
     }

@@ -40,18 +40,17 @@ extension Node {
         _ register: RegisterID, _ accepted: Accepted, since moment: ClockReading? = nil
     ) {
         self.visitCount += 1
-        if let learned = self.learner.value(of: register), learned.ballot == accepted.ballot,
-            learned.value != accepted.value
-        {
-            self.haltForConflictingValues(register, accepted.ballot)
-            return
-        }
-        // The learner and the acceptor share one copy of the bytes.
-        let local = self.acceptor.read(register).accepted
+        // The learner and the acceptor share one copy of the name and of the bytes.
+        let row = self.acceptor.row(of: register)
+        let local = row?.accepted
         let update = self.learner.learn(
-            register, local == accepted ? local ?? accepted : accepted,
+            row?.register ?? register, local == accepted ? local ?? accepted : accepted,
             at: moment ?? self.now.clocks)
-        if let learned = self.learner.ballot(of: register) {
+        let learned = update == nil ? self.learner.value(of: register) : accepted
+        if update == nil, learned?.ballot == accepted.ballot, learned?.value != accepted.value {
+            return self.haltForConflictingValues(register, accepted.ballot)
+        }
+        if let learned = learned?.ballot {
             if local.map({ $0.ballot <= learned }) ?? true {
                 self.antiEntropy.cancelRead(of: register)
             }
@@ -78,6 +77,7 @@ extension Node {
             self.wakeDependents(of: key)
         case .entry(let entry, let before, let now):
             if entry.bucket == .tasks { self.didLearnTask(entry, now.record) }
+            guard now.record.hasBindings || before?.hasBindings == true else { return }
             self.untrackProcess(of: before)
             self.reconcile(entry)
         case .host(let host, let before, let now):
@@ -241,6 +241,8 @@ extension Node {
     /// Starts quorum reads for the registers that are due, such as accepted records whose proposer
     /// failed before announcing them.
     mutating func readUnlearned() {
+        // An idle host sleeps until the next read is scheduled.
+        guard self.antiEntropy.continuePolling() else { return }
         self.outbox.setTimer(.readUnlearned, after: Self.readBatchInterval)
         // mutant c2RecordsAreScanned: return
         // A record that no majority has accepted is never learned, so its reads must be spaced out.
@@ -262,8 +264,17 @@ extension Node {
     mutating func scheduleRead(_ register: RegisterID) {
         self.antiEntropy.scheduleRead(
             of: register, dueNanoseconds: self.now.clocks.monotonicNanoseconds)
-        if self.outbox.timers.isSet(.readUnlearned) {
+        if self.antiEntropy.resumePolling() || self.outbox.timers.isSet(.readUnlearned) {
             self.outbox.setTimer(.readUnlearned, after: .zero)
+        }
+    }
+
+    /// Schedules a quorum read of a locally accepted record, in case it is never announced as chosen.
+    mutating func awaitAnnouncement(of register: RegisterID) {
+        self.antiEntropy.scheduleRead(
+            of: register, dueNanoseconds: self.outbox.deadline(after: Self.announcementTimeout))
+        if self.antiEntropy.resumePolling() {
+            self.outbox.setTimer(.readUnlearned, after: Self.announcementTimeout)
         }
     }
 

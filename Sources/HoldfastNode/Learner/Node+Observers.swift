@@ -139,7 +139,7 @@ extension Node {
             } else if let key = try? Key(register.key) {
                 self.outbox.timers.cancel(.claim(key))
                 self.outbox.timers.cancel(.advanceLock(key))
-                self.calendars.setSchedule(key, nil, &self.outbox)
+                self.calendars.setSchedule(key, of: nil, &self.outbox)
             }
         }
         self.outbox.add(.evicted(dropped))

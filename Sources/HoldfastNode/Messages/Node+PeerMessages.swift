@@ -303,7 +303,10 @@ extension Node {
             self.outbox.send(.nack(attempt: attempt, promised: nil), to: host)
             return
         }
-        let before = register.isEntry ? self.acceptedEntry(register) : nil
+        let entry = register.isEntry ? try? EntryRecord(bytes: proposal.value) : nil
+        let hasTTL = entry?.hasBindings == true && entry?.bindings.timeToLive != nil
+        // Only a timer that may keep running depends on the previous record.
+        let before = hasTTL ? self.acceptedEntry(register) : nil
         let response = self.acceptor.accept(register, proposal, promiseNext: promiseNext)
         if response.reply == .accepted, !response.writes.isEmpty {
             // S2 °: the record takes effect now, although it is not durable yet.
@@ -317,14 +320,12 @@ extension Node {
                 self.sessionVoter.didAccept(record, of: owner, at: self.now.clocks)
                 self.scheduleExpiryCheck()
             }
-            if register.isEntry, let record = try? EntryRecord(bytes: proposal.value) {
+            if let entry {
                 // C5: the TTL of a value also starts now.
-                self.ttlTracker.didAccept(record, over: before, of: register, at: self.now.clocks)
+                self.ttlTracker.didAccept(entry, over: before, of: register, at: self.now.clocks)
             }
             if !isChosen, self.learner.ballot(of: register).map({ $0 < proposal.ballot }) ?? true {
-                self.antiEntropy.scheduleRead(
-                    of: register,
-                    dueNanoseconds: self.outbox.deadline(after: Self.announcementTimeout))
+                self.awaitAnnouncement(of: register)
             }
         }
         // M1 °: a next configuration that was accepted here takes effect only once it is chosen.

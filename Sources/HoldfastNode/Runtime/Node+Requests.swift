@@ -86,7 +86,7 @@ extension Node {
     mutating func deliverOutcome(_ origin: ProposalOrigin, _ outcome: RegisterChangeOutcome) {
         switch origin {
         case .request(let id):
-            self.outbox.add(.respond(id, Self.response(to: outcome)))
+            self.outbox.add(.respond(id, self.response(to: outcome)))
         case .claim(let key, let nonce): self.didClaim(key, nonce, outcome)
         case .free(let key, let token): self.didFree(key, token, outcome)
         case .readSession, .openSession, .writeBackSession, .releaseSession:
@@ -144,13 +144,12 @@ extension Node {
         }
     }
 
-    private static func response(to outcome: RegisterChangeOutcome) -> NodeResponse {
+    private func response(to outcome: RegisterChangeOutcome) -> NodeResponse {
         switch outcome {
         case .chosen(let accepted):
-            return .chosen(try? KeyRecord(bytes: accepted.value))
+            return .chosen(self.learner.keyRecord(accepted))
         case .refused(.key(let refusal), let accepted):
-            return .refused(
-                refusal, accepted.flatMap { try? KeyRecord(bytes: $0.value) })
+            return .refused(refusal, accepted.flatMap(self.learner.keyRecord))
         case .refused(.identity, nil): return .chosen(nil)
         case .refused: return .unknown
         case .unknown: return .unknown

@@ -22,9 +22,9 @@ extension Node {
 
     /// Updates a key's tick calendar after its record was learned.
     mutating func updateSchedule(_ key: Key, _ record: KeyRecord) {
-        let declared = record.job?.spec.schedule
-        if declared != nil, self.calendars.isEmpty { self.startClockExchange() }
-        self.calendars.setSchedule(key, declared, &self.outbox)
+        let spec = record.job?.spec
+        if spec?.schedule != nil, self.calendars.isEmpty { self.startClockExchange() }
+        self.calendars.setSchedule(key, of: spec, &self.outbox)
     }
 
     /// Handles the driver's result of loading a time zone.

@@ -8,12 +8,15 @@ import HoldfastRecords
 struct TickCalendars: Sendable {
     /// A key's schedule, and its tick calendar once the time zone is loaded.
     private struct Entry: Sendable {
-        let schedule: JobSchedule
+        /// The schedule, which shares its storage with the job's specification.
+        let schedule: Indirect<JobSchedule>
         var calendar: TickCalendar?
         /// The fingerprint of the time zone rules that the calendar was computed with.
         var fingerprint: UInt64?
         /// The inputs from which the timer for the key's next tick was computed.
         var timerInputs: TimerInputs?
+
+        var zone: String? { self.schedule.wrappedValue?.zone }
     }
 
     /// A time zone from the tz database, and the result of loading it on this host.
@@ -42,8 +45,13 @@ struct TickCalendars: Sendable {
     /// The number of reload intervals after which successfully loaded zones are reloaded too,
     /// because tzdata may have been updated.
     private static let roundsPerFullReload: UInt64 = 60
+    private static let recentLimit = 1024
 
     private var entries = SortedMap<Key, Entry>()
+    /// Recently computed calendars, whose storage the calendars of equal schedules share.
+    ///
+    /// It is cleared when it is full.
+    private var recent: [Indirect<JobSchedule>: TickCalendar] = [:]
     private var zones: [String: Zone] = [:]
     /// The fingerprints of the time zones in use, limited to the number that fits into one clock
     /// message.
@@ -64,24 +72,27 @@ struct TickCalendars: Sendable {
 
     // MARK: Keys
 
-    /// Sets a key's schedule, or removes it if the schedule is `nil`.
-    mutating func setSchedule(_ key: Key, _ schedule: JobSchedule?, _ outbox: inout Outbox) {
-        guard let schedule else { return self.remove(key, &outbox) }
-        guard self.entries[key]?.schedule != schedule else { return }
+    /// Sets a key's schedule to that of its job, or removes it if there is none.
+    mutating func setSchedule(_ key: Key, of spec: JobSpec?, _ outbox: inout Outbox) {
+        guard let schedule = spec?.$schedule, let zone = schedule.wrappedValue?.zone else {
+            return self.remove(key, &outbox)
+        }
+        let before = self.entries[key]
+        guard before?.schedule != schedule else { return }
         if self.isEmpty { outbox.setTimer(.reloadTimeZones, after: Self.reloadInterval) }
-        let before = self.entries[key]?.schedule
         if before != nil { outbox.add(.calendarChanged(key, nil)) }
         self.entries[key] = Entry(schedule: schedule)
-        if self.zones[schedule.zone] == nil { outbox.add(.loadTimeZone(schedule.zone)) }
-        self.zones[schedule.zone, default: Zone()].keyCount += 1
-        if let before { self.releaseZone(before.zone) }
+        if self.zones[zone] == nil { outbox.add(.loadTimeZone(zone)) }
+        self.zones[zone, default: Zone()].keyCount += 1
+        if let zone = before?.zone { self.releaseZone(zone) }
         self.compile(key, &outbox)
     }
 
     private mutating func remove(_ key: Key, _ outbox: inout Outbox) {
-        guard let entry = self.entries[key] else { return }
+        guard let zone = self.entries[key]?.zone else { return }
         self.entries[key] = nil
-        self.releaseZone(entry.schedule.zone)
+        if self.isEmpty { self.recent = [:] }
+        self.releaseZone(zone)
         outbox.timers.cancel(.tick(key))
         outbox.add(.calendarChanged(key, nil))
     }
@@ -95,11 +106,15 @@ struct TickCalendars: Sendable {
     }
 
     private mutating func compile(_ key: Key, _ outbox: inout Outbox) {
-        guard let schedule = self.entries[key]?.schedule, let zone = self.rules(of: schedule.zone)
+        guard let stored = self.entries[key]?.schedule, let schedule = stored.wrappedValue,
+            let zone = self.rules(of: schedule.zone)
         else { return }
         self.entries[key]?.fingerprint = zone.fingerprint
         do throws(ScheduleSyntaxError) {
-            let calendar = try TickCalendar(schedule, key: key, zone: zone)
+            var calendar = try TickCalendar(schedule, key: key, zone: zone)
+            if self.recent.count >= Self.recentLimit { self.recent = [:] }
+            if let other = self.recent[stored] { calendar.shareStorage(with: other) }
+            self.recent[stored] = calendar
             self.entries[key]?.calendar = calendar
             outbox.add(.calendarChanged(key, calendar))
             // The existing timer was computed from the old rules.
@@ -113,7 +128,7 @@ struct TickCalendars: Sendable {
 
     /// Recomputes a key's tick calendar if the rules of its time zone have changed.
     mutating func recompileIfStale(_ key: Key, _ outbox: inout Outbox) {
-        guard let entry = self.entries[key], let zone = self.rules(of: entry.schedule.zone),
+        guard let entry = self.entries[key], let zone = entry.zone.flatMap(self.rules),
             entry.fingerprint != zone.fingerprint
         else { return }
         self.compile(key, &outbox)

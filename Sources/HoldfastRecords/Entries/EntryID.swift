@@ -114,6 +114,15 @@ package struct EntryID: Hashable, Comparable, Sendable, CustomStringConvertible 
     package var description: String { "\(self.bucket)/\(self.key)" }
 }
 
+extension EntryID: BucketedID {
+    package init(bucketPart: BucketName, keyPart: Key) {
+        self.init(bucket: bucketPart, key: keyPart)
+    }
+
+    package var bucketPart: BucketName { self.bucket }
+    package var keyPart: Key { self.key }
+}
+
 extension RegisterID {
     /// Whether the register stores a key-value entry, in either a user's bucket or an internal one.
     package var isEntry: Bool {

@@ -1,46 +1,125 @@
 package import HoldfastCore
 
 extension EntryRecord {
-    private static let format: UInt8 = 1
-
-    /// The encoded entry record: a format version, followed by the fields in order.
-    package var bytes: [UInt8] {
-        var out = ByteWriter(reserving: 128 + (self.value?.count ?? 0))
-        out.write(Self.format)
-        out.write(self.token)
-        out.write(self.version)
-        out.write(self.value) { $0.write($1) }
-        out.write(self.bindings)
-        out.write(self.fence)
-        out.write(self.modifiedAt.milliseconds)
-        out.write(self.deletionCause) { $0.write($1.rawValue) }
-        out.write(list: self.recentRequests) { $0.write($1) }
-        return out.bytes
+    /// The fields of a record, in the order of the encoding.
+    struct Fields {
+        var token: Token = 0
+        var version: UInt64 = 0
+        var value: [UInt8]?
+        var bindings = EntryLifetimeBindings()
+        var fence: Token = 0
+        var modifiedAt = WallTime(milliseconds: 0)
+        var deletionCause: EntryDeletionCause?
+        var recentRequests: [Nonce] = []
     }
 
-    /// Decodes an entry record.
+    /// Nonempty bindings, with the size of their encoding.
+    final class DecodedBindings: Sendable {
+        let bindings: EntryLifetimeBindings
+        let byteCount: Int
+
+        init?(_ bindings: EntryLifetimeBindings, byteCount: Int) {
+            guard byteCount > EntryRecord.emptyBindingsSize else { return nil }
+            self.bindings = bindings
+            self.byteCount = byteCount
+        }
+    }
+
+    private static let format: UInt8 = 1
+    /// The size of bindings whose four optional fields are all absent.
+    private static let emptyBindingsSize = 4
+
+    var fields: Fields {
+        get {
+            Fields(
+                token: self.token, version: self.version, value: self.value,
+                bindings: self.bindings, fence: self.fence, modifiedAt: self.modifiedAt,
+                deletionCause: self.deletionCause, recentRequests: self.recentRequests)
+        }
+        set { self = EntryRecord(newValue) }
+    }
+
+    init(_ fields: Fields) {
+        var out = ByteWriter(reserving: 192 + (fields.value?.count ?? 0))
+        out.write(Self.format)
+        out.write(fields.token)
+        out.write(fields.version)
+        out.write(fields.value) { $0.write($1) }
+        let start = out.count
+        out.write(fields.bindings)
+        self.storedBindings = DecodedBindings(fields.bindings, byteCount: out.count - start)
+        out.write(fields.fence)
+        out.write(fields.modifiedAt.milliseconds)
+        out.write(fields.deletionCause) { $0.write($1.rawValue) }
+        out.write(list: fields.recentRequests) { $0.write($1) }
+        self.bytes = out.bytes
+    }
+
+    /// Validates an encoded entry record, and retains the bytes without copying them.
     ///
     /// - Throws: `WireFormatError` if the bytes are malformed, or `.unknown` if they use the format
     ///   of a later release.
     package init(bytes: [UInt8]) throws(WireFormatError) {
         var input = ByteReader(bytes)
         guard try input.byte() == Self.format else { throw .unknown }
-        self.init()
-        self.token = try input.counter()
-        self.version = try input.counter()
-        self.value = try input.optional { (r) throws(WireFormatError) in
-            try r.blob(limit: Limits.entryBytes)
-        }
-        self.bindings = try input.bindings()
+        // The token and the version.
+        _ = (try input.counter(), try input.counter())
+        if try input.bool() { _ = try input.raw(count: try input.count(limit: Limits.entryBytes)) }
+        let remaining = input.remaining
+        let bindings = try input.bindings()
+        self.storedBindings = DecodedBindings(bindings, byteCount: remaining - input.remaining)
         // Users may present any number as a fencing token. It needs no bound, because it is only
         // compared.
-        self.fence = try input.integer()
-        self.modifiedAt = try input.wallTime()
-        self.deletionCause = try input.optional { (r) throws(WireFormatError) in try r.tag() }
-        self.recentRequests = try input.list(limit: EntryRecord.recentRequestLimit) {
-            (r) throws(WireFormatError) in
-            try r.identifier()
-        }
+        _ = (try input.integer(Token.self), try input.wallTime())
+        if try input.bool() { _ = try input.tag(EntryDeletionCause.self) }
+        _ = try input.raw(count: 16 * (try input.count(limit: Self.recentRequestLimit)))
         try input.finish()
+        self.bytes = bytes
+    }
+
+    // MARK: The positions of the fields in valid bytes
+
+    static var tokenOffset: Int { 1 }
+    static var versionOffset: Int { 9 }
+    static var valueOffset: Int { 17 }
+
+    /// The range of the value, which is empty and precedes the bindings if there is no value.
+    var valueRange: Range<Int> {
+        let start = Self.valueOffset + 1
+        return self.hasValue ? self.blob(at: start) : start..<start
+    }
+
+    var fenceOffset: Int {
+        self.valueRange.upperBound + (self.storedBindings?.byteCount ?? Self.emptyBindingsSize)
+    }
+
+    var causeOffset: Int { self.fenceOffset + 16 }
+
+    var requestOffsets: StrideTo<Int> {
+        let cause = self.causeOffset
+        let start = self.blob(at: cause + 1 + Int(self.bytes[cause])).lowerBound
+        return stride(from: start, to: self.bytes.count, by: 16)
+    }
+
+    /// Returns the range that starts after the varint at `offset` and has that length.
+    private func blob(at offset: Int) -> Range<Int> {
+        var (offset, length, shift) = (offset, 0, 0)
+        repeat {
+            length |= Int(self.bytes[offset] & 0x7F) << shift
+            (offset, shift) = (offset + 1, shift + 7)
+        } while self.bytes[offset - 1] >= 0x80
+        return offset..<offset + length
+    }
+
+    func word(at offset: Int) -> UInt64 {
+        // The span checks the bounds. Every bit pattern is a valid integer.
+        let bytes = self.bytes
+        return UInt64(
+            littleEndian: bytes.span.bytes.unsafeLoadUnaligned(
+                fromByteOffset: offset, as: UInt64.self))
+    }
+
+    func nonce(at offset: Int) -> Nonce {
+        Nonce(high: self.word(at: offset), low: self.word(at: offset + 8))
     }
 }

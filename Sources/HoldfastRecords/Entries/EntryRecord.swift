@@ -5,37 +5,90 @@ package import HoldfastCore
 /// A deletion leaves a tombstone, which is a record without a value, so that the token does not
 /// decrease when the entry is written again (P12). Listings omit tombstones. An empty tombstone is
 /// eventually garbage collected (X1, X2).
+///
+/// The record is a view of its encoding. It therefore shares one copy of the value with the
+/// acceptor, and decoding or copying it allocates nothing. Setting a field encodes the record again.
 package struct EntryRecord: Hashable, Sendable {
+    /// The encoded record: a format version, followed by the fields in order.
+    package let bytes: [UInt8]
+    /// The decoded bindings, or `nil` if there are none.
+    let storedBindings: DecodedBindings?
+
+    package static let recentRequestLimit = 8
+    private static let empty = EntryRecord(Fields())
+
+    package init() { self = Self.empty }
+
     /// The counter of the ballot that wrote the current value or deleted the last one (P12).
-    package var token: Token = 0
+    package var token: Token {
+        get { self.word(at: Self.tokenOffset) }
+        set { self.fields.token = newValue }
+    }
+
     /// The number of changes to the value, which lets a watcher detect missed changes.
-    package var version: UInt64 = 0
-    package var value: [UInt8]?
-    package var bindings = EntryLifetimeBindings()
+    package var version: UInt64 {
+        get { self.word(at: Self.versionOffset) }
+        set { self.fields.version = newValue }
+    }
+
+    /// A copy of the value, or `nil` if the entry has none.
+    package var value: [UInt8]? {
+        get { self.hasValue ? Array(self.bytes[self.valueRange]) : nil }
+        set { self.fields.value = newValue }
+    }
+
+    package var hasValue: Bool { self.bytes[Self.valueOffset] != 0 }
+
+    /// The size of the value in bytes, or 0 if the entry has none.
+    package var valueSize: Int { self.valueRange.count }
+
+    package var bindings: EntryLifetimeBindings {
+        get { self.storedBindings?.bindings ?? EntryLifetimeBindings() }
+        set { self.fields.bindings = newValue }
+    }
+
+    package var hasBindings: Bool { self.storedBindings != nil }
+
     /// The highest fencing token that any write has presented.
-    package var fence: Token = 0
+    package var fence: Token {
+        get { self.word(at: self.fenceOffset) }
+        set { if newValue != self.fence { self.fields.fence = newValue } }
+    }
+
     /// The time of the last change, by the wall clock of the host that handled the request.
-    package var modifiedAt = WallTime(milliseconds: 0)
+    package var modifiedAt: WallTime {
+        get { WallTime(milliseconds: Int64(bitPattern: self.word(at: self.fenceOffset + 8))) }
+        set { self.fields.modifiedAt = newValue }
+    }
+
     /// The reason why the value was deleted, or `nil` if the entry has a value or never had one.
-    package var deletionCause: EntryDeletionCause?
+    package var deletionCause: EntryDeletionCause? {
+        get {
+            let offset = self.causeOffset
+            return self.bytes[offset] == 0 ? nil : .init(rawValue: self.bytes[offset + 1])
+        }
+        set { self.fields.deletionCause = newValue }
+    }
+
     /// The nonces of the latest changes, newest first, up to `recentRequestLimit` (P9).
     ///
     /// A change was not applied if the list reaches back to its first proposal and lacks its nonce.
-    package var recentRequests: [Nonce] = []
-
-    package static let recentRequestLimit = 8
-
-    package init() {}
+    package var recentRequests: [Nonce] {
+        get { self.requestOffsets.map(self.nonce) }
+        set { self.fields.recentRequests = newValue }
+    }
 
     /// Whether the record is a tombstone that can be garbage collected without losing information
     /// (X2).
     package var isEmpty: Bool {
-        // mutant x2FenceIsKept: self.value == nil && self.bindings.isEmpty
-        self.value == nil && self.fence == 0 && self.bindings.isEmpty
+        // mutant x2FenceIsKept: !self.hasValue && !self.hasBindings
+        !self.hasValue && self.fence == 0 && !self.hasBindings
     }
 
     /// The nonce of the latest change, which lets a retry detect that it already succeeded (P9).
-    package var lastRequest: Nonce? { self.recentRequests.first }
+    package var lastRequest: Nonce? {
+        self.requestOffsets.first { _ in true }.map(self.nonce)
+    }
 
     /// Returns whether this record proves that `request` was never applied (P9).
     ///
@@ -51,14 +104,23 @@ package struct EntryRecord: Hashable, Sendable {
         to value: [UInt8]?, _ bindings: EntryLifetimeBindings, token: Token, by request: Nonce,
         at time: WallTime, deletionCause: EntryDeletionCause?
     ) {
-        self.token = token
-        self.version += 1
-        self.value = value
-        self.bindings = bindings
-        self.modifiedAt = time
-        self.deletionCause = deletionCause
-        self.recentRequests = [request] + self.recentRequests.prefix(Self.recentRequestLimit - 1)
+        var requests = [Nonce]()
+        requests.reserveCapacity(Self.recentRequestLimit)
+        requests.append(request)
+        for offset in self.requestOffsets where requests.count < Self.recentRequestLimit {
+            requests.append(self.nonce(at: offset))
+        }
+        self = EntryRecord(
+            Fields(
+                token: token, version: self.version + 1, value: value, bindings: bindings,
+                fence: self.fence, modifiedAt: time, deletionCause: deletionCause,
+                recentRequests: requests))
     }
+
+    // The encoding is canonical, so equal records have equal bytes.
+    package static func == (left: Self, right: Self) -> Bool { left.bytes == right.bytes }
+
+    package func hash(into hasher: inout Hasher) { hasher.combine(self.bytes) }
 }
 
 /// The reason why the value of a key-value entry was deleted.

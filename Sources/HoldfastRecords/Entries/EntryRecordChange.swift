@@ -82,7 +82,7 @@ package enum EntryRecordChange: Hashable, Sendable {
         case .expire(let token, let cause, let time):
             // C5: delete only the value that had this binding, and never a later value.
             // mutant c5ExpiryNamesToken: true
-            guard next.token == token, next.value != nil else { return .keep(.absent) }
+            guard next.token == token, next.hasValue else { return .keep(.absent) }
             guard Self.hasBindingEnded(next.bindings, cause, isClosed, hasEnded) else {
                 return .keep(.bindingNotEnded)
             }
@@ -201,10 +201,10 @@ package enum EntryCondition: Hashable, Sendable {
         if let fence, fence < record.fence { return .staleFence }
         switch self {
         case .any: return nil
-        case .absent: return record.value == nil ? nil : .exists
-        case .present: return record.value == nil ? .absent : nil
+        case .absent: return record.hasValue ? .exists : nil
+        case .present: return record.hasValue ? nil : .absent
         case .token(let token):
-            guard record.value != nil else { return .absent }
+            guard record.hasValue else { return .absent }
             return record.token == token ? nil : .otherToken
         }
     }

@@ -35,6 +35,7 @@ package struct TTLTracker: Hashable, Sendable {
         _ record: EntryRecord, over previous: EntryRecord?, of register: RegisterID,
         at now: ClockReading
     ) {
+        guard record.hasBindings || !self.timers.isEmpty else { return }
         // Competing proposers may use the same counter, so two different values can have the same
         // token.
         let isSame = previous?.token == record.token && previous?.lastRequest == record.lastRequest

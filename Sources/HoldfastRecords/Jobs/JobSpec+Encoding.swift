@@ -73,6 +73,17 @@ extension ByteReader {
         let command = try ByteCodec.nonEmptyCommand.read(&self)
         return try self.read(JobSpec.fields, into: JobSpec(command: command))
     }
+
+    /// Reads the bytes of a job's specification without decoding or validating its fields.
+    mutating func jobSpecBytes() throws(WireFormatError) -> [UInt8] {
+        var end = self
+        // The command is a list of strings, and each field has a number and a length.
+        for _ in 0..<(try end.count(limit: .max)) {
+            _ = try end.raw(count: try end.count(limit: .max))
+        }
+        while try end.byte() != 0 { _ = try end.raw(count: try end.count(limit: .max)) }
+        return Array(try self.raw(count: self.remaining - end.remaining))
+    }
 }
 
 extension ByteCodec<Key> {

@@ -29,13 +29,13 @@ package struct JobSpec: Hashable, Sendable {
     /// The policy for processes that outlive the main process, or `nil` for `defaultOrphanPolicy`.
     package var orphanPolicy: OrphanProcessPolicy?
     /// The job's schedule, or `nil` if the job runs continuously.
-    package var schedule: JobSchedule?
+    @Indirect package var schedule: JobSchedule?
     /// The process attributes that the job sets.
     ///
     /// All other attributes have their defaults.
     package var attributes: [ProcessAttribute: Int32]
     /// The source of the job's `HOLDFAST_NUMBER`, or `nil` if the job gets no number.
-    package var number: HostSequenceNumberSetting?
+    @Indirect package var number: HostSequenceNumberSetting?
     package var alertHooks = AlertHooks()
     /// The port that every host proxies to the job, or `nil` if there is none.
     @Indirect package var port: JobPort?
@@ -84,7 +84,6 @@ package struct JobSpec: Hashable, Sendable {
         orphanPolicy: OrphanProcessPolicy? = nil, schedule: JobSchedule? = nil,
         attributes: [ProcessAttribute: Int32] = [:], number: HostSequenceNumberSetting? = nil
     ) {
-        self.number = number
         self.orphanPolicy = orphanPolicy
         self.attributes = attributes
         self.command = command
@@ -100,6 +99,7 @@ package struct JobSpec: Hashable, Sendable {
         self.freezeLimit = freezeLimit
         self.logs = logs
         self.schedule = schedule
+        self.number = number
     }
 
     /// The orphan policy of a job that specifies none.

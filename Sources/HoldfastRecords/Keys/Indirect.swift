@@ -2,20 +2,23 @@
 ///
 /// Records without the value stay small, which matters when a host has 100,000 of them. Copies of a
 /// record share the value until one copy replaces it.
-@propertyWrapper
+@propertyWrapper @usableFromInline
 package struct Indirect<Value: Hashable & Sendable>: Hashable, Sendable {
-    private final class Box: Sendable {
-        let value: Value?
+    @usableFromInline
+    final class Box: Sendable {
+        @usableFromInline let value: Value?
 
-        init(_ value: Value) { self.value = value }
+        @inlinable init(_ value: Value) { self.value = value }
     }
 
-    private var box: Box?
+    @usableFromInline var box: Box?
 
+    @inlinable
     package init(wrappedValue: Value?) {
         self.box = wrappedValue.map { Box($0) }
     }
 
+    @inlinable
     package var wrappedValue: Value? {
         _read {
             if let box = self.box { yield box.value } else { yield nil }
@@ -23,10 +26,16 @@ package struct Indirect<Value: Hashable & Sendable>: Hashable, Sendable {
         set { self.box = newValue.map { Box($0) } }
     }
 
+    /// The box itself, with which another type can share the value.
+    @inlinable
+    package var projectedValue: Self { self }
+
+    @inlinable
     package static func == (left: Self, right: Self) -> Bool {
         left.box === right.box || left.wrappedValue == right.wrappedValue
     }
 
+    @inlinable
     package func hash(into hasher: inout Hasher) {
         hasher.combine(self.wrappedValue)
     }

@@ -32,12 +32,19 @@ extension KeyRecord {
     /// - Throws: `WireFormatError` if the bytes are malformed, or `.unknown` if they use the format
     ///   of a later release.
     package init(bytes: [UInt8]) throws(WireFormatError) {
+        try self.init(bytes: bytes, decodeSpec: EncodedJobSpec.init(bytes:))
+    }
+
+    /// Decodes a key record, with `decodeSpec` for the bytes of its job's specification.
+    init(
+        bytes: [UInt8], decodeSpec: ([UInt8]) throws(WireFormatError) -> EncodedJobSpec
+    ) throws(WireFormatError) {
         var input = ByteReader(bytes)
         guard try input.byte() == Self.format else { throw .unknown }
         self.init()
         self.token = try input.counter()
         self.holder = try input.optional { (r) throws(WireFormatError) in try r.holder() }
-        self.job = try input.optional { (r) throws(WireFormatError) in try r.jobDefinition() }
+        self.job = try input.bool() ? try input.jobDefinition(decodeSpec) : nil
         self.lastOutcome = try input.optional { (r) throws(WireFormatError) in try r.runOutcome() }
         self.restarts = try input.integer(in: 0...1_000_000)
         self.losses = try input.integer()
@@ -75,7 +82,7 @@ extension ByteWriter {
     }
 
     mutating func write(_ job: JobDefinition) {
-        self.write(job.spec)
+        self.write(raw: job.encodedSpec.bytes)
         self.write(job.generation)
         self.write(job.isWanted)
         self.write(job.isTransient)
@@ -132,9 +139,12 @@ extension ByteReader {
         return holder
     }
 
-    mutating func jobDefinition() throws(WireFormatError) -> JobDefinition {
+    mutating func jobDefinition(
+        _ decodeSpec: ([UInt8]) throws(WireFormatError) -> EncodedJobSpec
+    ) throws(WireFormatError) -> JobDefinition {
         JobDefinition(
-            spec: try self.jobSpec(), generation: try self.counter(), isWanted: try self.bool(),
+            encodedSpec: try decodeSpec(try self.jobSpecBytes()), generation: try self.counter(),
+            isWanted: try self.bool(),
             isTransient: try self.bool(), visibleRunFloor: try self.counter())
     }
 

@@ -11,10 +11,10 @@ package struct KeyRecord: Hashable, Sendable {
     ///
     /// The token outlives the holding and never decreases.
     package var token: Token = 0
-    package var holder: Holder?
+    @Indirect package var holder: Holder?
     @Indirect package var job: JobDefinition?
     /// The outcome of the most recent holding that has ended.
-    package var lastOutcome: RunOutcome?
+    @Indirect package var lastOutcome: RunOutcome?
     /// The number of consecutive failed runs, which determines the restart delay (C3).
     package var restarts: UInt32 = 0
     /// The number of consecutive runs that were lost with their host soon after they started (C12).
@@ -127,7 +127,11 @@ package struct Holder: Hashable, Sendable {
 
 /// A job's specification and its desired state, as stored in the key's record.
 package struct JobDefinition: Hashable, Sendable {
-    package var spec: JobSpec
+    var encodedSpec: EncodedJobSpec
+    package var spec: JobSpec {
+        _read { yield self.encodedSpec.spec }
+        set { self.encodedSpec = EncodedJobSpec(newValue) }
+    }
     /// The revision of the definition, which increases with each changed specification and each
     /// requested restart.
     ///
@@ -148,7 +152,16 @@ package struct JobDefinition: Hashable, Sendable {
         spec: JobSpec, generation: UInt64, isWanted: Bool, isTransient: Bool,
         visibleRunFloor: Token = 0
     ) {
-        self.spec = spec
+        self.init(
+            encodedSpec: EncodedJobSpec(spec), generation: generation, isWanted: isWanted,
+            isTransient: isTransient, visibleRunFloor: visibleRunFloor)
+    }
+
+    init(
+        encodedSpec: EncodedJobSpec, generation: UInt64, isWanted: Bool, isTransient: Bool,
+        visibleRunFloor: Token
+    ) {
+        self.encodedSpec = encodedSpec
         self.generation = generation
         self.isWanted = isWanted
         self.isTransient = isTransient

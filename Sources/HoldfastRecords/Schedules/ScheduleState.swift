@@ -15,13 +15,13 @@ package struct ScheduleState: Hashable, Sendable {
     ///
     /// Undecided ticks that were due by this time never run.
     package var since: WallTime
-    package var run: UnfinishedTick?
+    @Indirect package var run: UnfinishedTick?
     /// The queued ticks, oldest first.
     ///
     /// Each one starts when the tick before it has finished.
     package var queue: [WallTime] = []
-    package var held: UnacknowledgedLostTick?
-    package var pause: SchedulePause?
+    @Indirect package var held: UnacknowledgedLostTick?
+    @Indirect package var pause: SchedulePause?
     /// The latest tick outcomes, in the order in which they were recorded.
     package var outcomes: [TickOutcome] = []
     /// The latest tick whose outcome was trimmed from the history, or `nil` if the history is

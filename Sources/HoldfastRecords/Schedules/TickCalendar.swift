@@ -3,10 +3,30 @@ package import HoldfastCore
 
 /// Computes the ticks of one job from its schedule and time zone.
 package struct TickCalendar: Hashable, Sendable {
-    package let definition: JobSchedule
-    package let schedule: Schedule
+    /// The part of a calendar that jobs with equal schedules can share.
+    private final class Rules: Hashable, Sendable {
+        let definition: JobSchedule
+        let schedule: Schedule
+
+        init(_ definition: JobSchedule, _ schedule: Schedule) {
+            self.definition = definition
+            self.schedule = schedule
+        }
+
+        static func == (left: Rules, right: Rules) -> Bool {
+            left === right || left.definition == right.definition && left.schedule == right.schedule
+        }
+
+        func hash(into hasher: inout Hasher) { hasher.combine(self.definition) }
+    }
+
+    private var rules: Rules
+    private let delayMilliseconds: Int64
+
+    package var definition: JobSchedule { _read { yield self.rules.definition } }
+    package var schedule: Schedule { _read { yield self.rules.schedule } }
     /// The fixed jitter delay between each tick of this job and the start of its run.
-    package let delay: Duration
+    package var delay: Duration { .milliseconds(self.delayMilliseconds) }
 
     /// Creates the calendar of a job.
     ///
@@ -21,8 +41,7 @@ package struct TickCalendar: Hashable, Sendable {
             case .every(let period, let anchor):
                 .interval(try IntervalScheduleRule(every: period, anchor: anchor))
             }
-        self.definition = definition
-        self.schedule = Schedule(
+        let schedule = Schedule(
             rule, zone: zone,
             dstPolicy: DSTPolicy(
                 gap: definition.gap.map { $0 == .shift ? .shift : .skip },
@@ -37,17 +56,25 @@ package struct TickCalendar: Hashable, Sendable {
                 DailyWindow(startSecond: Int($0.startSecond), endSecond: Int($0.endSecond))
             },
             until: definition.until, jitter: definition.jitter)
-        self.delay = self.schedule.delay(for: key)
+        self.rules = Rules(definition, schedule)
+        self.delayMilliseconds = schedule.delay(for: key).wholeNanoseconds / 1_000_000
+    }
+
+    /// Adopts the storage of another job's calendar if both have the same ticks and definition.
+    ///
+    /// Equal definitions are not enough, because `H` in a cron expression depends on the key.
+    package mutating func shareStorage(with other: TickCalendar) {
+        if self.rules == other.rules { self.rules = other.rules }
     }
 
     /// Returns the time at which the run of `tick` should start, including jitter.
     package func due(_ tick: WallTime) -> WallTime {
-        WallTime(milliseconds: tick.milliseconds + self.delay.wholeNanoseconds / 1_000_000)
+        WallTime(milliseconds: tick.milliseconds + self.delayMilliseconds)
     }
 
     /// Returns the tick time whose run would start at `instant`, by subtracting the jitter delay.
     package func tick(dueAt instant: WallTime) -> WallTime {
-        WallTime(milliseconds: instant.milliseconds - self.delay.wholeNanoseconds / 1_000_000)
+        WallTime(milliseconds: instant.milliseconds - self.delayMilliseconds)
     }
 
     package func next(after tick: WallTime) -> WallTime? { self.schedule.next(after: tick) }
