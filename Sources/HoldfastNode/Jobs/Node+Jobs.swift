@@ -393,7 +393,8 @@ extension Node {
     }
 
     mutating func didFree(_ key: Key, _ token: Token, _ outcome: RegisterChangeOutcome) {
-        let outputs = self.runs.didFree(key, token, outcome, &self.outbox)
+        let outputs = self.runs.didFree(
+            key, token, outcome, decoder: self.learner.keyDecoder, &self.outbox)
         self.route(outputs)
     }
 }

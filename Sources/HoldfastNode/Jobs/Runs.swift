@@ -282,13 +282,14 @@ package struct Runs: Hashable, Sendable {
     }
 
     package mutating func didFree(
-        _ key: Key, _ token: Token, _ outcome: RegisterChangeOutcome, _ outbox: inout Outbox
+        _ key: Key, _ token: Token, _ outcome: RegisterChangeOutcome,
+        decoder: KeyRecordDecoder = KeyRecordDecoder(), _ outbox: inout Outbox
     ) -> [Output] {
         guard let run = self.runs[key], run.token == token, run.isFreeing else { return [] }
         self.runs[key]?.isFreeing = false
         switch outcome {
         case .chosen(let accepted):
-            let record = try? KeyRecord(bytes: accepted.value)
+            let record = try? decoder.decode(accepted.value)
             guard let holder = record?.holder, record?.token == token else { break }
             // This was the read that retrieves the run's nonce.
             self.runs[key]?.nonce = holder.nonce

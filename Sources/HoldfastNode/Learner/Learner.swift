@@ -81,7 +81,7 @@ package struct Learner: Sendable {
     /// The chosen records, grouped by digest bucket.
     private var slots = [BucketedMap<RegisterID, Slot>](
         repeating: BucketedMap(), count: Learner.bucketCount)
-    private var keyDecoder = KeyRecordDecoder()
+    private(set) var keyDecoder = KeyRecordDecoder()
     package private(set) var keys = SortedMap<Key, Chosen<KeyRecord>>()
     package private(set) var sessions: [HostName: Chosen<SessionRecord>] = [:]
     package private(set) var hosts: [HostName: Chosen<HostRecord>] = [:]

@@ -411,7 +411,8 @@ struct Proposals: Sendable {
         let register = self.states.keys[index]
         var batcher = RegisterChangeBatcher(
             register: register, found: found, isChosen: isChosen, ballot: ballot,
-            recoveryBase: view.configuration?.origin?.base ?? 0)
+            recoveryBase: view.configuration?.origin?.base ?? 0, keyDecoder: view.learner.keyDecoder
+        )
         let now = outbox.now.clocks
         var results: [ProposerState.ChangeResult] = []
         for position in self[index].queue.indices {

@@ -46,6 +46,7 @@ package struct RegisterChangeBatcher {
     private let ballot: Ballot
     /// The base counter of the latest recovery (R7), or 0 if the cluster was never recovered.
     private let recoveryBase: Token
+    private let keyDecoder: KeyRecordDecoder
     private var content: Content
     /// The encoding of `content`, if validating the last change has produced it.
     private var contentBytes: [UInt8]?
@@ -70,21 +71,24 @@ package struct RegisterChangeBatcher {
 
     package init(
         register: RegisterID, found: Accepted?, isChosen: Bool, ballot: Ballot,
-        recoveryBase: Token = 0
+        recoveryBase: Token = 0, keyDecoder: KeyRecordDecoder = KeyRecordDecoder()
     ) {
+        self.keyDecoder = keyDecoder
         self.recoveryBase = recoveryBase
         self.register = register
         self.found = found
         self.isChosen = isChosen
         self.ballot = ballot
-        self.content = Self.decode(register, found)
+        self.content = Self.decode(register, found, keyDecoder)
     }
 
-    private static func decode(_ register: RegisterID, _ found: Accepted?) -> Content {
+    private static func decode(
+        _ register: RegisterID, _ found: Accepted?, _ keyDecoder: KeyRecordDecoder
+    ) -> Content {
         do {
             switch register.bucket {
             case RegisterID.keyBucket:
-                return .key(try found.map { try KeyRecord(bytes: $0.value) })
+                return .key(try found.map { try keyDecoder.decode($0.value) })
             case RegisterID.sessionBucket:
                 return .session(try found.map { try SessionRecord(bytes: $0.value) })
             case RegisterID.hostBucket:
@@ -134,7 +138,8 @@ package struct RegisterChangeBatcher {
 
     private func isStorable(_ bytes: [UInt8]) -> Bool {
         guard bytes.count <= Limits.recordBytes else { return false }
-        switch Self.decode(self.register, Accepted(ballot: self.ballot, value: bytes)) {
+        let proposal = Accepted(ballot: self.ballot, value: bytes)
+        switch Self.decode(self.register, proposal, self.keyDecoder) {
         case .undecodable: return false
         case .key(let record) where bytes.count > Limits.jobBytes:
             // The rest of the record is reserved for the holder and the history.

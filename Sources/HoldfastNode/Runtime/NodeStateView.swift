@@ -52,7 +52,7 @@ struct NodeStateView {
     /// Returns the last request that the cached record of a register contains (P9 °).
     func lastRequestMarker(of register: RegisterID) -> LastRequestMarker? {
         if register.isEntry {
-            return EntryID(register).flatMap { self.learner.entries[$0]?.record }.map {
+            return (self.learner.entries[register]?.record).map {
                 // Changes without a client request share one nonce, which therefore identifies no
                 // record.
                 LastRequestMarker(
@@ -73,7 +73,7 @@ struct NodeStateView {
         else { return self.hosts }
         var hosts = Set(configuration.voters.map(\.host))
         if register.isEntry {
-            let before = EntryID(register).flatMap { self.learner.entries[$0]?.record.bindings }
+            let before = self.learner.entries[register]?.record.bindings
             let now = try? EntryRecord(bytes: accepted.value).bindings
             for bindings in [before, now].compactMap(\.self) {
                 hosts.formUnion(bindings.sessions.map(\.host))
@@ -81,7 +81,7 @@ struct NodeStateView {
         } else {
             let before = (try? Key(register.key)).flatMap { self.learner.keys[$0]?.record.hosts }
             hosts.formUnion(before ?? [])
-            hosts.formUnion((try? KeyRecord(bytes: accepted.value).hosts) ?? [])
+            hosts.formUnion(self.learner.keyRecord(accepted)?.hosts ?? [])
         }
         return hosts.sorted()
     }
@@ -92,7 +92,7 @@ struct NodeStateView {
     ) -> Bool {
         if register.isEntry { return false }
         guard register.bucket == RegisterID.keyBucket,
-            let record = try? KeyRecord(bytes: accepted.value), record.job == nil
+            let record = self.learner.keyRecord(accepted), record.job == nil
         else { return true }
         let before = (try? Key(register.key)).flatMap { self.learner.keys[$0]?.record.lock }
         let requests = [before, record.lock].compactMap(\.self).flatMap { lock in
