@@ -71,7 +71,8 @@ let package = Package(
     name: "holdfast",
     products: [
         .library(name: "Holdfast", targets: ["Holdfast"]),
-        .executable(name: "holdfast", targets: ["HoldfastCLI"]),
+        .executable(name: "holdfast", targets: ["HoldfastFront"]),
+        .executable(name: "holdfast-cli", targets: ["HoldfastCLI"]),
         .executable(name: "holdfastd", targets: ["holdfastd"]),
         .executable(name: "holdfast-guard", targets: ["holdfast-guard"]),
         .executable(name: "holdfast-run", targets: ["holdfast-run"]),
@@ -90,6 +91,7 @@ let package = Package(
     targets: [
         // Pure modules: events in, effects out.
         module("HoldfastCore"),
+        module("HoldfastShell"),
         module("HoldfastJSON", ["HoldfastCore"]),
         module("HoldfastPaxos", ["HoldfastCore"]),
         module("HoldfastSessions", ["HoldfastCore", "HoldfastPaxos"]),
@@ -148,6 +150,7 @@ let package = Package(
         module(
             "HoldfastImport",
             [
+                "HoldfastShell",
                 "HoldfastCore", "HoldfastJSON", "HoldfastRecords", "HoldfastSpec", "HoldfastSystem",
                 system,
             ]),
@@ -208,8 +211,12 @@ let package = Package(
                 .enableUpcomingFeature("NonisolatedNonsendingByDefault")
             ]),
         module(
+            "HoldfastFastPath",
+            ["HoldfastCore", "HoldfastJSON", "HoldfastShell", "CHoldfastLinux"]),
+        module(
             "HoldfastCommand",
             [
+                "HoldfastFastPath", "HoldfastShell",
                 "Holdfast", "HoldfastCore", "HoldfastAddresses", "HoldfastJSON", "HoldfastSessions",
                 "HoldfastRecords",
                 "HoldfastCalendar", "HoldfastSpec", "HoldfastAPI", "HoldfastLinux",
@@ -218,7 +225,15 @@ let package = Package(
             ]),
 
         // Executables, which are thin wrappers.
-        program("HoldfastCLI", ["HoldfastCommand"]),
+        // The front program is linked statically, because the dynamic loader alone takes longer
+        // than a request. The other commands need the C library's name services.
+        program(
+            "HoldfastFront", ["HoldfastFastPath"],
+            releaseLinkerFlags: ["-static-executable", "-Xlinker", "--gc-sections"]),
+        // Exported symbols would only slow down the dynamic loader.
+        program(
+            "HoldfastCLI", ["HoldfastCommand"],
+            releaseLinkerFlags: ["-Xlinker", "--no-export-dynamic"]),
         program("holdfastd", ["HoldfastDaemon"]),
         // The guard is linked statically, so it has nothing to load when memory is short.
         program(
@@ -229,7 +244,8 @@ let package = Package(
             "holdfast-run", ["HoldfastRun", "HoldfastContainer"],
             releaseLinkerFlags: ["-static-executable", "-Xlinker", "--gc-sections"]),
         module(
-            "HoldfastPrograms", ["HoldfastCLI", "holdfastd", "holdfast-guard", "holdfast-run"],
+            "HoldfastPrograms",
+            ["HoldfastFront", "HoldfastCLI", "holdfastd", "holdfast-guard", "holdfast-run"],
             path: "units/Programs"),
 
         // The simulator and the checkers. They are not shipped.
@@ -304,6 +320,7 @@ let package = Package(
         tests(
             "HoldfastSpecTests",
             [
+                "HoldfastShell",
                 "HoldfastSpec", "HoldfastCore", "HoldfastAddresses", "HoldfastJSON",
                 "HoldfastSessions",
                 "HoldfastRecords", "HoldfastAPI",

@@ -20,6 +20,11 @@ int holdfast_epoll_add(int epoll, int fd, uint64_t data, bool urgent) {
     return result_of(epoll_ctl(epoll, EPOLL_CTL_ADD, fd, &event));
 }
 
+int holdfast_epoll_add_edge_triggered(int epoll, int fd) {
+    struct epoll_event event = {.events = EPOLLIN | EPOLLET};
+    return result_of(epoll_ctl(epoll, EPOLL_CTL_ADD, fd, &event));
+}
+
 int holdfast_epoll_remove(int epoll, int fd) {
     struct epoll_event unused = {0};
     return result_of(epoll_ctl(epoll, EPOLL_CTL_DEL, fd, &unused));

@@ -7,6 +7,7 @@
 #include <poll.h>
 #include <sched.h>
 #include <signal.h>
+#include <sys/auxv.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
@@ -125,4 +126,12 @@ int holdfast_kill_timer_set(int32_t timer, int64_t boot_nanoseconds) {
             .tv_nsec = boot_nanoseconds % 1000000000,
         }};
     return result_of((int)syscall(SYS_timer_settime, timer, TIMER_ABSTIME, &when, NULL));
+}
+
+const char *holdfast_executed_path(void) {
+    return (const char *)getauxval(AT_EXECFN);
+}
+
+void holdfast_set_process_name(const char *name) {
+    prctl(PR_SET_NAME, name, 0, 0, 0);
 }

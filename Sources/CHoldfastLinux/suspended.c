@@ -81,7 +81,7 @@ static void forward(int number, siginfo_t *info, void *context) {
     errno = before;
 }
 
-void holdfast_forward_signals(pid_t process) {
+static void forward_signals(pid_t process) {
     static const int signals[] = {
         SIGTERM, SIGHUP, SIGUSR1, SIGUSR2, SIGINT, SIGQUIT, SIGTSTP, SIGCONT};
     struct sigaction action = {.sa_sigaction = forward, .sa_flags = SA_RESTART | SA_SIGINFO};
@@ -128,7 +128,7 @@ static void supervise(int error_fd, int exit_fd, char *const *arguments) {
     }
     if (exit_fd > 3) syscall(SYS_close_range, 3, (unsigned)exit_fd - 1, 0);
     syscall(SYS_close_range, (unsigned)exit_fd + 1, ~0U, 0);
-    holdfast_forward_signals(command);
+    forward_signals(command);
     sigprocmask(SIG_SETMASK, &before, NULL);
     int status, end = 0;
     for (;;) {
@@ -168,7 +168,8 @@ static void wait_for_resume(int resume_fd, int error_fd, int exit_fd, char *cons
     exec_command(error_fd, arguments);
 }
 
-int holdfast_suspended_start(char *const *arguments, struct holdfast_suspended *handle) {
+int holdfast_suspended_start(
+    char *const *arguments, const char *agent_socket, struct holdfast_suspended *handle) {
     enum { resume_fd, error_fd, exit_fd, count };
     int pipes[count][2];
     for (int index = 0; index < count; index++) {
@@ -180,7 +181,7 @@ int holdfast_suspended_start(char *const *arguments, struct holdfast_suspended *
         }
         return -number;
     }
-    pid_t child = fork();
+    pid_t child = holdfast_fork_for_lock(agent_socket);
     if (child == 0) {
         close(pipes[resume_fd][1]);
         close(pipes[error_fd][0]);
@@ -191,39 +192,46 @@ int holdfast_suspended_start(char *const *arguments, struct holdfast_suspended *
     close(pipes[resume_fd][0]);
     close(pipes[error_fd][1]);
     close(pipes[exit_fd][1]);
-    if (child < 0) {
+    int pidfd = child < 0 ? -number : holdfast_pidfd_open(child);
+    if (pidfd < 0) {
         close(pipes[resume_fd][1]);
         close(pipes[error_fd][0]);
         close(pipes[exit_fd][0]);
-        return -number;
+        return pidfd;
     }
     *handle = (struct holdfast_suspended){
-        child, pipes[resume_fd][1], pipes[error_fd][0], pipes[exit_fd][0]};
+        child, pidfd, pipes[resume_fd][1], pipes[error_fd][0], pipes[exit_fd][0], 0, -1};
     return 0;
 }
 
 int holdfast_suspended_resume(struct holdfast_suspended *handle, const char *environment, size_t size) {
     int number = 0;
+    /* A termination signal must reach the child whether or not the command has started. */
+    forward_signals(handle->wait_status < 0 ? handle->process : 0);
+    if (handle->resume_fd < 0) return handle->resume_result;
     void (*before)(int) = signal(SIGPIPE, SIG_IGN);
     ssize_t written = write(handle->resume_fd, environment, size);
     signal(SIGPIPE, before);
     close(handle->resume_fd);
     handle->resume_fd = -1;
-    if (written != (ssize_t)size) return -EPIPE;
+    if (written != (ssize_t)size) return handle->resume_result = -EPIPE;
     ssize_t count;
     do count = read(handle->error_fd, &number, sizeof number);
     while (count < 0 && errno == EINTR);
-    return count == sizeof number ? -number : 0;
+    return handle->resume_result = count == sizeof number ? -number : 0;
 }
 
-int holdfast_suspended_wait(const struct holdfast_suspended *handle, struct holdfast_exit *result) {
-    int status;
-    ssize_t count;
-    /* A supervising child sends the command's status. Any other child closes the pipe. */
-    do count = read(handle->exit_fd, &status, sizeof status);
-    while (count < 0 && errno == EINTR);
-    while (count != sizeof status && waitpid(handle->process, &status, 0) < 0) {
-        if (errno != EINTR) return -errno;
+int holdfast_suspended_wait(struct holdfast_suspended *handle, struct holdfast_exit *result) {
+    int status = handle->wait_status;
+    if (status < 0) {
+        ssize_t count;
+        /* A supervising child sends the command's status. Any other child closes the pipe. */
+        do count = read(handle->exit_fd, &status, sizeof status);
+        while (count < 0 && errno == EINTR);
+        while (count != sizeof status && waitpid(handle->process, &status, 0) < 0) {
+            if (errno != EINTR) return -errno;
+        }
+        handle->wait_status = status;
     }
     forward_target = 0;
     result->is_signal = WIFSIGNALED(status);

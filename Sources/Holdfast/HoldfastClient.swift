@@ -33,6 +33,8 @@ public struct HoldfastClient: Sendable {
 
     /// The TCP endpoint of an agent on another machine, whose address is then in `socket`.
     package var remote: HTTPExchange.RemoteEndpoint?
+    /// The client's first request, if it has already been sent.
+    package var sentRequest: SentRequest?
 
     /// Creates a client for the local agent.
     ///
@@ -122,7 +124,12 @@ public struct HoldfastClient: Sendable {
         let status: Int
         let response: HTTPResponseBodyReader
         do {
-            let exchange = try await HTTPExchange.start(request, at: socket, or: self.remote)
+            let exchange =
+                if let descriptor = self.sentRequest?.take() {
+                    try await HTTPExchange.resume(request, sentOn: descriptor)
+                } else {
+                    try await HTTPExchange.start(request, at: socket, or: self.remote)
+                }
             response = HTTPResponseBodyReader(exchange, of: request, at: socket)
             status = try await exchange.status()
         } catch {

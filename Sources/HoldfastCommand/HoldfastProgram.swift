@@ -1,15 +1,24 @@
 internal import ArgumentParser
+internal import CHoldfastLinux
 internal import Glibc
 internal import HoldfastAPI
 internal import HoldfastCore
+internal import HoldfastFastPath
 internal import HoldfastSpec
 internal import NIOCore
 
-/// The entry point of the `holdfast` executable.
+/// The entry point of `holdfast-cli`, which `holdfast` executes unless its fast path succeeds.
 ///
 /// It parses the command line, runs the command and exits with the command's status.
 package enum HoldfastProgram {
+    /// The work that the fast path has begun.
+    static let handoff = Handoff.take()
+
     package static func main() -> Never {
+        // This changes the environment, so it must happen before the first thread starts.
+        _ = Self.handoff
+        // Users know this process by the name that they typed.
+        holdfast_set_process_name("holdfast")
         Output.reserveStandardDescriptors()
         // If the parent left SIGCHLD ignored, the kernel would discard the exit statuses of this
         // process's children.

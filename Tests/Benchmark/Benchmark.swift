@@ -57,7 +57,8 @@ enum Benchmark {
         report.add("baseline: child killed → reaped", baselines.killAndReap)
         report.add("baseline: /bin/true, start → exit", baselines.emptyProgram)
         if parts.contains("sizes") {
-            for name in ["holdfast", "holdfastd", "holdfast-guard", "holdfast-run"] {
+            for name in ["holdfast", "holdfast-cli", "holdfastd", "holdfast-guard", "holdfast-run"]
+            {
                 let program = "\(BenchmarkExecutables.directory)/\(name)"
                 report.add("size of \(name)", try BenchmarkExecutables.fileMegabytes(program), "MB")
             }

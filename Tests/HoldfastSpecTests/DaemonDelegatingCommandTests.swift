@@ -1,4 +1,4 @@
-import HoldfastSpec
+import HoldfastShell
 import Testing
 
 @Suite("Commands that delegate work to a daemon")

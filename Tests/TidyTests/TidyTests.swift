@@ -10,6 +10,7 @@ struct TidyTests {
     /// The behavior of a pure module depends only on its inputs.
     static let pureModules: [String: Set<String>] = [
         "HoldfastCore": [],
+        "HoldfastShell": [],
         "HoldfastJSON": ["HoldfastCore"],
         "HoldfastPaxos": ["HoldfastCore"],
         "HoldfastSessions": ["HoldfastCore", "HoldfastPaxos"],
@@ -49,6 +50,11 @@ struct TidyTests {
             "CSQLite", "HoldfastStorage", "HoldfastNode", "HoldfastSpec",
             "HoldfastTransport", "HoldfastDaemon", "HoldfastAPI", "ArgumentParser", "Yams",
             "SystemPackage", "Subprocess",
+        ],
+        // The fast path must start as fast as an empty program.
+        "HoldfastFastPath": [
+            "Foundation", "FoundationEssentials", "NIOCore", "NIOPosix", "Dispatch", "Holdfast",
+            "HoldfastAPI", "HoldfastSpec", "ArgumentParser",
         ],
         // One runner exists for each job, so it must start fast and stay small.
         "HoldfastRun": [
@@ -206,7 +212,9 @@ struct TidyTests {
 
     @Test("Each executable target has fewer than 50 lines")
     func thinExecutables() throws {
-        for program in ["HoldfastCLI", "holdfastd", "holdfast-guard", "holdfast-run"] {
+        for program in [
+            "HoldfastFront", "HoldfastCLI", "holdfastd", "holdfast-guard", "holdfast-run",
+        ] {
             let lines = try SourceFile.all(in: "Sources/\(program)").map(\.lineCount).reduce(0, +)
             #expect(lines < 50, "\(program) has \(lines) lines")
         }

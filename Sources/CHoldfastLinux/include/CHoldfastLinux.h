@@ -245,6 +245,8 @@ int holdfast_epoll_create(void);
  */
 int holdfast_epoll_add(int epoll, int fd, uint64_t data, bool urgent);
 int holdfast_epoll_remove(int epoll, int fd);
+/* Adds a descriptor that is reported once each time that more input arrives. */
+int holdfast_epoll_add_edge_triggered(int epoll, int fd);
 /* Adds or removes a descriptor that is polled only for writability. */
 int holdfast_epoll_set_writing(int epoll, int fd, uint64_t data, bool writing);
 /* Sets the events for which a descriptor is polled. Adds or removes the descriptor if necessary. */
@@ -460,16 +462,21 @@ int holdfast_kill_and_reap(pid_t number);
 
 struct holdfast_suspended {
     pid_t process;
+    int pidfd;
     int resume_fd, error_fd, exit_fd;  /* the caller's ends of the pipes */
+    int resume_result;                 /* valid once `resume_fd` is -1 */
+    int wait_status;                   /* the command's wait status, or -1 if it is not known */
 };
 
 /*
  * Forks a child that waits before its exec. It shares the terminal, process group and descriptors.
  *
  * The child exits if this process exits before resuming it. This process must be single-threaded.
- * Fails with an error of pipe2(2) or fork(2).
+ * `agent_socket` is passed to `holdfast_fork_for_lock`.
+ * Fails with an error of pipe2(2), fork(2) or pidfd_open(2).
  */
-int holdfast_suspended_start(char *const *arguments, struct holdfast_suspended *handle);
+int holdfast_suspended_start(
+    char *const *arguments, const char *agent_socket, struct holdfast_suspended *handle);
 /*
  * Lets the suspended child execute its command, which is looked up in PATH. `environment` is a flag
  * byte, one or more NUL-terminated NAME=VALUE entries to add, and a final NUL.
@@ -479,18 +486,18 @@ int holdfast_suspended_start(char *const *arguments, struct holdfast_suspended *
  * exits. From then on, the child forwards signals to the surviving processes.
  *
  * Returns 0 once the command is executing. Fails with an error of execvp(3), or with -EPIPE if the
- * child is gone.
+ * child is gone. A repeated call returns the same result.
+ *
+ * From then on, SIGTERM, SIGHUP, SIGUSR1, SIGUSR2, SIGINT, SIGQUIT, SIGTSTP and SIGCONT are
+ * forwarded from this process to the child, unless they are ignored. A keyboard signal that the
+ * terminal sends to both is delivered only once. SIGTSTP also stops this process.
  */
 int holdfast_suspended_resume(struct holdfast_suspended *handle, const char *environment, size_t size);
 /*
- * Forwards SIGTERM, SIGHUP, SIGUSR1, SIGUSR2, SIGINT, SIGQUIT, SIGTSTP and SIGCONT from this
- * process to `process`. A keyboard signal that the terminal sends to both is delivered only once.
- * SIGTSTP also stops this process. Replaces the handlers of these signals, except for those that
- * are ignored.
+ * Waits for the command to exit, and reaps the child unless it supervises. A repeated call returns
+ * the same result. Fails with -ECHILD.
  */
-void holdfast_forward_signals(pid_t process);
-/* Waits for the command to exit, and reaps the child unless it supervises. Fails with -ECHILD. */
-int holdfast_suspended_wait(const struct holdfast_suspended *handle, struct holdfast_exit *ended);
+int holdfast_suspended_wait(struct holdfast_suspended *handle, struct holdfast_exit *ended);
 /*
  * Returns the PID of a process that has outlived the command below a supervising child. Returns the
  * child's own PID if the kernel does not list children (CONFIG_PROC_CHILDREN).
@@ -517,6 +524,11 @@ pid_t holdfast_fork_for_lock(const char *agent_socket);
 void holdfast_remove_unclaimed_cgroups(void);
 /* Returns whether a cgroup belongs to `owner` and is private. A guard claims it with fchmod(2). */
 bool holdfast_is_unclaimed_cgroup(int at, const char *name, uid_t owner);
+
+/* Returns the path with which this program was executed. */
+const char *holdfast_executed_path(void);
+/* Sets the name that ps(1) shows. Call it on the main thread. */
+void holdfast_set_process_name(const char *name);
 
 /* ---- killing jobs and lock holders when this process dies: sentinel.c --------------------- */
 

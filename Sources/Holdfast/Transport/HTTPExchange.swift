@@ -71,6 +71,24 @@ package final class HTTPExchange: Sendable {
         }
     }
 
+    /// Takes over a connection on which `request` has already been sent.
+    ///
+    /// - Throws: `TransportFailure.connectionLost` if the connection cannot be used.
+    static func resume(
+        _ request: Request, sentOn descriptor: CInt
+    ) async throws(TransportFailure) -> HTTPExchange {
+        let loop = MultiThreadedEventLoopGroup.singleton.next()
+        do {
+            return try await loop.flatSubmit {
+                let handler = NIOLoopBound(HTTPExchangeHandler(request), eventLoop: loop)
+                return Self.bootstrap(handler, on: loop) { SentRequest.DiscardingHandler() }
+                    .withConnectedSocket(descriptor).map { HTTPExchange($0, handler) }
+            }.get()
+        } catch {
+            throw .connectionLost("\(error)")
+        }
+    }
+
     /// Opens the connection and sets up its pipeline.
     ///
     /// It must be called on `loop`.
@@ -78,27 +96,33 @@ package final class HTTPExchange: Sendable {
         _ request: Request, at socket: String, or remote: RemoteEndpoint?, on loop: any EventLoop
     ) -> EventLoopFuture<HTTPExchange> {
         let handler = NIOLoopBound(HTTPExchangeHandler(request), eventLoop: loop)
-        let bootstrap = ClientBootstrap(group: loop)
+        let bootstrap = Self.bootstrap(handler, on: loop) {
+            try remote?.makeTLSHandler()
+                ?? AbstractSocketBindHandler(lockingFor: request.lockHolder)
+        }
+        let connecting =
+            remote.map { bootstrap.connect(host: $0.host, port: $0.port) }
+            ?? bootstrap.connect(unixDomainSocketPath: socket)
+        return connecting.map { HTTPExchange($0, handler) }
+    }
+
+    /// Returns a bootstrap whose pipeline has a transport handler between the socket and HTTP.
+    private static func bootstrap(
+        _ handler: NIOLoopBound<HTTPExchangeHandler>, on loop: any EventLoop,
+        makeTransportHandler: @escaping @Sendable () throws -> any ChannelHandler
+    ) -> ClientBootstrap {
+        ClientBootstrap(group: loop)
             .connectTimeout(.seconds(5))
             .channelOption(.autoRead, value: false)
             .channelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
                     let pipeline = channel.pipeline.syncOperations
                     try pipeline.addHandler(SocketShutdownHandler())
-                    if let remote {
-                        try pipeline.addHandler(remote.makeTLSHandler())
-                    } else {
-                        try pipeline.addHandler(
-                            AbstractSocketBindHandler(lockingFor: request.lockHolder))
-                    }
+                    try pipeline.addHandler(makeTransportHandler())
                     try pipeline.addHTTPClientHandlers(leftOverBytesStrategy: .dropBytes)
                     try pipeline.addHandler(handler.value)
                 }
             }
-        let connecting =
-            remote.map { bootstrap.connect(host: $0.host, port: $0.port) }
-            ?? bootstrap.connect(unixDomainSocketPath: socket)
-        return connecting.map { HTTPExchange($0, handler) }
     }
 
     private static func connectFailure(_ error: any Error) -> TransportFailure {

@@ -2,6 +2,7 @@ internal import ArgumentParser
 internal import Holdfast
 internal import HoldfastAPI
 internal import HoldfastCore
+internal import HoldfastFastPath
 
 /// The `--socket` option, and the logic that locates the agent for a command.
 struct ConnectionOptions: ParsableArguments {
@@ -16,6 +17,10 @@ struct ConnectionOptions: ParsableArguments {
             valueName: "path"),
         completion: .file())
     var socket: String?
+
+    private static let sentRequest = HoldfastProgram.handoff.connection.map {
+        SentRequest(on: $0.descriptor)
+    }
 
     /// Returns a client for `init` or `join`, whose host may not belong to a cluster yet.
     ///
@@ -68,6 +73,11 @@ struct ConnectionOptions: ParsableArguments {
     }
 
     private func unixSocketClient() throws(CommandFailure) -> HoldfastClient {
+        if let path = HoldfastProgram.handoff.connection?.path {
+            var client = HoldfastClient(socket: path)
+            client.sentRequest = Self.sentRequest
+            return client
+        }
         if self.socket == nil { _ = try UTF8Input.environmentVariable("HOLDFAST_SOCKET") }
         let socket: String
         do {

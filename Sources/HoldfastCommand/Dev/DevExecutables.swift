@@ -25,7 +25,8 @@ struct DevExecutables {
             cliDirectory.hasSuffix("/bin") ? cliDirectory.dropLast(3) + "sbin" : cliDirectory
         let directory = access("\(cliDirectory)/holdfastd", F_OK) == 0 ? cliDirectory : packaged
         let found = DevExecutables(
-            cli: path, agent: "\(directory)/holdfastd", guardProcess: "\(directory)/holdfast-guard")
+            cli: "\(cliDirectory)/holdfast", agent: "\(directory)/holdfastd",
+            guardProcess: "\(directory)/holdfast-guard")
         for program in [found.agent, found.guardProcess, "\(directory)/holdfast-run"]
         where access(program, X_OK) != 0 {
             throw .system(
@@ -52,7 +53,7 @@ struct DevExecutables {
         }
     }
 
-    /// The shell word that runs this executable: `holdfast` if `PATH` resolves to it, and otherwise
+    /// The shell word that runs the command line: `holdfast` if `PATH` resolves to it, and otherwise
     /// its full path.
     var commandWord: String {
         let path = getenv("PATH").map { String(cString: $0) } ?? ""

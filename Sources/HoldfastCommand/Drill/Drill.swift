@@ -3,6 +3,7 @@ internal import Holdfast
 internal import HoldfastAPI
 internal import HoldfastCore
 internal import HoldfastRecords
+internal import HoldfastShell
 internal import HoldfastSpec
 
 /// Executes a `DrillPlan`, and measures each step by polling the job's state.

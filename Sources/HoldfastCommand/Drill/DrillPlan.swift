@@ -1,6 +1,7 @@
 internal import HoldfastAPI
 internal import HoldfastCore
 internal import HoldfastRecords
+internal import HoldfastShell
 internal import HoldfastSpec
 
 /// The steps that a drill will take for one job, and their side effects.

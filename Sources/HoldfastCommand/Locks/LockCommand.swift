@@ -3,7 +3,9 @@ internal import Glibc
 internal import Holdfast
 internal import HoldfastAPI
 internal import HoldfastCore
+internal import HoldfastFastPath
 internal import HoldfastRecords
+internal import SystemPackage
 
 /// `holdfast lock`: holds a cluster-wide lock while a command runs or a process lives.
 struct LockCommand: ParsableCommand {
@@ -180,7 +182,9 @@ struct LockCommand: ParsableCommand {
         let client = try self.connection.localClient(for: "hold a lock")
         Output.warnOfDaemon(in: self.command)
         // Fork the child before any thread is started.
-        let child = self.command.isEmpty ? nil : try SuspendedChild(self.command)
+        let child =
+            self.command.isEmpty ? nil : try HoldfastProgram.handoff.child ?? self.fork(for: client)
+        defer { child?.cleanUp() }
         let request = AcquireLockRequest(
             pid: child?.processID ?? self.pid ?? 0, scope: child == nil ? .process : .command,
             waits: self.wait == .zero ? false : nil, onLost: self.onLost.action,
@@ -190,10 +194,31 @@ struct LockCommand: ParsableCommand {
         guard let child else { return Output.line("\(grant.token)") }
         // The guard's cgroup or an enclosing holder of the lock tracks all descendants.
         let isTracked = grant.document.containment == "cgroup" || grant.document.state == .inside
-        child.resume(
-            ["HOLDFAST_KEY=\(self.key.text)", "HOLDFAST_TOKEN=\(grant.token)"],
-            asSubreaper: !isTracked && !self.leave)
+        do {
+            try child.resume(
+                key: self.key, token: grant.token.rawValue, asSubreaper: !isTracked && !self.leave)
+        } catch {
+            _ = child.waitForExit()
+            Output.report(
+                CommandFailure(
+                    summary: "cannot execute '\(self.command[0])'",
+                    why: Errno(rawValue: error.errorNumber).description,
+                    next: "check the program name and PATH; the lock is released",
+                    exitStatus: .unavailable))
+            throw ExitCode(error.errorNumber == ENOENT ? 127 : 126)
+        }
         throw ExitCode(
             lock.waitForExit(of: child, holding: grant, releasesOnExit: self.leave && isTracked))
+    }
+
+    private func fork(for client: HoldfastClient) throws(CommandFailure) -> SuspendedChild {
+        do {
+            return try SuspendedChild(self.command, agentSocket: client.address)
+        } catch {
+            throw CommandFailure(
+                summary: "cannot prepare the command",
+                why: Errno(rawValue: error.errorNumber).description,
+                next: "check the memory and process limits, then try again", exitStatus: .system)
+        }
     }
 }

@@ -4,6 +4,7 @@ internal import Glibc
 internal import Holdfast
 internal import HoldfastAPI
 internal import HoldfastCore
+internal import HoldfastFastPath
 internal import HoldfastRecords
 internal import Synchronization
 
@@ -114,6 +115,11 @@ final class LockHolderCommandMonitor {
             if self.request.scope == .process { try self.confirm(grant) }
             return grant
         } catch {
+            if let child, child.wasResumed {
+                // The command has run, so its status must not be replaced by "not acquired".
+                Output.error("holdfast: cannot read the final state of the lock: \(error)")
+                throw ExitCode(child.waitForExit().status)
+            }
             guard let child, child.hasExited else { throw error }
             let end = child.waitForExit()
             Output.report(self.childExitedError(end))
@@ -125,7 +131,11 @@ final class LockHolderCommandMonitor {
         let noticeTime = ContinuousClock.now + Self.noticeDelay
         while true {
             let isNoticePending = Output.errorIsTerminal && self.lastNotice.isEmpty
-            switch self.nextWakeup(until: isNoticePending ? noticeTime : nil) {
+            // If the fast path has resumed the child, the grant is waiting in the connection.
+            switch self.nextWakeup(
+                until: isNoticePending ? noticeTime : nil,
+                watchesChild: self.child?.wasResumed == false)
+            {
             case .event(.granted(let grant)): return grant
             case .event(.notAcquired(let error)): throw self.failure(for: error)
             case .event(.update(let position)): self.position = position

@@ -1,6 +1,7 @@
 internal import HoldfastAPI
 internal import HoldfastCore
 internal import HoldfastRecords
+internal import HoldfastShell
 internal import HoldfastSpec
 
 extension Output {

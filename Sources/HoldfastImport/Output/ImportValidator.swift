@@ -1,4 +1,5 @@
 internal import HoldfastRecords
+internal import HoldfastShell
 internal import HoldfastSpec
 
 /// Checks imported jobs with the parser of `holdfast check`, and turns its errors into comments.

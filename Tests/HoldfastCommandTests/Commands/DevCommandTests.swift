@@ -21,7 +21,9 @@ struct DevCommandTests {
             guard let path = mkdtemp(&template) else { throw TestFailure("mkdtemp \(errno)") }
             self.root = String(cString: path)
             // Not a symbolic link: `runCLI` looks for the other executables in its own directory.
-            try Self.copy(CommandOutput.programDirectory + "/holdfast", to: self.root + "/holdfast")
+            for name in ["/holdfast", "/holdfast-cli"] {
+                try Self.copy(CommandOutput.programDirectory + name, to: self.root + name)
+            }
             try Self.writeScript(agent, to: self.root + "/holdfastd")
             try Self.writeScript(guardProcess, to: self.root + "/holdfast-guard")
             try Self.writeScript(Self.wellBehavedScript, to: self.root + "/holdfast-run")

@@ -100,8 +100,8 @@ struct LockCommandTests {
             counts.append(files.split(separator: "\n").count)
             try locks.end(.outcomeUnknown("cannot lock", why: "the agent has exited"))
         }
-        // The previous connection may still be open.
-        #expect(try #require(counts.last) <= counts[0] + 1, "\(counts)")
+        // The first count may be that of the fast path. The previous connection may still be open.
+        #expect(try #require(counts.last) <= counts[1] + 1, "\(counts)")
         waiter.signal(SIGTERM)
         _ = waiter.waitForExit()
     }

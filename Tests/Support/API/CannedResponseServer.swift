@@ -1,5 +1,6 @@
 internal import Glibc
 internal import NIOPosix
+internal import Synchronization
 
 /// A fake agent that sends the same bytes to every connection on a Unix socket and then closes the
 /// connection.
@@ -7,7 +8,10 @@ package final class CannedResponseServer: Sendable {
     package let path: String
     private let listener: CInt
 
-    package init(_ response: String) throws {
+    private let requests = Mutex<[String]>([])
+
+    /// Starts a server that responds `delay` after each request.
+    package init(_ response: String, after delay: Duration = .zero) throws {
         let path = "/tmp/holdfast-canned-\(getpid())-\(UInt32.random(in: 0...UInt32.max)).sock"
         let listener = socket(AF_UNIX, CInt(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
         var address = sockaddr_un()
@@ -26,7 +30,10 @@ package final class CannedResponseServer: Sendable {
                 let connection = accept(listener, nil, nil)
                 guard connection >= 0 else { break }
                 var buffer = [UInt8](repeating: 0, count: 65_536)
-                _ = recv(connection, &buffer, buffer.count, 0)
+                let count = max(0, recv(connection, &buffer, buffer.count, 0))
+                let request = String(decoding: buffer[..<count], as: UTF8.self)
+                self.requests.withLock { $0.append(request) }
+                usleep(UInt32(delay / .microseconds(1)))
                 let bytes = Array(response.utf8)
                 _ = send(connection, bytes, bytes.count, CInt(MSG_NOSIGNAL))
                 // A process that another test has just spawned may share this descriptor. With
@@ -35,6 +42,14 @@ package final class CannedResponseServer: Sendable {
                 close(connection)
             }
             close(listener)
+        }
+    }
+
+    /// Returns the requests since the previous call, one for each connection.
+    package func takeRequests() -> [String] {
+        self.requests.withLock { requests in
+            defer { requests = [] }
+            return requests
         }
     }
 

@@ -2,7 +2,7 @@ import Glibc
 
 /// The paths of the programs under test, and of the helper programs and examples that tests run.
 ///
-/// `HOLDFAST_PROGRAMS` names a directory with the four shipped programs. By default they come from
+/// `HOLDFAST_PROGRAMS` names a directory with the five shipped programs. By default they come from
 /// the build that contains the tests. All files are copied to a temporary directory, because the
 /// agent's user and the jobs' user may have no access to the checkout or the toolchain.
 enum TestPrograms {
@@ -47,7 +47,7 @@ enum TestPrograms {
     /// Unoptimized programs find the copies of the Swift runtime through `$ORIGIN`.
     private static let script = """
         build=$(dirname "$(readlink "/proc/$1/exe")")
-        for name in holdfast holdfastd holdfast-guard holdfast-run; do
+        for name in holdfast holdfast-cli holdfastd holdfast-guard holdfast-run; do
             install "${shipped:-$build}/$name" "$3"
         done
         for name in holdfast-witness holdfast-locker example-migration; do

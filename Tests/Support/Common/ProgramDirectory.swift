@@ -6,7 +6,7 @@ package enum ProgramDirectory {
     package static let build =
         URL(filePath: "/proc/self/exe").resolvingSymlinksInPath().deletingLastPathComponent().path
 
-    /// The directory of `holdfast`, `holdfastd`, `holdfast-guard` and `holdfast-run`.
+    /// The directory of the shipped programs, such as `holdfast` and `holdfastd`.
     ///
     /// The gate sets `HOLDFAST_PROGRAMS` to test the shipped programs.
     package static let underTest =

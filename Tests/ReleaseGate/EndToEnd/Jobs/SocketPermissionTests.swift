@@ -41,7 +41,7 @@ extension EndToEndTests {
                 try expect(TestAccount.jobs.id, isAdmitted: true)
                 try expect(65_534, groups: "4242", isAdmitted: false)
                 try cluster.expectCommand(
-                    "cp \(TestPrograms.command) client && setpriv --reuid 65534 --regid 65534 "
+                    "cp \(TestPrograms.command)-cli client && setpriv --reuid 65534 --regid 65534 "
                         + "--clear-groups ./client connect db < /dev/null",
                     status: 77, prints: "set 'group' or 'mode' under 'socket'")
                 try declare(", group: 4242")

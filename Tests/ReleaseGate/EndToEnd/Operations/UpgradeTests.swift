@@ -130,6 +130,7 @@ private struct Release {
         try #require(mkdir(self.directory, 0o755) == 0 && chmod(self.directory, 0o755) == 0)
         try #require(try self.copy(TestPrograms.agent, as: "holdfastd"))
         try #require(try self.copy(TestPrograms.command, as: "holdfast"))
+        try #require(try self.copy(TestPrograms.command + "-cli", as: "holdfast-cli"))
         // The guard never reports a version, so the linker may drop its version marker.
         _ = try self.copy(TestPrograms.guardProgram, as: "holdfast-guard")
         _ = try self.copy(TestPrograms.runner, as: "holdfast-run")

@@ -1,0 +1,3 @@
+internal import HoldfastFastPath
+
+FastPath.main()
