@@ -18,30 +18,53 @@ package struct OptionalFieldCodec<Record: Sendable>: Sendable {
     fileprivate let read: @Sendable (inout ByteReader, inout Record) throws(WireFormatError) -> Void
 
     /// Defines a field that is omitted if it equals `absent`.
+    ///
+    /// The tables that `holdfast-run` reads use accessors instead of key paths. The first use of a
+    /// key path makes the runtime build several classes, which would delay every start of a job.
     package init<Value: Equatable>(
-        _ number: UInt8, _ path: any WritableKeyPath<Record, Value> & Sendable,
-        _ codec: ByteCodec<Value>, default absent: Value
+        _ number: UInt8, _ codec: ByteCodec<Value>, default absent: Value,
+        get: @escaping @Sendable (Record) -> Value,
+        set: @escaping @Sendable (inout Record, Value) -> Void
     ) {
         self.number = number
-        self.isSet = { $0[keyPath: path] != absent }
-        self.reset = { $0[keyPath: path] = absent }
-        self.write = { codec.write(&$0, $1[keyPath: path]) }
+        self.isSet = { get($0) != absent }
+        self.reset = { set(&$0, absent) }
+        self.write = { codec.write(&$0, get($1)) }
         self.read = { (reader, record) throws(WireFormatError) in
-            record[keyPath: path] = try codec.read(&reader)
+            set(&record, try codec.read(&reader))
         }
     }
 
     /// Defines a field that is omitted if it is `nil`.
+    package init<Value>(
+        _ number: UInt8, _ codec: ByteCodec<Value>, get: @escaping @Sendable (Record) -> Value?,
+        set: @escaping @Sendable (inout Record, Value?) -> Void
+    ) {
+        self.number = number
+        self.isSet = { get($0) != nil }
+        self.reset = { set(&$0, nil) }
+        self.write = { if let value = get($1) { codec.write(&$0, value) } }
+        self.read = { (reader, record) throws(WireFormatError) in
+            set(&record, try codec.read(&reader))
+        }
+    }
+
+    /// Defines the field at `path`, which is omitted if it equals `absent`.
     package init<Value: Equatable>(
+        _ number: UInt8, _ path: any WritableKeyPath<Record, Value> & Sendable,
+        _ codec: ByteCodec<Value>, default absent: Value
+    ) {
+        self.init(
+            number, codec, default: absent, get: { $0[keyPath: path] },
+            set: { $0[keyPath: path] = $1 })
+    }
+
+    /// Defines the field at `path`, which is omitted if it is `nil`.
+    package init<Value>(
         _ number: UInt8, _ path: any WritableKeyPath<Record, Value?> & Sendable,
         _ codec: ByteCodec<Value>
     ) {
-        let optional = ByteCodec<Value?> { writer, value in
-            if let value { codec.write(&writer, value) }
-        } read: { (reader) throws(WireFormatError) in
-            try codec.read(&reader)
-        }
-        self.init(number, path, optional, default: nil)
+        self.init(number, codec, get: { $0[keyPath: path] }, set: { $0[keyPath: path] = $1 })
     }
 }
 

@@ -9,20 +9,32 @@ extension ByteCodec<RunPlan> {
     /// A new field takes the next free number.
     package static let plan = Self.fields(
         [
-            .init(1, \.ready, .readiness),
-            .init(2, \.health, .health),
-            .init(3, \.environmentFiles, .environmentFiles, default: []),
-            .init(4, \.preStart, .hooks, default: []),
-            .init(5, \.stopCommand, .command, default: []),
-            .init(6, \.pidFile, .text()),
-            .init(7, \.runtimeDirectory, .text()),
-            .init(8, \.stateDirectory, .text()),
-            .init(9, \.ulimits, .ulimits, default: []),
-            .init(10, \.limits.memoryBytes, .integer(in: 1...UInt64.max)),
-            .init(11, \.limits.milliCPUs, .integer(in: 1...UInt32.max)),
-            .init(12, \.limits.pids, .integer(in: 1...UInt32.max)),
-            .init(13, \.capabilities, .list(of: .text(limit: 32), limit: 64)),
-            .init(14, \.protections, .list(of: .tag, limit: 4), default: []),
+            .init(1, .readiness, get: { $0.ready }, set: { $0.ready = $1 }),
+            .init(2, .health, get: { $0.health }, set: { $0.health = $1 }),
+            .init(
+                3, .environmentFiles, default: [], get: { $0.environmentFiles },
+                set: { $0.environmentFiles = $1 }),
+            .init(4, .hooks, default: [], get: { $0.preStart }, set: { $0.preStart = $1 }),
+            .init(5, .command, default: [], get: { $0.stopCommand }, set: { $0.stopCommand = $1 }),
+            .init(6, .text(), get: { $0.pidFile }, set: { $0.pidFile = $1 }),
+            .init(7, .text(), get: { $0.runtimeDirectory }, set: { $0.runtimeDirectory = $1 }),
+            .init(8, .text(), get: { $0.stateDirectory }, set: { $0.stateDirectory = $1 }),
+            .init(9, .ulimits, default: [], get: { $0.ulimits }, set: { $0.ulimits = $1 }),
+            .init(
+                10, .integer(in: 1...UInt64.max), get: { $0.limits.memoryBytes },
+                set: { $0.limits.memoryBytes = $1 }),
+            .init(
+                11, .integer(in: 1...UInt32.max), get: { $0.limits.milliCPUs },
+                set: { $0.limits.milliCPUs = $1 }),
+            .init(
+                12, .integer(in: 1...UInt32.max), get: { $0.limits.pids },
+                set: { $0.limits.pids = $1 }),
+            .init(
+                13, .list(of: .text(limit: 32), limit: 64), get: { $0.capabilities },
+                set: { $0.capabilities = $1 }),
+            .init(
+                14, .list(of: .tag, limit: 4), default: [], get: { $0.protections },
+                set: { $0.protections = $1 }),
         ], of: RunPlan())
 }
 
@@ -43,21 +55,27 @@ extension ByteCodec<[String]> {
 extension ByteCodec<ReadinessCheck> {
     fileprivate static let readiness = Self.fields(
         [
-            .init(1, \.waitsForNotification, .bool, default: false),
-            .init(2, \.probe, .probe),
-            .init(3, \.after, .duration),
-            .init(4, \.timeout, .duration),
+            .init(
+                1, .bool, default: false, get: { $0.waitsForNotification },
+                set: { $0.waitsForNotification = $1 }),
+            .init(2, .probe, get: { $0.probe }, set: { $0.probe = $1 }),
+            .init(3, .duration, get: { $0.after }, set: { $0.after = $1 }),
+            .init(4, .duration, get: { $0.timeout }, set: { $0.timeout = $1 }),
         ], of: ReadinessCheck())
 }
 
 extension ByteCodec<HealthCheck> {
     fileprivate static let health = Self.fields(
         [
-            .init(1, \.probe, .probe),
-            .init(2, \.watchdog, .duration),
-            .init(3, \.interval, .duration, default: .seconds(10)),
-            .init(4, \.timeout, .duration, default: .seconds(5)),
-            .init(5, \.retries, .integer(in: 1...100), default: 3),
+            .init(1, .probe, get: { $0.probe }, set: { $0.probe = $1 }),
+            .init(2, .duration, get: { $0.watchdog }, set: { $0.watchdog = $1 }),
+            .init(
+                3, .duration, default: .seconds(10), get: { $0.interval }, set: { $0.interval = $1 }
+            ),
+            .init(
+                4, .duration, default: .seconds(5), get: { $0.timeout }, set: { $0.timeout = $1 }),
+            .init(
+                5, .integer(in: 1...100), default: 3, get: { $0.retries }, set: { $0.retries = $1 }),
         ], of: HealthCheck())
 }
 

@@ -11,14 +11,21 @@ extension LaunchSpec {
     /// A new field takes the next free number. The guard's hello reports the highest number that
     /// the guard knows, and the agent sends it no launch with a higher one.
     fileprivate static let fields: [OptionalFieldCodec<LaunchSpec>] = [
-        .init(1, \.freezeLimit, .guardDuration),
-        .init(2, \.waitsForOrphans, .bool, default: false),
-        .init(3, \.programRules, .programRules, default: ExecRestrictions()),
-        .init(4, \.stdinEntryIndex, .integer()),
-        .init(5, \.attributes, .attributes, default: [:]),
-        .init(6, \.plan, .list(of: .integer(), limit: Limits.guardFrameBytes), default: []),
-        .init(7, \.allowsRoot, .bool, default: false),
-        .init(8, \.mustStayInForeground, .bool, default: false),
+        .init(1, .guardDuration, get: { $0.freezeLimit }, set: { $0.freezeLimit = $1 }),
+        .init(
+            2, .bool, default: false, get: { $0.waitsForOrphans }, set: { $0.waitsForOrphans = $1 }),
+        .init(
+            3, .programRules, default: ExecRestrictions(), get: { $0.programRules },
+            set: { $0.programRules = $1 }),
+        .init(4, .integer(), get: { $0.stdinEntryIndex }, set: { $0.stdinEntryIndex = $1 }),
+        .init(
+            5, .attributes, default: AttributeValues(),
+            get: { AttributeValues(values: $0.attributes) }, set: { $0.attributes = $1.values }),
+        .init(6, .plan, default: [], get: { $0.plan }, set: { $0.plan = $1 }),
+        .init(7, .bool, default: false, get: { $0.allowsRoot }, set: { $0.allowsRoot = $1 }),
+        .init(
+            8, .bool, default: false, get: { $0.mustStayInForeground },
+            set: { $0.mustStayInForeground = $1 }),
     ]
 
     /// The highest number of an optional field in this release.
@@ -131,12 +138,28 @@ extension ByteCodec<Duration> {
     }
 }
 
-extension ByteCodec<[UInt8: Int32]> {
+extension ByteCodec<[UInt8]> {
+    fileprivate static let plan = Self {
+        $0.write($1)
+    } read: { (r) throws(WireFormatError) in
+        try r.blob(limit: Limits.guardFrameBytes)
+    }
+}
+
+/// The attributes of a launch, as a type that is not generic.
+///
+/// A dictionary as a generic argument would add a search of all protocol conformances to every start
+/// of `holdfast-run`.
+private struct AttributeValues: Equatable {
+    var values: [UInt8: Int32] = [:]
+}
+
+extension ByteCodec<AttributeValues> {
     /// Encodes process attributes as pairs of number and value, in ascending order of number.
     ///
     /// An attribute that this guard does not know is decoded, and fails the launch in the child.
     fileprivate static let attributes = Self { writer, attributes in
-        writer.write(list: attributes.sorted { $0.key < $1.key }) {
+        writer.write(list: attributes.values.sorted { $0.key < $1.key }) {
             $0.write($1.key)
             $0.write($1.value)
         }
@@ -148,6 +171,6 @@ extension ByteCodec<[UInt8: Int32]> {
             attributes[number] = try r.integer(Int32.self)
             previous = number
         }
-        return attributes
+        return AttributeValues(values: attributes)
     }
 }

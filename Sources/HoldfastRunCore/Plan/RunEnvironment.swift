@@ -49,16 +49,34 @@ package struct RunEnvironment: Sendable {
             all.append(self.launchEntries[index])
         }
         all += self.runnerEntries + extra
-        var names: Set<String> = []
-        var entries: [String] = []
-        while let entry = all.popLast() {
-            let name = Array(entry.utf8.prefix { $0 != UInt8(ascii: "=") })
-            if names.insert(String(decoding: name, as: UTF8.self)).inserted {
-                entries.append(entry)
+        return Self.removingReplaced(all)
+    }
+
+    /// Removes each entry whose name appears again later.
+    ///
+    /// It sorts instead of using a set, whose first use would add a search of all protocol
+    /// conformances to every start of a job.
+    private static func removingReplaced(_ entries: [String]) -> [String] {
+        func precedes(_ left: Int, _ right: Int) -> Bool {
+            var (left, right) = (
+                entries[left].utf8.makeIterator(), entries[right].utf8.makeIterator()
+            )
+            let separator = UInt8(ascii: "=")
+            while true {
+                let (one, other) = (left.next() ?? separator, right.next() ?? separator)
+                if one != other || one == separator { return one < other }
             }
         }
-        entries.reverse()
-        return entries
+        // The sort is stable, so the entries of one name stay in their order.
+        var order = Array(entries.indices)
+        order.sort(by: precedes)
+        var kept: [Int] = []
+        for index in order {
+            if let last = kept.last, !precedes(last, index) { kept.removeLast() }
+            kept.append(index)
+        }
+        kept.sort()
+        return kept.map { entries[$0] }
     }
 
     /// Converts a line of the job's output to a text that may leave the host.
