@@ -40,7 +40,8 @@ package struct RunStateMachine: Sendable {
     var isStopping = false
     /// The time for which the runner has been awake.
     var clock = Duration.zero
-    private var lastEventAt: Duration?
+    /// The time of the latest event on the host's monotonic clock.
+    private(set) var lastEventAt: Duration?
     var effects: [RunEffect] = []
 
     var hook: RunTask?

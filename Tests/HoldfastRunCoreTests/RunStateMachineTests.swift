@@ -157,6 +157,20 @@ struct RunStateMachineTests {
         #expect(run.machine.nextWakeUp == nil)
     }
 
+    @Test("Runs that are out of step start their health probes at the same instants")
+    func alignedProbes() {
+        for (offset, due) in [(0, 10_000), (1, 10_000), (249, 10_000), (250, 10_250)] {
+            var run = Run(executes: false) { $0.job.health = HealthCheck(probe: .tcp(port: 1)) }
+            let start = run.now
+            run.wait(.milliseconds(offset))
+            run.send(.executed(processID: 10))
+            #expect(run.machine.nextWakeUp == start + .milliseconds(due))
+            run.wait(.milliseconds(due - offset + 3))
+            run.send(.taskFinished(Self.probe, nil))
+            #expect(run.machine.nextWakeUp == start + .milliseconds(due + 10_000))
+        }
+    }
+
     @Test("The watchdog follows WATCHDOG_USEC, and restarts after a freeze")
     func watchdog() {
         var run = Run { $0.job.health = HealthCheck(watchdog: .seconds(30)) }

@@ -12,6 +12,9 @@ struct HealthState {
 }
 
 extension RunStateMachine {
+    /// The number of instants in each interval at which a health probe can start.
+    private static let probeSlotCount: Int64 = 40
+
     mutating func superviseHealth() {
         if let deadline = self.health.watchdogDeadline, let period = self.health.watchdog,
             self.clock >= deadline
@@ -46,7 +49,12 @@ extension RunStateMachine {
 
     mutating func scheduleHealthProbe() {
         guard let settings = self.plan.job.health, settings.probe != nil else { return }
-        self.health.nextProbe = self.clock + max(settings.interval, .milliseconds(10))
+        // Most of a probe's cost is for waking an idle processor and filling its caches. Rounding
+        // down on the host's clock lets the runners of a host probe together and share that cost.
+        let interval = max(settings.interval, .milliseconds(10))
+        let due = (self.lastEventAt ?? .zero) + interval
+        let excess = due.wholeNanoseconds % (interval.wholeNanoseconds / Self.probeSlotCount)
+        self.health.nextProbe = self.clock + interval - .nanoseconds(excess)
     }
 
     mutating func resetWatchdog() {
