@@ -10,6 +10,8 @@ package final class Sentinel {
     /// The guard's end of the socket to the sentinel.
     package let socket: OwnedDescriptor
     package let processID: Int32
+    /// The descriptors of which the sentinel has a copy, and which `close` has not closed yet.
+    private var retained: Set<Int32> = []
 
     /// How long the sentinel tries to stop the process trees of lock holders before it kills them.
     private static let stopTimeout = Duration.milliseconds(100)
@@ -119,19 +121,29 @@ package final class Sentinel {
 
     /// Gives the sentinel a copy of a log pipe, so that the guard never closes the last copy (G12).
     ///
+    /// From then on, only `close` may close the descriptor.
+    ///
     /// - Returns: Whether the copy was sent within one millisecond.
     @discardableResult
     package func retain(pipe: Int32) -> Bool {
-        (try? self.register(pipe, Self.registrationID(ofPipe: pipe), timeout: .milliseconds(1)))
-            != nil
+        do {
+            try self.register(pipe, Self.registrationID(ofPipe: pipe), timeout: .milliseconds(1))
+            self.retained.insert(pipe)
+            return true
+        } catch {
+            return false
+        }
     }
 
     /// Closes a pipe or a socket, and leaves the last close to the sentinel (G12).
     ///
     /// - Returns: `false` if the sentinel did not take a copy. The descriptor then stays open.
     package func close(_ descriptor: OwnedDescriptor) -> Bool {
-        // An earlier call of `retain` may have failed.
-        guard let number = descriptor.rawValue, self.retain(pipe: number) else { return false }
+        // A second copy would cost the sentinel another thread to close the first.
+        guard let number = descriptor.rawValue,
+            self.retained.contains(number) || self.retain(pipe: number)
+        else { return false }
+        self.retained.remove(number)
         Glibc.close(descriptor.take() ?? -1)
         try? self.unregister(Self.registrationID(ofPipe: number), timeout: .milliseconds(1))
         return true
