@@ -87,7 +87,8 @@ extension GuardStateMachine {
         self.freeSlot(slot)
         // mutant g7ExitIsKept: ()
         self.exits.insert(run.name, runExit)
-        var effects: [GuardEffect] = [.release(slot: slot), .report(.exited(run.name, runExit))]
+        // Report first, so that the agent works while the guard removes the cgroup.
+        var effects: [GuardEffect] = [.report(.exited(run.name, runExit)), .release(slot: slot)]
         if let request = run.trialFreeze?.pendingRequest {
             effects.append(run.response(to: request, .refused(.notRunning)))
         }

@@ -126,7 +126,8 @@ struct RunOutcomeTests: GuardSuite {
             try agent.send(.stop(spec.name, immediately: false))
             #expect(try agent.waitForExit(of: spec.name).details.cpuMilliseconds ?? 0 > 0)
             #expect(agent.outputReachedEOF(of: spec.name))
-            #expect(try Cgroup.open(runs).children() == [])
+            let parent = try Cgroup.open(runs)
+            #expect(waitUntil { parent.children().isEmpty })
         }
     }
 }
