@@ -55,6 +55,7 @@ extension MutationTest {
             Self.withEachPeer(.p16DisagreementAsksAll, "a voter lacks a value") { scenario, peer in
                 let read = NodeRequest.readEntry(scenario.simulation.entry(0), within: nil)
                 _ = scenario.simulation.latency(of: read, on: peer)
+                scenario.simulation.run(for: .milliseconds(1))
                 scenario.simulation.isolate(peer, for: .milliseconds(20))
                 scenario.requirePut(within: .milliseconds(6))
                 scenario.simulation.run(for: .milliseconds(20))

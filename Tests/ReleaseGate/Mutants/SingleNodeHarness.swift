@@ -162,7 +162,7 @@ struct SingleNodeHarness {
 
     func messages(to host: Int) -> [PeerMessage] {
         let name = Self.voter(host).host
-        return self.effects.flatMap { effect in
+        return self.effects.flatMap { effect -> [PeerMessage] in
             if case .send(let envelope, name) = effect { envelope.messages } else { [] }
         }
     }
