@@ -21,43 +21,77 @@ extension JobSpec {
 
     /// The optional fields of a job, which follow its command.
     ///
-    /// A new field takes the next free number.
+    /// A new field takes the next free number. The rows use accessors, because every encoding and
+    /// decoding visits every field, and a key path is interpreted each time that it is applied.
     static let fields: [OptionalFieldCodec<JobSpec>] = [
-        .init(1, \.environment, .environment, default: []),
-        .init(2, \.directory, .text()),
-        .init(3, \.user, .text()),
-        .init(4, \.group, .text()),
-        .init(5, \.placement.require, .labels, default: []),
-        .init(6, \.placement.prefer, .labels, default: []),
-        .init(7, \.start, .tag, default: .automatic),
-        .init(8, \.restart.condition, .tag, default: .always),
-        .init(9, \.restart.delay, .duration, default: .seconds(1)),
-        .init(10, \.restart.maximumDelay, .duration, default: .seconds(60)),
-        .init(11, \.restart.limit, .restartLimit),
-        .init(12, \.stop.signal, .integer(in: 1...64), default: 15),
-        .init(13, \.stop.grace, .duration, default: .seconds(10)),
-        .init(14, \.onQuorumLoss, .tag, default: .freeze),
-        .init(15, \.freezeLimit, .duration),
-        .init(16, \.logs.target, .logTarget, default: .file),
-        .init(17, \.logs.fileBytes, .integer(), default: 10_485_760),
-        .init(18, \.logs.fileCount, .integer(in: 1...100), default: 5),
-        .init(19, \.orphanPolicy, .tag),
-        .init(20, \.schedule, .schedule),
-        .init(21, \.attributes, .attributes, default: [:]),
-        .init(22, \.number, .hostNumber),
-        .init(23, \.alertHooks.onFailure, .command, default: []),
-        .init(24, \.alertHooks.onRecovery, .command, default: []),
-        .init(25, \.alertHooks.expectedEvery, .duration),
-        .init(26, \.port, .port),
-        .init(27, \.queue, .fields(QueuePolicy.fields, of: QueuePolicy())),
-        .init(28, \.task, .task),
-        .init(29, \.restart.moveAfter, .moveAfter, default: 3),
-        .init(30, \.summary, .text()),
-        .init(31, \.successCodes, .list(of: .integer(), limit: 256), default: [0]),
-        .init(32, \.dependencies, .list(of: .key, limit: Limits.dependencyCount), default: []),
-        .init(33, \.reload, .control),
-        .init(34, \.plan, .plan, default: RunPlan()),
-        .init(35, \.container, .container),
+        .init(1, .environment, default: [], get: { $0.environment }, set: { $0.environment = $1 }),
+        .init(2, .text(), get: { $0.directory }, set: { $0.directory = $1 }),
+        .init(3, .text(), get: { $0.user }, set: { $0.user = $1 }),
+        .init(4, .text(), get: { $0.group }, set: { $0.group = $1 }),
+        .init(
+            5, .labels, default: [], get: { $0.placement.require },
+            set: { $0.placement.require = $1 }),
+        .init(
+            6, .labels, default: [], get: { $0.placement.prefer }, set: { $0.placement.prefer = $1 }
+        ),
+        .init(7, .tag, default: .automatic, get: { $0.start }, set: { $0.start = $1 }),
+        .init(
+            8, .tag, default: .always, get: { $0.restart.condition },
+            set: { $0.restart.condition = $1 }),
+        .init(
+            9, .duration, default: .seconds(1), get: { $0.restart.delay },
+            set: { $0.restart.delay = $1 }),
+        .init(
+            10, .duration, default: .seconds(60), get: { $0.restart.maximumDelay },
+            set: { $0.restart.maximumDelay = $1 }),
+        .init(11, .restartLimit, get: { $0.restart.limit }, set: { $0.restart.limit = $1 }),
+        .init(
+            12, .integer(in: 1...64), default: 15, get: { $0.stop.signal },
+            set: { $0.stop.signal = $1 }),
+        .init(
+            13, .duration, default: .seconds(10), get: { $0.stop.grace },
+            set: { $0.stop.grace = $1 }),
+        .init(14, .tag, default: .freeze, get: { $0.onQuorumLoss }, set: { $0.onQuorumLoss = $1 }),
+        .init(15, .duration, get: { $0.freezeLimit }, set: { $0.freezeLimit = $1 }),
+        .init(
+            16, .logTarget, default: .file, get: { $0.logs.target }, set: { $0.logs.target = $1 }),
+        .init(
+            17, .integer(), default: 10_485_760, get: { $0.logs.fileBytes },
+            set: { $0.logs.fileBytes = $1 }),
+        .init(
+            18, .integer(in: 1...100), default: 5, get: { $0.logs.fileCount },
+            set: { $0.logs.fileCount = $1 }),
+        .init(19, .tag, get: { $0.orphanPolicy }, set: { $0.orphanPolicy = $1 }),
+        .init(20, .schedule, get: { $0.schedule }, set: { $0.schedule = $1 }),
+        .init(21, .attributes, default: [:], get: { $0.attributes }, set: { $0.attributes = $1 }),
+        .init(22, .hostNumber, get: { $0.number }, set: { $0.number = $1 }),
+        .init(
+            23, .command, default: [], get: { $0.alertHooks.onFailure },
+            set: { $0.alertHooks.onFailure = $1 }),
+        .init(
+            24, .command, default: [], get: { $0.alertHooks.onRecovery },
+            set: { $0.alertHooks.onRecovery = $1 }),
+        .init(
+            25, .duration, get: { $0.alertHooks.expectedEvery },
+            set: { $0.alertHooks.expectedEvery = $1 }),
+        .init(26, .port, get: { $0.port }, set: { $0.port = $1 }),
+        .init(
+            27, .fields(QueuePolicy.fields, of: QueuePolicy()), get: { $0.queue },
+            set: { $0.queue = $1 }),
+        .init(28, .task, get: { $0.task }, set: { $0.task = $1 }),
+        .init(
+            29, .moveAfter, default: 3, get: { $0.restart.moveAfter },
+            set: { $0.restart.moveAfter = $1 }),
+        .init(30, .text(), get: { $0.summary }, set: { $0.summary = $1 }),
+        .init(
+            31, .list(of: .integer(), limit: 256), default: [0], get: { $0.successCodes },
+            set: { $0.successCodes = $1 }),
+        .init(
+            32, .list(of: .key, limit: Limits.dependencyCount), default: [],
+            get: { $0.dependencies }, set: { $0.dependencies = $1 }),
+        .init(33, .control, get: { $0.reload }, set: { $0.reload = $1 }),
+        .init(34, .plan, default: RunPlan(), get: { $0.plan }, set: { $0.plan = $1 }),
+        .init(35, .container, get: { $0.container }, set: { $0.container = $1 }),
     ]
 }
 

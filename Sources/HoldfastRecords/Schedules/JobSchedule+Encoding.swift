@@ -33,23 +33,39 @@ extension JobSchedule {
     fileprivate static let retryLimit = UInt32(Limits.retryCount)
 
     static let fields: [OptionalFieldCodec<JobSchedule>] = [
-        .init(1, \.zone, .text(limit: Limits.keyBytes), default: "UTC"),
-        .init(2, \.gap, .tag),
-        .init(3, \.repeated, .tag),
-        .init(4, \.jitter, .duration, default: .zero),
-        .init(5, \.dailyWindow, .window),
-        .init(6, \.until, .wallTime),
-        .init(7, \.missed.run, .tag, default: MissedTickPolicy.Run.none),
-        .init(8, \.missed.within, .duration, default: .seconds(86_400)),
-        .init(9, \.missed.maximumCount, .integer(in: Self.tickCounts), default: 10),
-        .init(10, \.overlap, .overlap, default: .skip),
-        .init(11, \.onLost, .lostTickPolicy, default: .skip),
-        .init(12, \.retries.count, .integer(in: 0...Self.retryLimit), default: 0),
-        .init(13, \.retries.delay, .duration, default: .seconds(10)),
-        .init(14, \.retries.maximumDelay, .duration, default: .seconds(300)),
-        .init(15, \.timeout, .duration),
-        .init(16, \.historyLimit, .integer(in: 1...UInt32(Limits.keptTickCount)), default: 20),
-        .init(17, \.lateThreshold, .duration),
+        .init(
+            1, .text(limit: Limits.keyBytes), default: "UTC", get: { $0.zone },
+            set: { $0.zone = $1 }),
+        .init(2, .tag, get: { $0.gap }, set: { $0.gap = $1 }),
+        .init(3, .tag, get: { $0.repeated }, set: { $0.repeated = $1 }),
+        .init(4, .duration, default: .zero, get: { $0.jitter }, set: { $0.jitter = $1 }),
+        .init(5, .window, get: { $0.dailyWindow }, set: { $0.dailyWindow = $1 }),
+        .init(6, .wallTime, get: { $0.until }, set: { $0.until = $1 }),
+        .init(
+            7, .tag, default: MissedTickPolicy.Run.none, get: { $0.missed.run },
+            set: { $0.missed.run = $1 }),
+        .init(
+            8, .duration, default: .seconds(86_400), get: { $0.missed.within },
+            set: { $0.missed.within = $1 }),
+        .init(
+            9, .integer(in: Self.tickCounts), default: 10, get: { $0.missed.maximumCount },
+            set: { $0.missed.maximumCount = $1 }),
+        .init(10, .overlap, default: .skip, get: { $0.overlap }, set: { $0.overlap = $1 }),
+        .init(11, .lostTickPolicy, default: .skip, get: { $0.onLost }, set: { $0.onLost = $1 }),
+        .init(
+            12, .integer(in: 0...Self.retryLimit), default: 0, get: { $0.retries.count },
+            set: { $0.retries.count = $1 }),
+        .init(
+            13, .duration, default: .seconds(10), get: { $0.retries.delay },
+            set: { $0.retries.delay = $1 }),
+        .init(
+            14, .duration, default: .seconds(300), get: { $0.retries.maximumDelay },
+            set: { $0.retries.maximumDelay = $1 }),
+        .init(15, .duration, get: { $0.timeout }, set: { $0.timeout = $1 }),
+        .init(
+            16, .integer(in: 1...UInt32(Limits.keptTickCount)), default: 20,
+            get: { $0.historyLimit }, set: { $0.historyLimit = $1 }),
+        .init(17, .duration, get: { $0.lateThreshold }, set: { $0.lateThreshold = $1 }),
     ]
 }
 
