@@ -50,7 +50,7 @@ struct TextCursor {
         let digits = self.scalars[self.offset...].prefix { ("0"..."9").contains($0) }
         guard !digits.isEmpty else { return nil }
         self.offset += digits.count
-        return digits.count <= 9 ? Int(digits.text) : .max
+        return digits.count <= 9 ? digits.reduce(0) { 10 * $0 + Int($1.value - 0x30) } : .max
     }
 
     mutating func scanLetters() -> String {

@@ -21,6 +21,8 @@ package struct CalendarPattern: Hashable, Sendable {
     /// By default, such a pattern follows elapsed time through a DST transition.
     package var hasWildcardTime: Bool
 
+    private static let allYears = UInt8BitSet(0..<Self.yearRange.count)
+
     /// Creates a pattern.
     ///
     /// If `years` is `nil`, every year matches. Years outside `yearRange` never match.
@@ -29,8 +31,9 @@ package struct CalendarPattern: Hashable, Sendable {
         minutes: UInt8BitSet, seconds: UInt8BitSet, hasWildcardTime: Bool
     ) {
         let base = Self.yearRange.lowerBound
-        self.years = UInt8BitSet(
-            (years ?? Array(Self.yearRange)).filter(Self.yearRange.contains).map { $0 - base })
+        self.years =
+            years.map { UInt8BitSet($0.filter(Self.yearRange.contains).map { $0 - base }) }
+            ?? Self.allYears
         self.months = months
         self.days = days
         self.hours = hours
