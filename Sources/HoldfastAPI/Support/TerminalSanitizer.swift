@@ -1,3 +1,4 @@
+internal import HoldfastCore
 internal import HoldfastJSON
 
 /// Escapes and quotes untrusted text so that it is safe to print to a terminal.
@@ -15,7 +16,10 @@ package enum TerminalSanitizer {
 
     private static func escape(_ text: String, where isEscaped: (Unicode.Scalar) -> Bool) -> String
     {
-        guard text.unicodeScalars.contains(where: isEscaped) else { return text }
+        // Most text is printable ASCII, which is much faster to check by bytes.
+        guard !text.allBytesSatisfy({ (0x20..<0x7F).contains($0) }),
+            text.unicodeScalars.contains(where: isEscaped)
+        else { return text }
         var result = ""
         for scalar in text.unicodeScalars {
             if isEscaped(scalar) {

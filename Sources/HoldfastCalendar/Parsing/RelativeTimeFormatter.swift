@@ -88,6 +88,8 @@ package struct RelativeTimeFormatter: Sendable {
     ///
     /// A quoted timestamp is left unchanged, because it is a user-chosen name.
     package func replacingTimestamps(in sentence: String) -> String {
+        // Every timestamp has a hyphen, and splitting a sentence into words is slow.
+        guard sentence.utf8.contains(UInt8(ascii: "-")) else { return sentence }
         // Keep timestamps that are examples of a format.
         guard !sentence.contains("such as") else { return sentence }
         return sentence.split(separator: " ", omittingEmptySubsequences: false).map { word in

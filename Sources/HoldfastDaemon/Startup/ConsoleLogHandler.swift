@@ -22,14 +22,18 @@ package struct ConsoleLogHandler: LogHandler {
     }
 
     package func log(event: LogEvent) {
-        let merged = self.metadata.merging(event.metadata ?? [:]) { $1 }
+        let merged = (event.metadata ?? [:]).merging(self.metadata) { own, _ in own }
         var line =
             self.isJournal
             ? "<\(Self.priority(event.level))>"
             : "\(Timestamp.format(WallClock.read())) \(event.level.rawValue) "
-        line += "\(self.label): \(event.message)"
+        line.reserveCapacity(256)
+        line += "\(self.label): \(event.message.description)"
         for (name, value) in merged.sorted(by: { $0.key < $1.key }) {
-            line += " \(name)=\(Self.quoted("\(value)"))"
+            line += " "
+            line += name
+            line += "="
+            line += Self.quoted(value.description)
         }
         // The write never blocks on a reader, because the lease loop also logs.
         CurrentProcess.writeError(TerminalSanitizer.sanitize(line))
@@ -41,9 +45,15 @@ package struct ConsoleLogHandler: LogHandler {
     }
 
     private static func quoted(_ text: String) -> String {
-        let isPlain =
-            !text.isEmpty && text.utf8.allSatisfy { $0 > 0x20 && $0 != 0x22 && $0 != 0x7F }
-        return isPlain ? text : text.debugDescription
+        if !text.isEmpty, text.allBytesSatisfy({ $0 > 0x20 && $0 != 0x22 && $0 != 0x7F }) {
+            return text
+        }
+        // `debugDescription` is slow, and changes only quotes, backslashes and other characters
+        // than printable ASCII.
+        let needsNoEscapes = text.allBytesSatisfy {
+            (0x20..<0x7F).contains($0) && $0 != 0x22 && $0 != 0x27 && $0 != 0x5C
+        }
+        return needsNoEscapes ? "\"\(text)\"" : text.debugDescription
     }
 
     private static func priority(_ level: Logger.Level) -> Int {
