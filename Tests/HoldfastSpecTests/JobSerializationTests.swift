@@ -84,9 +84,11 @@ struct JobSerializationTests {
         #expect(read.jobs.map(\.key) == [key], "\(yaml)")
         #expect(read.jobs.map(\.spec) == [job], "\(yaml)")
 
-        let data = try JSON.encode(JobDocument(job))
-        let document = try JSON.decode(JobDocument.self, from: data)
-        #expect(try document.spec() == job)
+        for includesDefaults in [true, false] {
+            let data = try JSON.encode(JobDocument(job, includesDefaults: includesDefaults))
+            let document = try JSON.decode(JobDocument.self, from: data)
+            #expect(try document.spec() == job)
+        }
     }
 
     @Test("A key is a template if its first @ is its last character")

@@ -62,7 +62,9 @@ struct ApplyCommand: ParsableCommand {
                 "holdfast: the listed jobs will be deleted after the file's jobs are running")
         }
         try self.options.apply(
-            jobs.jobsInDependencyOrder.map { .init(key: $0.key.text, job: JobDocument($0.spec)) },
+            jobs.jobsInDependencyOrder.map {
+                .init(key: $0.key.text, job: JobDocument($0.spec, includesDefaults: false))
+            },
             from: self.file,
             client)
         if !pruned.isEmpty {

@@ -102,7 +102,11 @@ struct ApplyOptions: ParsableArguments {
         _ result: ApplyResult, _ jobs: [ApplyRequest.Job], since before: [String: KeyDocument]
     ) -> [RolloutTracker.Job] {
         zip(result.results, jobs).filter(\.0.isModified).map { row, job in
-            let spec = try? job.job.spec()
+            // Parsing every job again would take as long as parsing the file.
+            let mayHaveCheck = [JobField.port, .socket, .ready].contains {
+                job.job.fields[$0.rawValue] != nil
+            }
+            let spec = mayHaveCheck ? try? job.job.spec() : nil
             return RolloutTracker.Job(
                 row.key, above: before[row.key].flatMap { $0.token ?? $0.last?.token } ?? 0,
                 hasReadinessCheck: spec?.port != nil || spec?.plan.ready != nil)

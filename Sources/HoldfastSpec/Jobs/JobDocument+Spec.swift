@@ -3,8 +3,13 @@ package import HoldfastCore
 package import HoldfastRecords
 
 extension JobDocument {
-    /// Creates a document with every field of `spec`, including those that have default values.
-    package init(_ spec: JobSpec) { self.init(fields: spec.yaml(includeDefaults: true).json) }
+    /// Creates a document with the fields of `spec`.
+    ///
+    /// A document without the fields that have default values defines the same job, and is faster
+    /// to send and to parse.
+    package init(_ spec: JobSpec, includesDefaults: Bool = true) {
+        self.init(fields: spec.yaml(includeDefaults: includesDefaults).json)
+    }
 
     /// Validates the document and returns the job that it defines.
     ///
