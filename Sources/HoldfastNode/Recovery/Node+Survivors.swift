@@ -124,8 +124,9 @@ extension Node {
     /// Returns the hosts that recently sent messages from another cluster, with that cluster's
     /// configuration version.
     func foreignVersions(at now: ClockReading) -> [HostName: UInt64] {
-        self.peerLiveness.foreignMessages.filter {
-            now.voterElapsed(since: $0.value.received) < self.settings.lease.leaseDuration * 2
+        let limit = self.settings.lease.leaseDuration * 2
+        return self.peerLiveness.foreignMessages.filter {
+            now.voterElapsed(since: $0.value.received) < limit
         }.mapValues(\.version)
     }
 
@@ -135,9 +136,10 @@ extension Node {
     /// (R12).
     func isExcludedByRecovery(at now: ClockReading) -> Bool {
         guard let local = self.configuration?.version else { return false }
-        return self.foreignVersions(at: now).contains { host, version in
-            version > local && !self.quorum.isAvailable && self.currentMembers.contains(host)
+        for (host, version) in self.foreignVersions(at: now) where version > local {
+            if !self.quorum.isAvailable, self.currentMembers.contains(host) { return true }
         }
+        return false
     }
 
     /// Returns the other hosts whose rows a recovery without `lost` collects.

@@ -83,10 +83,15 @@ extension Node {
         health.isMajorityActive = self.isMajorityActive
         health.isCacheWarm = self.isCacheWarm
         health.knowsPeerLiveness = self.knowsPeerLiveness
-        health.unresponsive = Set(self.otherVoters.filter { self.isUnresponsive($0, at: now) })
-        health.down = Set(self.hosts.filter { self.isDown($0, at: now) })
-        health.amnesicHosts = Set(
-            self.voterChange.amnesic.filter { self.directory(of: $0.key) == $0.value }.keys)
+        // Loops instead of `filter`, whose closures would each copy the whole node several times.
+        for host in self.otherVoters where self.isUnresponsive(host, at: now) {
+            health.unresponsive.insert(host)
+        }
+        for host in self.hosts where self.isDown(host, at: now) { health.down.insert(host) }
+        for (host, directory) in self.voterChange.amnesic
+        where self.directory(of: host) == directory {
+            health.amnesicHosts.insert(host)
+        }
         health.isRejectedByPeers = self.isExcludedByRecovery(at: now.clocks)
         if !health.isRejectedByPeers {
             health.foreignHosts = self.foreignVersions(at: now.clocks).keys.sorted()
