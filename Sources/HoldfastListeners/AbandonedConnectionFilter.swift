@@ -14,9 +14,7 @@ final class AbandonedConnectionFilter: ChannelInboundHandler, RemovableChannelHa
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         let child = Self.unwrapInboundIn(data)
-        let hasHungUp = try? child.pipeline.syncOperations.withUnsafeTransportIfAvailable(
-            of: CInt.self
-        ) { Self.poll($0, for: POLLHUP) }
+        let hasHungUp = try? child.withSocketDescriptor { Self.poll($0, for: POLLHUP) }
         if hasHungUp == true { child.close(promise: nil) } else { context.fireChannelRead(data) }
     }
 

@@ -29,7 +29,7 @@ package enum PassedDescriptorDefense {
     ///
     /// `Listeners` does this for the channels that it accepts.
     package static func protectClose(of channel: any Channel, isAccepted: Bool = false) {
-        _ = try? channel.pipeline.syncOperations.withUnsafeTransportIfAvailable(of: CInt.self) {
+        _ = try? channel.withSocketDescriptor {
             guard isAccepted ? Self.acceptsDescriptors($0) : !Self.refuseDescriptors(on: $0) else {
                 return
             }
@@ -52,8 +52,7 @@ package enum PassedDescriptorDefense {
     package static func protectReads(
         of channel: any Channel, onError: @escaping @Sendable () -> Void = {}
     ) throws {
-        let pipeline = channel.pipeline.syncOperations
-        guard let socket = try pipeline.withUnsafeTransportIfAvailable(of: CInt.self, { $0 }),
+        guard let socket = try channel.withSocketDescriptor({ $0 }),
             DescriptorDisposalClient.reference(to: socket) != nil, let options = channel.syncOptions
         else { return }
         let base = try options.getOption(.recvAllocator)

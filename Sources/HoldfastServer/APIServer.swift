@@ -202,8 +202,7 @@ package final class APIServer {
 
     private func admit(_ channel: any Channel) throws {
         try PassedDescriptorDefense.protectReads(of: channel)
-        let pipeline = channel.pipeline.syncOperations
-        let peer = try pipeline.withUnsafeTransportIfAvailable(of: CInt.self) { descriptor in
+        let peer = try channel.withSocketDescriptor { descriptor in
             _ = fcntl(descriptor, F_SETFD, FD_CLOEXEC)
             let peer = APIClientIdentity.of(socket: descriptor)
             guard let peer else { return peer }

@@ -1,6 +1,7 @@
 internal import HoldfastAPI
 internal import HoldfastCore
 internal import HoldfastJSON
+internal import HoldfastListeners
 internal import NIOCore
 
 /// The state machine of one HTTP connection to the Unix socket, the TLS port or the status page.
@@ -149,9 +150,9 @@ final class APIConnection {
         // Status 408 tells the client that it may repeat its request (RFC 9110, section 15.5.9).
         failure.status = 408
         failure.document.message = "the agent is closing this connection"
-        _ = try? self.gate?.context?.pipeline.syncOperations.withUnsafeTransportIfAvailable(
-            of: CInt.self
-        ) { RawErrorResponse.write(failure, to: $0) }
+        _ = try? self.gate?.context?.channel.withSocketDescriptor {
+            RawErrorResponse.write(failure, to: $0)
+        }
         self.close()
     }
 
