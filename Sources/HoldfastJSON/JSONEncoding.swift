@@ -11,13 +11,17 @@ extension JSON {
     package static func encode(
         _ document: some Encodable, pretty: Bool = false
     ) throws(JSONError) -> [UInt8] {
+        var writer = JSONWriter(isPretty: pretty)
+        if !pretty, let object = document as? any JSONWritable {
+            try writer.write(object)
+            return writer.bytes
+        }
         let root = JSONValueEncoder()
         do {
             try document.encode(to: root)
         } catch {
             throw error as? JSONError ?? JSONError(reason: "\(error)")
         }
-        var writer = JSONWriter(isPretty: pretty)
         root.write(to: &writer)
         return writer.bytes
     }

@@ -1,6 +1,6 @@
 /// Writes the tokens of a JSON text (RFC 8259), and escapes every character that a terminal may
 /// interpret.
-struct JSONWriter {
+package struct JSONWriter {
     private(set) var bytes: [UInt8] = []
     private let isPretty: Bool
     private var depth = 0
@@ -34,6 +34,16 @@ struct JSONWriter {
         guard self.isPretty else { return }
         if !isFirst { self.append("\n") }
         self.indent()
+    }
+
+    /// Starts a field of a compact object, whose name needs no escapes.
+    mutating func beginField(_ name: StaticString) {
+        // No value ends with an opening brace.
+        if self.bytes.last != UInt8(ascii: "{") { self.append(",") }
+        self.append("\"")
+        name.withUTF8Buffer { self.bytes.append(contentsOf: $0) }
+        self.append("\"")
+        self.append(":")
     }
 
     mutating func write(name: String) {

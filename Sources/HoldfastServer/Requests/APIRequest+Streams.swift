@@ -14,7 +14,7 @@ extension APIRequest {
     ) where Response == StreamedResponse<Element> {
         self.stream(subscribe, writeInterval: writeInterval) { event in
             guard let data = try? JSON.encode(event) else { return [] }
-            return Array("id: \(event.index)\ndata: ".utf8) + data + Array("\n\n".utf8)
+            return Array("id: \(event.index.description)\ndata: ".utf8) + data + [0x0A, 0x0A]
         }
     }
 
