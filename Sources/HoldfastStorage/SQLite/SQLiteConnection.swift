@@ -119,6 +119,10 @@ final class SQLiteConnection {
         }
         try self.run("PRAGMA cell_size_check = ON")
         try self.run("PRAGMA trusted_schema = OFF")
+        // All rows are in the agent's memory and all pages in the kernel's cache, so 256 KiB suffice.
+        // A transaction still keeps SQLite's default of 500 modified pages until it commits.
+        try self.run("PRAGMA cache_size = -256")
+        try self.run("PRAGMA cache_spill = 500")
         let code = holdfast_sqlite_leave_log_on_close(self.handle)
         guard code == SQLITE_OK else { throw self.failure(code) }
         sqlite3_wal_hook(
