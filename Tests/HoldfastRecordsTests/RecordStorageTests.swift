@@ -38,7 +38,7 @@ struct RecordStorageTests {
     @Test("The types that a host stores for each key or value stay small")
     func sizes() {
         #expect(MemoryLayout<EntryRecord>.stride <= 16)
-        #expect(MemoryLayout<KeyRecord>.stride <= 176)
+        #expect(MemoryLayout<KeyRecord>.stride <= 128)
         #expect(MemoryLayout<JobDefinition>.stride <= 32)
         #expect(MemoryLayout<ScheduleState>.stride <= 96)
         #expect(MemoryLayout<TickCalendar>.stride <= 16)

@@ -23,7 +23,7 @@ package struct ClusterCache: Sendable {
     package var members: [Member] = [] {
         didSet { self.hosts = self.members.filter { !$0.isLeaving }.map(\.host) }
     }
-    package private(set) var calendars: [Key: TickCalendar] = [:]
+    package private(set) var calendars = SortedMap<Key, TickCalendar>()
     /// The keys of the jobs that receive a host number from a sequence.
     package private(set) var numberedKeys: Set<Key> = []
     /// The published port of each job that has one.

@@ -72,7 +72,7 @@ final class EntryChangeLog {
         guard now.token >= before.token else { return 1 }
         if now.version > before.version {
             let distance = now.version - before.version
-            let ancestor = now.recentRequests.dropFirst(Int(clamping: distance)).first
+            let ancestor = now.recentRequest(at: Int(clamping: distance))
             if ancestor == nil || ancestor == before.lastRequest { return distance - 1 }
         }
         // The entry was deleted and its tombstone collected, so its versions restarted at 1 (X1).

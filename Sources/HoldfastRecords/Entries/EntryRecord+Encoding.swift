@@ -65,9 +65,16 @@ extension EntryRecord {
         // The token and the version.
         _ = (try input.counter(), try input.counter())
         if try input.bool() { _ = try input.raw(count: try input.count(limit: Limits.entryBytes)) }
-        let remaining = input.remaining
-        let bindings = try input.bindings()
-        self.storedBindings = DecodedBindings(bindings, byteCount: remaining - input.remaining)
+        // Most values have no bindings, which one comparison detects.
+        var start = input
+        if try input.integer(UInt32.self) == 0 {
+            self.storedBindings = nil
+        } else {
+            let remaining = start.remaining
+            let bindings = try start.bindings()
+            self.storedBindings = DecodedBindings(bindings, byteCount: remaining - start.remaining)
+            input = start
+        }
         // Users may present any number as a fencing token. It needs no bound, because it is only
         // compared.
         _ = (try input.integer(Token.self), try input.wallTime())

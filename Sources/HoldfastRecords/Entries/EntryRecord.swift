@@ -86,8 +86,11 @@ package struct EntryRecord: Hashable, Sendable {
     }
 
     /// The nonce of the latest change, which lets a retry detect that it already succeeded (P9).
-    package var lastRequest: Nonce? {
-        self.requestOffsets.first { _ in true }.map(self.nonce)
+    package var lastRequest: Nonce? { self.recentRequest(at: 0) }
+
+    /// Returns an element of `recentRequests` without copying the list, or `nil` past its end.
+    package func recentRequest(at index: Int) -> Nonce? {
+        self.requestOffsets.dropFirst(index).first { _ in true }.map(self.nonce)
     }
 
     /// Returns whether this record proves that `request` was never applied (P9).

@@ -15,10 +15,6 @@ package struct KeyRecord: Hashable, Sendable {
     @Indirect package var job: JobDefinition?
     /// The outcome of the most recent holding that has ended.
     @Indirect package var lastOutcome: RunOutcome?
-    /// The number of consecutive failed runs, which determines the restart delay (C3).
-    package var restarts: UInt32 = 0
-    /// The number of consecutive runs that were lost with their host soon after they started (C12).
-    package var losses: UInt8 = 0
     /// How long the key may not be claimed after this record is chosen (C3).
     ///
     /// Each host measures the delay from the time at which it learns the record, so no clocks are
@@ -26,16 +22,20 @@ package struct KeyRecord: Hashable, Sendable {
     package var delay: Duration = .zero
     /// The end times of recent runs, oldest first, for the restart limit.
     package var recentExitTimes: [WallTime] = []
-    package var idleReason: JobIdleReason = .none
     /// The nonce of the latest user request, which lets a retry detect that it already succeeded
     /// (P9).
     package var lastRequest: Nonce?
+    package var idleReason: JobIdleReason = .none
+    /// The number of consecutive runs that were lost with their host soon after they started (C12).
+    package var losses: UInt8 = 0
+    /// The number of consecutive failed runs, which determines the restart delay (C3).
+    package var restarts: UInt32 = 0
     /// The holders and waiters if the key is used as a lock, and otherwise `nil`.
-    package var lock: LockState?
+    @Indirect package var lock: LockState?
     /// The state of the job's current or former schedule (C7).
     @Indirect package var schedule: ScheduleState?
     /// The host that should run the job next, to which a current holder hands over the key (C9).
-    package var destination: HostName?
+    @Indirect package var destination: HostName?
     /// The hosts on which the job has recently failed (C15).
     package var hostFailures = JobFailuresByHost()
     /// The key's fencing token when the job's specification last changed.
