@@ -107,6 +107,7 @@ package final class Agent: Sendable {
         self.threads.start()
         let keys = HostKeyStore(directory: self.configuration.dataDirectory)
         let store = try self.openStore(keys)
+        try store.preallocateLog()
         let durable = try store.load()
         let key = try keys.loadOrCreate()
         if durable.configuration == nil, durable.acceptor != key.fingerprint {

@@ -44,6 +44,8 @@ package final class AcceptorStore {
     private var failure: FatalStoreError?
     /// Whether the next commit adopts this copied data directory as the original (M4).
     private var isAdopting: Bool
+    /// Whether this object has formatted the store.
+    private let isNew: Bool
     /// Whether rows were deleted, so that the file may have free pages to release.
     private var needsVacuum = false
 
@@ -89,7 +91,8 @@ package final class AcceptorStore {
         }
         let database = try SQLiteConnection(in: directory)
         self.watermarkFile = try CommitWatermarkFile(in: directory)
-        if try !Self.isFormatted(database) {
+        self.isNew = try !Self.isFormatted(database)
+        if self.isNew {
             // This setting takes effect only on an empty database.
             try database.run("PRAGMA auto_vacuum = INCREMENTAL")
             try database.configure()
@@ -122,6 +125,21 @@ package final class AcceptorStore {
         self.countFreePages = try database.prepare("PRAGMA freelist_count")
         self.vacuum = try database.prepare(
             "PRAGMA incremental_vacuum(\(Self.pagesPerVacuumStep))")
+    }
+
+    /// Extends the write-ahead log of a newly formatted store to its working size.
+    ///
+    /// A commit that extends the log takes twice as long as one that overwrites it, because the
+    /// sync must also record the new blocks and size. Without this call, the first thousand
+    /// commits would extend it. An existing store is left unchanged, because the added bytes could
+    /// complete a torn frame that SQLite has already discarded.
+    ///
+    /// - Throws: `.systemCallFailed` if the log cannot be opened or synced.
+    package func preallocateLog() throws(FatalStoreError) {
+        guard self.isNew else { return }
+        try self.withStickyFailure { () throws(FatalStoreError) in
+            try self.database.preallocateLog(pages: Self.checkpointPages)
+        }
     }
 
     /// Loads the acceptor's entire state and verifies the checksum of every row.

@@ -135,6 +135,31 @@ extension StorageTests {
             #expect(try self.fixture.load() == expected)
         }
 
+        @Test("Commits do not extend a preallocated log, and an existing log is not preallocated")
+        func preallocatedLog() throws {
+            func size(_ fixture: StoreFixture) throws -> Int? {
+                try FileManager.default.attributesOfItem(atPath: fixture.walPath)[.size] as? Int
+            }
+            var expected = DurableAcceptorState(acceptor: StoreFixture.identity)
+            try self.fixture.open().preallocateLog()
+            let preallocated = try #require(try size(self.fixture))
+            #expect(preallocated > 4_000_000)
+            #expect(try self.fixture.load() == expected)
+            for counter in 1...UInt64(20) {
+                let write = DurableAcceptorWrite.accepted("k\(counter % 7)", counter, [1])
+                try self.fixture.open().commit([write])
+                expected.apply([write])
+            }
+            #expect(try self.fixture.load() == expected)
+            #expect(try size(self.fixture) == preallocated)
+
+            let existing = try StoreFixture()
+            _ = try existing.load()
+            let before = try size(existing)
+            try existing.open().preallocateLog()
+            #expect(try size(existing) == before)
+        }
+
         @Test("D1: Opening a directory that is in use fails and names the owning process")
         func directoryLock() throws {
             let writer = try StoreWriterProcess([self.fixture.dataDirectory, "--count", "0"])

@@ -62,6 +62,8 @@ extension StorageTests {
             try #require(self.fixture.mountTmpfs(size: "1m"))
             defer { self.fixture.unmountTmpfs() }
             let store = try self.fixture.open()
+            // A small disk is no reason to fail here.
+            try store.preallocateLog()
             var failure: FatalStoreError?
             for counter in 1...UInt64(40) where failure == nil {
                 do throws(FatalStoreError) {

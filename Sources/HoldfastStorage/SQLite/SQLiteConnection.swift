@@ -1,5 +1,6 @@
 internal import CSQLite
 internal import Glibc
+internal import HoldfastSystem
 internal import SystemPackage
 
 /// An exclusive connection to a SQLite database, configured for durability (D1).
@@ -100,6 +101,36 @@ final class SQLiteConnection {
             throw .inputOutput(path: self.path, detail: "the checkpoint did not complete")
         }
         self.logPages.pointee = 0
+    }
+
+    /// Appends zeros to the write-ahead log until it has room for `pages` pages.
+    ///
+    /// SQLite ignores the zeros, like the stale frames of a reused log. fallocate(2) would not
+    /// help, because the first write to each of its blocks still changes metadata. The log keeps
+    /// its size if space is scarce or a write fails.
+    func preallocateLog(pages: CInt) throws(FatalStoreError) {
+        let path = self.path + "-wal"
+        let pageBytes = Int(try self.queryInteger("PRAGMA page_size"))
+        // Each page has a frame header of 24 bytes.
+        let (start, end) = (DataDirectory.size(of: path), Int(pages) * (pageBytes + 24))
+        var space = statvfs()
+        guard start < end, statvfs(path, &space) == 0,
+            space.f_bavail > 16 * UInt(end) / max(space.f_frsize, 1)
+        else { return }
+        let zeros = [UInt8](repeating: 0, count: pageBytes)
+        try FatalStoreError.attempt(.writeStore, path) {
+            try FileDescriptor.withFile(path, .writeOnly) { file in
+                do {
+                    // Larger writes would create large folios, which every commit would dirty.
+                    for offset in stride(from: start, to: end, by: pageBytes) {
+                        try file.writeAll(toAbsoluteOffset: Int64(offset), zeros)
+                    }
+                } catch {
+                    try file.resize(to: Int64(start))
+                }
+                try file.sync()
+            }
+        }
     }
 
     func failure(_ code: CInt) -> FatalStoreError {

@@ -31,6 +31,8 @@ struct StoreWriter {
             case "--count": count = number
             case "--user": setuid(uid_t(number))
             case "--file-limit":
+                // Fail the write instead of terminating, as the agent does.
+                signal(SIGXFSZ, SIG_IGN)
                 var limit = rlimit(rlim_cur: rlim_t(number), rlim_max: rlim_t(number))
                 setrlimit(__rlimit_resource_t(RLIMIT_FSIZE.rawValue), &limit)
             default: exit(64)
@@ -38,6 +40,7 @@ struct StoreWriter {
         }
         let identity = AcceptorID(high: 0, low: UInt64(getpid()))
         let store = try AcceptorStore(directory: directory, host: host, freshIdentity: identity)
+        try store.preallocateLog()
         let state = try store.load()
         if count == 0 { Self.waitForEndOfInput() }
         let first = 1 + (state.registers.values.map(\.ballot.counter).max() ?? 0)

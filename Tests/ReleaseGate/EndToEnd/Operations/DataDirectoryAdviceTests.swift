@@ -66,8 +66,13 @@ extension EndToEndTests {
                 "directory copied without its owner",
                 damage: "cp -r data new; rm -r data; mv new data", advice: "chown -R",
                 repair: "advised chown; holdfastd --config holdfast.yaml --adopt-data"),
+            // The used part of a preallocated log ends at its last byte that is not zero.
             StartupFailure(
-                "lost end of the log", damage: "truncate -s -9000 data/store.db-wal",
+                "lost end of the log",
+                damage: """
+                    used=$(cmp -l data/store.db-wal /dev/zero 2>&- | awk 'END { print $1 }')
+                    truncate -s $((used - 9000)) data/store.db-wal
+                    """,
                 advice: "--adopt-data", repair: "advised adopt-data"),
             StartupFailure(
                 "missing log, put back", damage: "mv data/store.db-wal .",

@@ -32,12 +32,13 @@ extension ChaosFault {
     private static let flipBit = Self.corruptLog("changed bit") { log, generator in
         // Flip a bit in the second half of the log, because recent writes are the most likely to be
         // read again.
-        let offset = Int.random(in: log.count / 2..<log.count, using: &generator)
+        let used = log.usedLogBytes
+        let offset = Int.random(in: used / 2..<used, using: &generator)
         log[offset] ^= 1 << UInt8.random(in: 0..<8, using: &generator)
     }
 
     private static let truncateLog = Self.corruptLog("lost tail") { log, generator in
-        log.removeLast(Int(Double.random(in: 0.01...0.3, using: &generator) * Double(log.count)))
+        log.count = Int(Double.random(in: 0.7...0.99, using: &generator) * Double(log.usedLogBytes))
     }
 
     /// Returns a fault that kills a host and corrupts its write-ahead log.
@@ -73,6 +74,18 @@ extension ChaosFault {
 }
 
 extension Data {
+    /// The size of a write-ahead log without its stale frames and its preallocated space.
+    ///
+    /// The log has a header of 32 bytes. A current frame repeats the salt of that header.
+    fileprivate var usedLogBytes: Int {
+        let frameBytes = 24 + 4096
+        var end = 32
+        while end + frameBytes <= self.count, self[end + 8..<end + 16] == self[16..<24] {
+            end += frameBytes
+        }
+        return Swift.min(end, self.count)
+    }
+
     /// Overwrites `file` in place.
     ///
     /// The agent would reject a replacement file as a copy before it checked the contents.
