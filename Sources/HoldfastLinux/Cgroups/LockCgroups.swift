@@ -115,9 +115,12 @@ package struct LockCgroups: Sendable {
     ///
     /// The owner of a cgroup can thaw it, so it must belong to the guard's user.
     private func isClaimable(_ group: Cgroup, at path: String, for processID: Int32) -> Bool {
-        Self.lastComponent(path).hasPrefix(Self.clientPrefix)
+        var status = stat()
+        return Self.lastComponent(path).hasPrefix(Self.clientPrefix)
             && holdfast_is_unclaimed_cgroup(group.directory, ".", self.owner)
-            && group.processes(upTo: 2) == [processID] && group.children().isEmpty
+            && group.processes(upTo: 2) == [processID]
+            // A directory without subdirectories has two links.
+            && fstat(group.directory, &status) == 0 && status.st_nlink == 2
     }
 
     private func claim(
@@ -154,7 +157,8 @@ package struct LockCgroups: Sendable {
             if let group = try? self.open(path), let parent = try? group.open("..") {
                 let lock = Self.lock(group)
                 defer { withExtendedLifetime(lock) {} }
-                for _ in 0..<Self.moveRounds where group.state?.contains(.populated) == true {
+                for _ in 0..<Self.moveRounds {
+                    guard group.state?.contains(.populated) == true else { break }
                     let processes = group.processes()
                     if processes.isEmpty { break }
                     for pid in processes { try? parent.move(pid) }
