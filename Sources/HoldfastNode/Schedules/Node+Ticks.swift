@@ -49,9 +49,10 @@ extension Node {
     var wall: WallTime { self.clock.wall(at: self.now) }
 
     var isClusterTimeKnown: Bool {
-        self.clock.isKnown(
-            voterCount: self.voterCount, downCount: self.otherVoters.count(where: self.isDown),
-            at: self.now)
+        // A closure would capture a copy of the whole node.
+        var downCount = 0
+        for host in self.otherVoters where self.isDown(host) { downCount += 1 }
+        return self.clock.isKnown(voterCount: self.voterCount, downCount: downCount, at: self.now)
     }
 
     /// Returns the cluster time at `now`, extrapolated from the last step, for display.
