@@ -90,10 +90,20 @@ struct NodeStateView {
     func affectsOtherHosts(
         _ register: RegisterID, _ accepted: Accepted, excluding localHost: HostName
     ) -> Bool {
-        if register.isEntry { return false }
+        if register.isEntry {
+            // C22: a host takes a task for an idle slot as soon as it learns the assignment.
+            guard register.bucket == BucketName.tasks.text,
+                let task = (try? EntryRecord(bytes: accepted.value))?.task, !task.isStaged
+            else { return false }
+            return task.assignedHost ?? localHost != localHost
+        }
         guard register.bucket == RegisterID.keyBucket,
-            let record = self.learner.keyRecord(accepted), record.job == nil
+            let record = self.learner.keyRecord(accepted)
         else { return true }
+        if record.job != nil {
+            // C20: only this host acts on its claim, and its launch should not compete with others.
+            return record.holder?.session.host != localHost || record.holder?.phase != .starting
+        }
         let before = (try? Key(register.key)).flatMap { self.learner.keys[$0]?.record.lock }
         let requests = [before, record.lock].compactMap(\.self).flatMap { lock in
             lock.waiters + lock.holders.map(\.queueEntry)
