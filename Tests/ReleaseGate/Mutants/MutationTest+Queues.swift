@@ -7,7 +7,7 @@ extension MutationTest {
     static var queueTests: [MutationTest] {
         let taskInvariants: Set<Violation.Rule> = [.queuePolicy, .tokensIncrease, .liveness]
         let randomizedMutants: [Mutant] = [
-            .c11CompareAndSwap, .c11WaitsForEnd, .c11IgnoresEarlierOutcome, .c11SlotRefusesUsers,
+            .c11CompareAndSwap, .c11WaitsForEnd, .c11SlotRefusesUsers,
             .c11AtMostOnceIsHeld, .c11AboveLastRun, .c12LossesAreBounded,
         ]
         return randomizedMutants.map {
@@ -54,6 +54,18 @@ extension MutationTest {
                 queue.submit(queue.stage("b"))
                 queue.dispatch()
                 return queue.task("a")?.phase == .done
+            },
+            Self.unit(.c11IgnoresEarlierOutcome, "a task is canceled in its slot", .queuePolicy) {
+                var queue = SingleSlotQueueHarness()
+                queue.submit(queue.assign("a"))
+                queue.finishRun()
+                queue.dispatch()
+                var job = queue.assign("b")
+                queue.submit(job)
+                job?.task?.isCanceled = true
+                queue.submit(job)
+                queue.dispatch()
+                return queue.task("b")?.phase == .waiting
             },
             Self.unit(.c11OldEntryProvesNothing, "a dispatcher has an old entry", .queuePolicy) {
                 var entry = EntryRecord()
