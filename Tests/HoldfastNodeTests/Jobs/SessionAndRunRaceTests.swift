@@ -204,7 +204,7 @@ struct SessionAndRunRaceTests {
         let runs = cluster.run(
             until: { [job] in $0.runners(of: job).count == 1 }, within: .seconds(20))
         #expect(runs)
-        #expect(cluster.cachedRecord(self.job, on: self.a)?.token ?? 0 > record.token)
+        #expect(cluster.launches.last?.name.token ?? 0 > record.token)
     }
 
     @Test("G7: The newer of two unacknowledged exits determines the recorded status")

@@ -21,7 +21,11 @@ struct SupervisionTests {
         cluster.declare(self.app, preferring: self.b)
         for count in 1...3 {
             // The other hosts learn of the last failure later than the delay between two ranks.
-            if count == 3 { cluster.latency = { _, _ in .milliseconds(100) } }
+            if count == 3 {
+                cluster.latency = { _, _ in .milliseconds(100) }
+                // Until a heartbeat has measured the new latency, the other hosts look unresponsive.
+                cluster.run(for: .seconds(2))
+            }
             #expect(cluster.runners(of: self.app) == [self.b])
             cluster.exit(self.app, on: self.b, code: 1)
             cluster.run(for: .seconds(count == 3 ? 8 : 3))
