@@ -43,6 +43,8 @@ package struct Node: Sendable {
         case runTimeout(Key, Token)
         /// Proposes the next of the changes that wait for ticks to launch.
         case deferredWrite
+        /// Frees the slots of the tasks that have waited for others to end.
+        case taskEnds
         case clockBroadcast
         case clockTimeout
         case reloadTimeZones
@@ -130,6 +132,7 @@ package struct Node: Sendable {
     var quorumContact: QuorumReachability
     var runs: Runs
     var assignedTasks = AssignedTasks()
+    var taskEnds = TaskEndBatch()
     var deferredWrites = DeferredRunWrites()
     var locks: Locks
     var clock: ClusterClock
@@ -334,6 +337,7 @@ package struct Node: Sendable {
         case .advanceLock(let key): self.advanceLock(key)
         case .tick(let key): self.decideDueTicks(key)
         case .runTimeout(let key, let token): self.handleRunTimeout(key, token)
+        case .taskEnds: self.freeEndedTasks()
         case .deferredWrite: self.submitNextDeferredWrite()
         case .clockBroadcast: self.broadcastClock()
         case .clockTimeout: self.handleClockTimeout()

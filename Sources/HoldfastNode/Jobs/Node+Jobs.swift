@@ -234,6 +234,7 @@ extension Node {
             self.enqueue(
                 .key(.run(spec, request: self.outbox.randomness.nextIdentifier())), to: .key(key),
                 for: .background, within: .seconds(2))
+            self.taskEnds.didStart(key, at: self.now.clocks)
         }
         let nonce = self.startClaim(key, of: spec)
         self.submit(
@@ -321,7 +322,11 @@ extension Node {
                         unless: self.runs[key]?.token == token && self.runs[key]?.hasEnded == true,
                         "C8: a key is freed only after its run has ended"))
                 self.outbox.timers.cancel(.runTimeout(key, token))
-                self.free(key, token, nonce, runExit)
+                if self.learner.keys[key]?.record.task != nil {
+                    self.didEndTask(.init(slot: key, token: token, nonce: nonce, exit: runExit))
+                } else {
+                    self.free(key, token, nonce, runExit)
+                }
             case .endedWithoutNonce(let key, let token):
                 self.outbox.timers.cancel(.runTimeout(key, token))
                 self.read(.key(key), for: .free(key, token), within: .seconds(2))
@@ -333,7 +338,7 @@ extension Node {
     }
 
     /// Proposes the end of a run, together with the next claim if that is due now.
-    private mutating func free(
+    mutating func free(
         _ key: Key, _ token: Token, _ nonce: Nonce, _ runExit: KeyRecordChange.ExitReport
     ) {
         var runExit = runExit

@@ -27,6 +27,25 @@ extension Node {
         self.claimWithoutDelay(slot, for: spec)
     }
 
+    /// Frees the slot of a task, together with other slots if its next task is staged.
+    mutating func didEndTask(_ end: TaskEndBatch.End) {
+        self.taskEnds.didEnd(end.slot)
+        self.taskEnds.append(end)
+        let nextTurn = (self.learner.keys[end.slot]?.record.lastTurn ?? 0) + 1
+        guard end.exit.duration < TaskEndBatch.maximumDuration, self.mayLaunch,
+            self.assignedTasks.task(in: end.slot, turn: nextTurn) != nil,
+            self.taskEnds.expectsMore(at: self.now.clocks)
+        else { return self.freeEndedTasks() }
+        self.outbox.setTimer(.taskEnds, within: TaskEndBatch.maximumDelay)
+    }
+
+    mutating func freeEndedTasks() {
+        self.outbox.timers.cancel(.taskEnds)
+        for end in self.taskEnds.removeEnds() {
+            self.free(end.slot, end.token, end.nonce, end.exit)
+        }
+    }
+
     /// Returns the job for the next turn of an idle slot, if this host should run it.
     ///
     /// A task is returned only once, so a failed claim is not repeated in a loop.

@@ -52,7 +52,7 @@ extension Node.TimerName {
         case .ballotTimeout, .hedge, .retryProposal, .readTimeout, .forwardTimeout, .claim,
             .reconcile,
             .lockAttempt, .advanceLock,
-            .tick, .deferredWrite,
+            .tick, .deferredWrite, .taskEnds,
             .runTimeout, .clockBroadcast, .clockTimeout, .reloadTimeZones, .digest, .readUnlearned,
             .reconcileAll, .entryExpiry,
             .reconcileVoters, .voterChange, .prefetchPage, .drainExpiry, .drainStep, .rebalance,

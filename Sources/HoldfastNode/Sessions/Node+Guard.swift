@@ -34,6 +34,7 @@ extension Node {
         case .shuttingDown:
             self.session.guardWillExit(&self.outbox)
             self.releaseDeferredWrites()
+            self.freeEndedTasks()
         case .attachment(let report): self.receive(report)
         // Only `status` uses this report.
         case .stuck: break

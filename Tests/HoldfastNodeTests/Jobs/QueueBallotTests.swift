@@ -28,7 +28,7 @@ struct QueueBallotTests {
         private var writes: Set<Write> = []
 
         /// Creates a queue whose tasks have the IDs 10, 11 and so on.
-        init(concurrency: UInt16, taskCount: Int) throws {
+        init(concurrency: UInt16, taskCount: Int, on host: String? = nil) throws {
             self.cluster = try TestCluster.serving()
             self.slots = (1...concurrency).compactMap { TaskAttempt.key(of: $0, in: key("q")) }
             for host in TestCluster.names {
@@ -37,6 +37,7 @@ struct QueueBallotTests {
             var spec = JobSpec(command: QueuePolicy.placeholderCommand)
             spec.queue = QueuePolicy()
             spec.queue?.concurrency = concurrency
+            spec.placement.require = host.map { [Label(name: "host", value: $0)] } ?? []
             _ = self.cluster.perform(.change(self.queue, .declare(spec)), at: self.host)
             let now = self.cluster.currentTime.wall
             for number in 10..<10 + taskCount {
@@ -161,6 +162,34 @@ struct QueueBallotTests {
         let slot = try #require(
             queue.cluster.cachedRecord(key(".queue/q/\(number)"), on: name("a")))
         #expect(slot.holder?.isReady == true && slot.task?.skippedThrough != 0)
+    }
+
+    @Test("The end of a short task waits for the host's other tasks, for at most 10 ms")
+    func endsAreGrouped() throws {
+        var queue = try Harness(concurrency: 2, taskCount: 14, on: "a")
+        queue.endless = Set((12..<24).map { "\($0)" })
+        queue.run { $0.tasks.filter(\.isStaged).count == 10 }
+        let (host, slots) = (name("a"), [key(".queue/q/1"), key(".queue/q/2")])
+        var cluster = queue.cluster
+        /// Ends the tasks of both slots 4 ms apart, or only the first, and returns the time until
+        /// the next launch.
+        func millisecondsToLaunch(endsBoth: Bool) -> Int64 {
+            _ = cluster.run(
+                until: { cluster in slots.allSatisfy { cluster.runners(of: $0) == [host] } },
+                within: .seconds(1))
+            let (start, count) = (cluster.nowNanoseconds, cluster.launches.count)
+            cluster.exit(slots[0], on: host, code: 0)
+            cluster.run(for: .milliseconds(4))
+            if endsBoth { cluster.exit(slots[1], on: host, code: 0) }
+            _ = cluster.run(until: { $0.launches.count > count }, within: .seconds(1))
+            return (cluster.nowNanoseconds - start) / 1_000_000
+        }
+        _ = millisecondsToLaunch(endsBoth: true)
+        cluster.run(for: .milliseconds(30))
+        // An exit report, a ballot and a launch take 5 ms. Old tasks are not waited for.
+        #expect(millisecondsToLaunch(endsBoth: true) == 5)
+        #expect(millisecondsToLaunch(endsBoth: true) == 4 + 5)
+        #expect(millisecondsToLaunch(endsBoth: false) == 10 + 5)
     }
 
     @Test("Staged tasks do not start after a stop or a drop, and keep their order")
