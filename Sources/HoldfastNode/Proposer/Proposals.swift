@@ -53,7 +53,7 @@ struct Proposals: Sendable {
     /// The register of each in-flight ballot and of each register's previous ballot, by attempt ID.
     private(set) var attempts: [UInt64: RegisterID] = [:]
     private var forwards: ForwardedChanges
-    /// The idle registers in the order in which they became idle, for evicting the oldest first.
+    /// The registers in the order in which they last became idle, for evicting the oldest first.
     private var idle = TimerQueue<RegisterID>()
     /// The counter above which ballots start for a register that has no proposer state (P2).
     private var counterFloor: UInt64 = 0
@@ -135,7 +135,6 @@ struct Proposals: Sendable {
             let expired = self[index].removeChanges { outbox.hasExpired($0.deadlineNanoseconds) }
             return expired.map { self.failure(of: $0) } + [.resume(.start(register))]
         }
-        self.idle.cancel(register)
         let newest = view.newestBallot(of: register)
         let highest = Self.highestCounter(self[index].counter, newest: newest)
         // P5: peers must be able to decode this ballot and the next, which it also prepares (P6).
@@ -227,6 +226,8 @@ struct Proposals: Sendable {
             guard self.idle.count > self.settings.idleRegisterLimit,
                 let oldest = self.idle.pop(at: .max)
             else { return }
+            // A register that is busy again is added once more when it becomes idle.
+            guard self.states[oldest]?.isIdle == true else { continue }
             outbox.timers.cancel(.retryProposal(oldest))
             self.evict(oldest, view)
         }

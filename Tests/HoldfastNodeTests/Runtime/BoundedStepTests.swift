@@ -270,6 +270,23 @@ struct BoundedStepTests {
         #expect(node.proposals.attempts.count <= 22)
     }
 
+    @Test("A register that was idle keeps a change that waits for its ballot")
+    func queuedChangeIsNotEvicted() {
+        var cluster = TestCluster()
+        cluster.idleRegisterLimit = 2
+        cluster.start()
+        cluster.run(for: .seconds(3))
+        let register = Self.entry(0).register
+        for index in 0..<5 {
+            let put = EntryPut(value: [1], at: Self.time)
+            _ = cluster.perform(.changeEntry(Self.entry(index), .put(put), within: nil), at: self.a)
+            guard index == 0 else { continue }
+            cluster.hosts[self.a]?.node?.enqueue(
+                .rewrite, to: register, for: .background, within: .seconds(5))
+        }
+        #expect(cluster.hosts[self.a]?.node?.proposals.states[register]?.queue.count == 1)
+    }
+
     @Test("P2: No ballot is reused after a register's proposer state is evicted")
     func evictedRegisterReusesNoBallot() throws {
         var cluster = TestCluster()
