@@ -26,21 +26,36 @@ package struct ByteEqualString: Hashable, Comparable, Sendable {
     }
 
     private static func compare(_ left: String, _ right: String) -> Int {
-        left.utf8.span.withUnsafeBytes { left in
-            right.utf8.span.withUnsafeBytes { right in
-                let count = min(left.count, right.count)
-                var index = 0
-                // Keys often share a long prefix, which is skipped eight bytes at a time.
-                while index + 8 <= count,
-                    left.loadUnaligned(fromByteOffset: index, as: UInt64.self)
-                        == right.loadUnaligned(fromByteOffset: index, as: UInt64.self)
-                {
-                    index += 8
+        @inline(__always)
+        func compare(_ left: UnsafeRawBufferPointer, _ right: UnsafeRawBufferPointer)
+            -> Int
+        {
+            let count = min(left.count, right.count)
+            guard count >= 8 else {
+                for index in 0..<count where left[index] != right[index] {
+                    return Int(left[index]) - Int(right[index])
                 }
-                while index < count, left[index] == right[index] { index += 1 }
-                return index < count
-                    ? Int(left[index]) - Int(right[index]) : left.count - right.count
+                return left.count - right.count
             }
+            // Big-endian words sort like their bytes. The last word may overlap the one before it.
+            var offset = 0
+            while true {
+                let word = left.loadUnaligned(fromByteOffset: offset, as: UInt64.self).bigEndian
+                let other = right.loadUnaligned(fromByteOffset: offset, as: UInt64.self).bigEndian
+                if word != other { return word < other ? -1 : 1 }
+                if offset == count - 8 { return left.count - right.count }
+                offset = min(offset &+ 8, count - 8)
+            }
+        }
+        let order = left.utf8.withContiguousStorageIfAvailable { left in
+            right.utf8.withContiguousStorageIfAvailable { right in
+                compare(UnsafeRawBufferPointer(left), UnsafeRawBufferPointer(right))
+            }
+        }
+        if let order, let order { return order }
+        // Only strings that are bridged from Objective-C have no contiguous storage.
+        return Array(left.utf8).withUnsafeBytes { left in
+            Array(right.utf8).withUnsafeBytes { compare(left, $0) }
         }
     }
 

@@ -21,11 +21,13 @@ extension Node {
     /// Compares the result of a quorum read with the record that was cached when it began.
     mutating func compareCache(of register: RegisterID, _ cached: Ballot?, with accepted: Accepted?)
     {
-        guard register.isKeyOrEntry, let learned = self.learner.ballot(of: register) else { return }
+        guard accepted == nil, register.isKeyOrEntry,
+            let learned = self.learner.ballot(of: register)
+        else { return }
         // X4 °: a record that was learned since then may be newer than the result.
         // mutant x4CachedBeforeRead: true
         guard learned == cached else { return }
-        if accepted == nil { self.learnDeletion(of: register) }
+        self.learnDeletion(of: register)
     }
 
     /// Reports the deletion of a record that no longer exists, and removes it from the cache.
