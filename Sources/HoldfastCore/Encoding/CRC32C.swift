@@ -57,11 +57,12 @@ package struct CRC32C: Sendable {
                 let word = UInt64(
                     littleEndian: raw.loadUnaligned(fromByteOffset: offset, as: UInt64.self))
                 let mixed = word ^ UInt64(remainder)
-                remainder = 0
-                for lane in 0..<8 {
-                    let byte = Int(mixed >> UInt64(8 * lane) & 0xFF)
-                    remainder ^= tables[256 * (7 - lane) + byte]
+                func lane(_ index: Int) -> UInt32 {
+                    tables[256 &* (7 &- index) &+ Int((mixed &>> UInt64(8 &* index)) & 0xFF)]
                 }
+                // The compiler does not unroll a loop over the lanes.
+                let low = lane(0) ^ lane(1) ^ lane(2) ^ lane(3)
+                remainder = low ^ lane(4) ^ lane(5) ^ lane(6) ^ lane(7)
             }
         }
         for byte in bytes[alignedCount...] { Self.step(&remainder, byte) }
