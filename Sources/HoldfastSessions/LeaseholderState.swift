@@ -24,7 +24,13 @@ package struct LeaseholderState: Hashable, Sendable {
     private var sequence: UInt64
     /// The send times of the heartbeats that can still renew the lease, by sequence number.
     private var sendTimes: [UInt64: ClockReading] = [:]
-    private var newestAcknowledged: [HostName: ClockReading] = [:]
+    private var newestAcknowledged: [HostName: ClockReading] = [:] {
+        didSet { self.renewedStart = self.majorityAcknowledged }
+    }
+    /// The start of the lease that the voters of the current configuration version granted.
+    ///
+    /// It is stored, because every step of a lock or a launch checks the lease.
+    package private(set) var renewedStart: ClockReading?
     private var probeSequence: UInt64 = 0
     /// The outstanding probes, by sequence number.
     ///
@@ -156,13 +162,14 @@ package struct LeaseholderState: Hashable, Sendable {
     /// The start of the lease: the latest heartbeat send time that a majority has acknowledged
     /// (S5).
     package var start: ClockReading? {
-        [self.renewedStart, self.inheritedStart].compactMap(\.self).max {
-            $0.bootNanoseconds < $1.bootNanoseconds
+        guard let renewed = self.renewedStart, let inherited = self.inheritedStart else {
+            return self.renewedStart ?? self.inheritedStart
         }
+        return renewed.bootNanoseconds < inherited.bootNanoseconds ? inherited : renewed
     }
 
-    /// The start of the lease that the voters of the current configuration version granted.
-    package var renewedStart: ClockReading? {
+    /// The latest send time that a majority of the current voters has acknowledged.
+    private var majorityAcknowledged: ClockReading? {
         let sorted = self.newestAcknowledged.values.sorted {
             $0.bootNanoseconds > $1.bootNanoseconds
         }
