@@ -70,7 +70,7 @@ extension Node {
         // mutant c5HostBindingNeedsClose:
         //   if bindings.sessions.contains(where: { self.peerLiveness.suspected.contains($0.host) }) {
         //       return .host }
-        if bindings.sessions.contains(where: self.isOver) { return .host }
+        for session in bindings.sessions where self.isOver(session) { return .host }
         // mutant c5LockIsHeld:
         //   if let key = bindings.key?.key, self.learner.keys[key]?.record.lock != nil {
         //       return .key }

@@ -10,21 +10,32 @@ struct LockAttempts: Sendable {
     private var byClient: [LockID: Nonce] = [:]
     private(set) var usage = LockAttemptCounts()
 
+    /// The fields of an attempt that are indexed.
+    private struct Indexed {
+        let key: Key
+        let ancestors: [Int32]
+        let client: LockID?
+        let owner: LockOwner?
+
+        init(_ attempt: LockAttempt) {
+            self.key = attempt.request.key
+            self.ancestors = attempt.request.ancestors
+            self.client = attempt.client
+            self.owner = attempt.owner
+        }
+    }
+
     subscript(nonce: Nonce) -> LockAttempt? {
         get { self.attempts[nonce] }
-        set {
-            let before = self.attempts[nonce]
-            if before == nil, let newValue { self.index(nonce, newValue) }
-            if newValue == nil, let before { self.unindex(nonce, before) }
-            if before?.client != newValue?.client {
-                if let client = before?.client { self.byClient[client] = nil }
-                if let client = newValue?.client { self.byClient[client] = nonce }
+        // An attempt is large and changes a dozen times, so it is moved out instead of copied.
+        _modify {
+            var attempt = self.attempts.removeValue(forKey: nonce)
+            let before = attempt.map(Indexed.init)
+            defer {
+                self.reindex(nonce, from: before, to: attempt.map(Indexed.init))
+                self.attempts[nonce] = attempt
             }
-            if before.map(\.owner) != newValue.map(\.owner) {
-                if let before { self.usage.add(-1, of: before.owner) }
-                if let newValue { self.usage.add(1, of: newValue.owner) }
-            }
-            self.attempts[nonce] = newValue
+            yield &attempt
         }
     }
 
@@ -48,18 +59,31 @@ struct LockAttempts: Sendable {
         self.attempts.values.contains(where: predicate)
     }
 
-    private mutating func index(_ nonce: Nonce, _ attempt: LockAttempt) {
-        self.byKey[attempt.request.key, default: []].append(nonce)
-        for process in attempt.request.ancestors {
+    private mutating func reindex(_ nonce: Nonce, from before: Indexed?, to after: Indexed?) {
+        if before == nil, let after { self.index(nonce, after) }
+        if after == nil, let before { self.unindex(nonce, before) }
+        if before?.client != after?.client {
+            if let client = before?.client { self.byClient[client] = nil }
+            if let client = after?.client { self.byClient[client] = nonce }
+        }
+        if before.map(\.owner) != after.map(\.owner) {
+            if let before { self.usage.add(-1, of: before.owner) }
+            if let after { self.usage.add(1, of: after.owner) }
+        }
+    }
+
+    private mutating func index(_ nonce: Nonce, _ attempt: Indexed) {
+        self.byKey[attempt.key, default: []].append(nonce)
+        for process in attempt.ancestors {
             self.byAncestor[process, default: []].append(nonce)
         }
     }
 
-    private mutating func unindex(_ nonce: Nonce, _ attempt: LockAttempt) {
-        let key = attempt.request.key
+    private mutating func unindex(_ nonce: Nonce, _ attempt: Indexed) {
+        let key = attempt.key
         self.byKey[key]?.removeAll { $0 == nonce }
         if self.byKey[key]?.isEmpty == true { self.byKey[key] = nil }
-        for process in attempt.request.ancestors {
+        for process in attempt.ancestors {
             self.byAncestor[process]?.removeAll { $0 == nonce }
             if self.byAncestor[process]?.isEmpty == true { self.byAncestor[process] = nil }
         }

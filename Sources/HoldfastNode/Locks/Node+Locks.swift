@@ -100,12 +100,14 @@ extension Node {
     ///
     /// The host of the next waiter tries first.
     private mutating func scheduleLockAdvance(_ key: Key, _ lock: LockState?) {
+        // A closure that captured `self` would copy the whole node.
+        let (view, now) = (self.localView, self.now.clocks)
         // mutant c4StalledLockAdvances: false
-        guard let lock, lock.needsAdvance({ self.isOver($0) }) else {
+        guard let lock, lock.needsAdvance({ view.isOver($0, at: now) }) else {
             return self.outbox.timers.cancel(.advanceLock(key))
         }
         guard !self.outbox.timers.isSet(.advanceLock(key)) else { return }
-        let next = lock.waiters.first { !self.isOver($0.session) }?.session.host
+        let next = lock.waiters.first { !view.isOver($0.session, at: now) }?.session.host
         // Only the voters and the hosts of the holders and waiters know the lock.
         let voters = self.configuration?.voters.map(\.host) ?? self.hosts
         let others = voters.filter { $0 != next }
