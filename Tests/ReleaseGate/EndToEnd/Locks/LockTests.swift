@@ -188,6 +188,26 @@ extension EndToEndTests {
         }
 
         @Test(
+            "G13: The command starts in the cgroup that holds its lock, which is removed afterward",
+            .timeLimit(.minutes(3)), .enabled(if: Privileges.canCreateCgroups && geteuid() == 0))
+        func commandStartsInItsCgroup() throws {
+            try Cluster.runFormed { cluster in
+                let holder = try LockProcess(
+                    ["c", "--contain", "cgroup", "--", "grep", "^0::", "/proc/self/cgroup"],
+                    at: cluster.hosts[0], cluster)
+                try #require(try holder.waitForExit() == 0)
+                let path = String(holder.output.dropFirst("0::".count).dropLast())
+                let name = try #require(path.split(separator: "/").last)
+                #expect(name.hasPrefix("holdfast-lock.client."))
+                try MonotonicClock.wait(10, until: "the cgroup to be removed") {
+                    ["/sys/fs/cgroup", "/sys/fs/cgroup/unified"].allSatisfy { mount in
+                        access(mount + path, F_OK) != 0
+                    }
+                }
+            }
+        }
+
+        @Test(
             "A surviving process keeps the lock until --break, unless --leave was given",
             .timeLimit(.minutes(3)), .enabled(if: Privileges.canCreateCgroups))
         func survivingProcessKeepsLock() throws {
