@@ -15,6 +15,10 @@ extension Node {
     private static let yieldDelay = Duration.seconds(1)
     /// The minimum time between two writes of a run's status that do not change its readiness.
     private static let statusInterval = Duration.seconds(1)
+    /// The time from the claim of a restart until its start is written (C20).
+    ///
+    /// The threads of a ballot have real-time priority, and would preempt the loading program.
+    private static let restartStatusDelay = Duration.milliseconds(10)
     /// The maximum stored length of a launch failure's reason.
     ///
     /// A truncated character can expand to three bytes.
@@ -360,7 +364,7 @@ extension Node {
     private mutating func reconcileRun(_ key: Key, _ record: KeyRecord, _ holder: Holder) {
         if let run = self.runs[key], run.token == record.token, case .running = run.phase {
             if let status = run.status, holder.status != status {
-                self.recordStatus(status, of: key, holder, isTask: record.task != nil)
+                self.recordStatus(status, of: key, holder, in: record)
             }
             if record.isScheduled || Self.timeout(of: record) != nil {
                 self.scheduleRunTimeout(key, record)
@@ -373,28 +377,41 @@ extension Node {
 
     /// Proposes the status of a local run, which differs from the one in its record (C16).
     private mutating func recordStatus(
-        _ status: RunStatus, of key: Key, _ holder: Holder, isTask: Bool
+        _ status: RunStatus, of key: Key, _ holder: Holder, in record: KeyRecord
     ) {
         guard !self.proposals.isQueued(.started(key), at: .key(key)),
             !self.deferredWrites.contains(key), status.isReady || !holder.isReady
         else { return }
-        // C22: a short task ends before its start is worth a ballot.
-        let isTaskStart = isTask && holder.phase == .starting
-        // A job chooses how often its status changes, and each change costs a ballot.
-        if isTaskStart || holder.status?.isReady == status.isReady,
+        if let interval = Self.statusDelay(of: status, holder, in: record),
             let cached = self.learner.keys[key]
         {
-            let interval = isTaskStart ? TaskAttempt.shortDuration : Self.statusInterval
             let age = self.now.clocks.holderElapsed(since: cached.learnedAt)
             if age < interval {
                 return self.outbox.setTimer(.reconcile(key), within: interval - age)
             }
         }
+        let isTaskStart = record.task != nil && holder.phase == .starting
         let change = KeyRecordChange.started(
             nonce: holder.nonce, processID: status.processID,
             at: isTaskStart ? holder.since : self.wall, isReady: status.isReady, text: status.text)
         self.submitAfterTicks(
             .init(change: change, origin: .started(key), timeout: .seconds(5)), of: key)
+    }
+
+    /// Returns how old a record must be before a new status replaces it, or `nil` for no wait.
+    private static func statusDelay(of status: RunStatus, _ holder: Holder, in record: KeyRecord)
+        -> Duration?
+    {
+        guard holder.phase == .starting else {
+            // A job chooses how often its status changes, and each change costs a ballot.
+            return holder.isReady == status.isReady ? Self.statusInterval : nil
+        }
+        // C22: a short task ends before its start is worth a ballot.
+        if record.task != nil { return TaskAttempt.shortDuration }
+        let isImmediateRestart =
+            !record.isScheduled && record.delay == .zero
+            && record.lastOutcome?.session == holder.session
+        return isImmediateRestart ? Self.restartStatusDelay : nil
     }
 
     mutating func didFree(_ key: Key, _ token: Token, _ outcome: RegisterChangeOutcome) {

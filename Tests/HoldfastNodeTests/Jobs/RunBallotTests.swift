@@ -41,6 +41,8 @@ struct RunBallotTests {
         let second = try #require(records.subtracting([first]).first)
         #expect(records.count == 2 && cluster.launches.last?.name.token == second.token)
         #expect(second.lastOutcome?.token == first.token && second.restarts == 1)
+        cluster.run(for: .milliseconds(8))
+        #expect(cluster.cachedRecord(self.job, on: self.a) == second)
         cluster.run(for: .milliseconds(100))
         #expect(cluster.hosts[self.a]?.guardProcess?.unacknowledgedExits.isEmpty == true)
         let kinds = cluster.events.filter { $0.host == self.a && $0.event.key == self.job }
