@@ -8,35 +8,40 @@ package enum Base64 {
 
     /// Returns the padded Base64 encoding of `bytes`.
     package static func encode(_ bytes: [UInt8]) -> String {
-        let alphabet = Self.alphabet
-        var text = [UInt8](repeating: Self.padding, count: (bytes.count + 2) / 3 * 4)
-        var (bits, bitCount, index) = (0, 0, 0)
-        for byte in bytes {
-            (bits, bitCount) = (bits << 8 | Int(byte), bitCount + 8)
-            while bitCount >= 6 {
-                bitCount -= 6
-                text[index] = alphabet[bits &>> bitCount & 63]
-                index += 1
+        let (alphabet, groupCount) = (Self.alphabet, (bytes.count + 2) / 3)
+        var digits = [UInt8](repeating: 0, count: 4 * groupCount)
+        for group in 0..<groupCount {
+            var bits = 0
+            for offset in 0..<3 {
+                let index = 3 * group + offset
+                bits = bits << 8 | (index < bytes.count ? Int(bytes[index]) : 0)
+            }
+            for offset in 0..<4 {
+                digits[4 * group + offset] = alphabet[bits >> (18 - 6 * offset) & 63]
             }
         }
-        if bitCount > 0 { text[index] = alphabet[bits &<< (6 - bitCount) & 63] }
-        return String(decoding: text, as: UTF8.self)
+        for index in digits.count - (3 * groupCount - bytes.count)..<digits.count {
+            digits[index] = Self.padding
+        }
+        return String(decoding: digits, as: UTF8.self)
     }
 
     /// Decodes padded Base64 text, or returns `nil` if the text is not a canonical encoding.
     package static func decode(_ text: String) -> [UInt8]? {
-        let digitValues = Self.digitValues
-        var bytes: [UInt8] = []
-        bytes.reserveCapacity(text.utf8.count / 4 * 3)
-        var (bits, bitCount) = (0, 0)
-        for digit in text.utf8 where digit != Self.padding {
-            guard let value = digitValues[Int(digit)] else { return nil }
-            (bits, bitCount) = (bits << 6 | value, bitCount + 6)
-            guard bitCount >= 8 else { continue }
-            bitCount -= 8
-            bytes.append(UInt8(truncatingIfNeeded: bits &>> bitCount))
+        let (digits, values) = (Array(text.utf8), Self.digitValues)
+        var bytes = [UInt8](repeating: 0, count: digits.count / 4 * 3)
+        for group in 0..<digits.count / 4 {
+            var bits = 0
+            for offset in 0..<4 {
+                bits = bits << 6 | (values[Int(digits[4 * group + offset])] ?? 0)
+            }
+            for offset in 0..<3 {
+                bytes[3 * group + offset] = UInt8(truncatingIfNeeded: bits >> (16 - 8 * offset))
+            }
         }
-        // This rejects wrong padding and nonzero unused bits.
-        return Self.encode(bytes) == text ? bytes : nil
+        let size = bytes.count - digits.suffix(2).count { $0 == Self.padding }
+        bytes.removeSubrange(max(0, size)...)
+        // This rejects other characters, wrong padding and nonzero unused bits.
+        return Array(Self.encode(bytes).utf8) == digits ? bytes : nil
     }
 }

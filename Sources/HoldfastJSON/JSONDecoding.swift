@@ -63,8 +63,8 @@ private struct JSONValueDecoder: Decoder, SingleValueDecodingContainer {
         keyedBy type: Key.Type
     ) throws -> KeyedDecodingContainer<Key> {
         guard case .object(let fields) = self.value else { throw self.typeMismatch("an object") }
-        if self.isStrict, let unknown = fields.first(where: { Key(stringValue: $0.name) == nil }) {
-            throw JSONError.unknownField(unknown.name, among: type)
+        for field in fields where self.isStrict && Key(stringValue: field.name) == nil {
+            throw JSONError.unknownField(field.name, among: type)
         }
         return KeyedDecodingContainer(
             ObjectDecodingContainer(fields: fields, isStrict: self.isStrict))

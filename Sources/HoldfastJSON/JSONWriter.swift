@@ -56,14 +56,27 @@ package struct JSONWriter {
     }
 
     mutating func write(string: String) {
+        var string = string
         self.append("\"")
-        var contiguous = string
-        let isPlain = contiguous.withUTF8 { text in
-            guard text.allSatisfy(Self.isPlain) else { return false }
-            self.bytes.append(contentsOf: text)
-            return true
+        string.withUTF8 { text in
+            // Runs of plain characters are copied at once.
+            var (start, index) = (0, 0)
+            while index < text.count {
+                guard !Self.isPlain(text[index]) else {
+                    index += 1
+                    continue
+                }
+                self.bytes.append(contentsOf: UnsafeBufferPointer(rebasing: text[start..<index]))
+                var (rest, decoder) = (text[index...].makeIterator(), UTF8())
+                guard case .scalarValue(let scalar) = decoder.decode(&rest) else {
+                    preconditionFailure("a string is valid UTF-8")
+                }
+                self.write(escaping: scalar)
+                index += UTF8.width(scalar)
+                start = index
+            }
+            self.bytes.append(contentsOf: UnsafeBufferPointer(rebasing: text[start...]))
         }
-        if !isPlain { for scalar in string.unicodeScalars { self.write(escaping: scalar) } }
         self.append("\"")
     }
 

@@ -16,7 +16,9 @@ struct Base64Tests {
         let allBytes = (0...255).map { UInt8($0) }
         #expect(Base64.decode(Base64.encode(allBytes)) == allBytes)
         for invalid in [
-            "Z", "Zg", "Zg=", "Z===", "====", "Zh==", "Zm9=", "Zg==Zg==", "Zm 8=", "Z-_=",
+            "Z", "Zg", "Zg=", "Z===", "====", "Zh==", "Zm9=", "Zg==Zg==", "Zm 8=", "Z-_=", "=",
+            "==",
+            "Zm9\u{212A}",
         ] {
             #expect(Base64.decode(invalid) == nil, "\(invalid)")
         }
