@@ -56,7 +56,7 @@ extension RecordSamples {
         let hasGroups = containment == .cgroup
         let child = SerializedGuardState.Child(
             slot: 0, generation: 1, cgroup: "a.3.1", cgroupNumber: 1, group: hasGroups ? 20 : nil,
-            cgroupPath: hasGroups ? "/sys/fs/cgroup/app" : nil, pidfd: 30, stopSignal: 15,
+            cgroupPath: hasGroups ? "/sys/fs/cgroup/app/a.3.1" : nil, pidfd: 30, stopSignal: 15,
             hasExited: false, isKilled: false, isFreezePending: false, isFreezeRequested: true,
             killSwitch: [32, 33])
         var attached = child
