@@ -173,4 +173,48 @@ struct QueueDispatcherTests {
         }
         #expect(count > 400)
     }
+
+    @Test("The dispatcher discards the outcome of a task that was garbage collected")
+    func collectedTaskIsDiscarded() throws {
+        let (queue, host, now) = (try Key("q"), try HostName("h1"), WallTime(milliseconds: 0))
+        let old = try #require(QueuedTaskID(try Key("old"), in: queue))
+        let new = try #require(QueuedTaskID(try Key("new"), in: queue))
+        var spec = JobSpec(command: QueuePolicy.placeholderCommand)
+        spec.queue = QueuePolicy()
+        var task = QueuedTask(command: ["task"], added: now)
+        task.phase = .assigned(.init(slot: 1, turn: 1, entryToken: 1), isDropped: false)
+        var slot = KeyRecord()
+        slot.job = task.attempt(old, in: spec, preferring: nil).map {
+            JobDefinition(spec: $0, generation: 1, isWanted: false, isTransient: true)
+        }
+        slot.lastOutcome = RunOutcome(
+            token: 5, session: SessionID(host: host, epoch: 1), termination: .exited(code: 0),
+            cause: .spontaneous, endedAt: now, duration: .zero)
+        var dispatcher = QueueDispatcher(queue)
+        func actions(for task: QueuedTask) -> [QueueDispatcher.Step.Action] {
+            var (index, entry) = (TaskIndex(), EntryRecord())
+            index.update(new.id, before: nil, task)
+            entry.value = task.bytes
+            var snapshot = QueueDispatcher.Snapshot(
+                queue: JobDefinition(spec: spec, generation: 1, isWanted: true, isTransient: false),
+                index: index, hosts: [.init(host: host, labels: [])],
+                entry: { [entry] in $0 == new.entry ? entry : nil }, slot: { [slot] _ in slot })
+            snapshot.voters = [host]
+            let steps = dispatcher.steps(snapshot, at: now)
+            for step in steps {
+                dispatcher.handleReadResult(nil, for: step)
+                dispatcher.finish(step)
+            }
+            return steps.map(\.action)
+        }
+        guard
+            case .write(let assigned?, _, _)? = actions(for: .init(command: ["task"], added: now))
+                .last,
+            case .run(_, let job)? = actions(for: assigned).first
+        else {
+            Issue.record("the dispatcher did not hand the task to its slot")
+            return
+        }
+        #expect(job.task?.recordedThrough == 1)
+    }
 }

@@ -350,6 +350,7 @@ package struct QueueDispatcher: Sendable {
                     continue
                 }
                 freeCount -= 1
+                self.readUnprovenTurn(of: slot, snapshot, &steps)
                 host = self.takingHost(id, task, number, slot, queue.spec, snapshot)
                 assign(number, &slot, to: host, isStaged: false)
             }
@@ -383,6 +384,10 @@ package struct QueueDispatcher: Sendable {
     ) -> HostName? {
         guard task.attempts.isEmpty, queue.dependencies.isEmpty, slot.highestTurn == slot.lastTurn
         else { return nil }
+        // Only a quorum read can show that a garbage-collected task has recorded its run. The host
+        // makes no such read, so it could never discard that outcome or the later ones.
+        let finished = slot.record?.finishedTurns ?? []
+        guard finished.allSatisfy({ self.entry($0.id, snapshot) != nil }) else { return nil }
         let last = slot.record?.lastOutcome
         // Short tasks stay on the slot's host if they can, because it has a prepared ballot (P6).
         let short = slot.record.map(Self.stagingDepth) ?? 0 > 0 ? last : nil
