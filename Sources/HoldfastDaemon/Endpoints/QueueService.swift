@@ -78,7 +78,7 @@ final class QueueService {
 
     /// Returns the state of a task, which is `pending` until its slot has reached a staged turn.
     ///
-    /// Actions do not rely on this, because the slot may start the task at any moment (C22).
+    /// The slot may start a staged task at any moment (C22). Dropping the task then stops it.
     private func displayedState(of task: QueuedTask, in queue: Key) -> TaskDocument.State {
         guard task.isStaged, task.state == .running, let assignment = task.assignment,
             let slot = TaskAttempt.key(of: assignment.slot, in: queue),
@@ -293,8 +293,11 @@ final class QueueService {
             }
             guard let entry, let task = entry.task else { return completion(.failure(notFound)) }
             let next = action == .retry ? task.retried(at: self.now) : task.dropped
-            guard states.isEmpty || states.contains(task.state), action != .retry || next != nil
-            else {
+            let state = self.displayedState(of: task, in: queue)
+            guard states.isEmpty || states.contains(state) else {
+                return completion(.failure(Self.refusal("\(action)", name, task, state: state)))
+            }
+            guard action != .retry || next != nil else {
                 return completion(.failure(Self.refusal("\(action)", name, task)))
             }
             if action == .show { return completion(.success(self.describe(name, task))) }
@@ -315,14 +318,16 @@ final class QueueService {
         "holdfast queue show \(TerminalSanitizer.shellQuote(name.queue.text)) \(TerminalSanitizer.shellQuote(name.id.text))"
     }
 
-    private static func refusal(_ verb: String, _ name: QueuedTaskID, _ task: QueuedTask)
+    private static func refusal(
+        _ verb: String, _ name: QueuedTaskID, _ task: QueuedTask, state: TaskDocument.State? = nil
+    )
         -> APIFailure
     {
         APIFailure(
             status: 409, summary: "cannot \(verb) the task '\(name.id)'",
             why: task.isDropped
                 ? "the task was dropped and is being stopped"
-                : "the task is \(task.state.rawValue)",
+                : "the task is \((state ?? task.state).rawValue)",
             next: "see '\(Self.command(showing: name))'; nothing was changed", exit: .negative)
     }
 
