@@ -32,7 +32,7 @@ extension MutationTest {
     /// The invariants that can detect the loss of a chosen record.
     static let lostWriteInvariants: Set<Violation.Rule> = [
         .linearizable, .noExecutionAfterClose, .tokensIncrease, .mutualExclusion,
-        .oneBallotOneValue,
+        .oneBallotOneValue, .launchRequiresClaim,
     ]
 
     private static let contentionProfileTests: [MutationTest] = [
@@ -54,13 +54,14 @@ extension MutationTest {
             .crashes, .p5CeilingAtStart, violates: Self.lostWriteInvariants, maxSeeds: 60),
         Self.randomized(
             .crowd, .p6NextIsPromised, violates: Self.lostWriteInvariants, maxSeeds: 60),
-        Self.randomized(.crashes, .p7RetryAboveRejection, violates: [.liveness]),
+        Self.randomized(.crashes, .p7RetryAboveRejection, violates: [.liveness, .boundedLatency]),
         Self.randomized(.crowd, .p7ForwardHasCounterLimit, violates: [.linearizable], maxSeeds: 60),
         Self.randomized(.crowd, .p8SameBallot, violates: [.linearizable]),
         Self.randomized(.crowd, .p8RejectionBypassesCache, violates: [.linearizable], maxSeeds: 80),
         Self.randomized(.crowd, .p8RejectionNeedsChosenRecord, violates: [.linearizable]),
         Self.randomized(
-            .crowd, .p9ReleaseByNonce, violates: [.noExecutionAfterClose, .linearizable]),
+            .crowd, .p9ReleaseByNonce,
+            violates: [.noExecutionAfterClose, .linearizable, .launchRequiresClaim]),
         Self.randomized(.crowd, .p9RetryMayBeUnknown, violates: [.linearizable]),
         Self.randomized(.crowd, .p10ReadsBypassCache, violates: [.linearizable]),
     ]
