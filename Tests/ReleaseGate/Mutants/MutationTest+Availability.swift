@@ -142,7 +142,8 @@ extension MutationTest {
             scenario.simulation.triggerTombstoneGC(on: 0)
             scenario.simulation.run(for: .seconds(2))
             scenario.simulation.healNetwork()
-            scenario.require("the deletion and a gap are reported", within: .seconds(2)) {
+            // Anti-entropy would also find the deletion, but later.
+            scenario.require("the deletion and a gap are reported", within: .seconds(1)) {
                 $0.watcher(on: host).deleted.contains(entry) && $0.watcher(on: host).gapCount > 0
             }
         }
