@@ -27,9 +27,9 @@ struct SimulatorTests {
         case .guards: ([2], [\.guardKills, \.guardStops, \.guardDisconnections])
         case .forgetful: ([1], [\.diskRollbacks, \.amnesias])
         case .schedules: ([1], [\.wallClockSteps, \.powerCuts, \.launches])
-        case .entries: ([1], [\.agentCrashes, \.isolations, \.bindingEnds])
+        case .entries: ([2], [\.agentCrashes, \.isolations, \.bindingEnds])
         case .locks: ([1], [\.agentCrashes, \.isolations, \.lockGrants])
-        case .queues: ([1], [\.tasks, \.taskRuns, \.poisonTaskCrashes, \.rivalOperations])
+        case .queues: ([6], [\.tasks, \.taskRuns, \.poisonTaskCrashes, \.rivalOperations])
         case .controllers:
             (
                 [1],
@@ -41,7 +41,7 @@ struct SimulatorTests {
         case .supervision: ([1], [\.hooksAndProbes, \.isolations])
         case .members: ([1, 2], [\.admissions, \.removals, \.reconfigurations])
         case .recovery: ([1, 2], [\.backups, \.recoveries, \.restores])
-        case .undying: ([2], [\.slowKills])
+        case .undying: ([15], [\.slowKills])
         }
     }
 
