@@ -81,7 +81,8 @@ struct OutageScenarioTests {
 
     @Test("The job of a host that died in the outage fails over one lease after the outage")
     func hostDiesDuringOutage() throws {
-        var scenario = try Scenario.cluster()
+        // With this seed, no freeze is so slow that the job is killed instead (G4).
+        var scenario = try Scenario.cluster(seed: 2)
         try scenario.runOneJobPerHost()
         let before = scenario.executingTokens
         scenario.simulation.cutAllLinks(for: .seconds(20))
