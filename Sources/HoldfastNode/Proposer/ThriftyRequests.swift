@@ -39,7 +39,7 @@ struct ThriftyRequests: Sendable {
         let raceStartNanoseconds: Int64?
     }
 
-    /// Every so many requests are a race, which finds a voter that has become faster than another.
+    /// One in this many requests goes to all voters, to find one that has become faster.
     private static let raceInterval = 32
 
     private let host: HostName

@@ -47,7 +47,7 @@ extension MutationTest {
                 queue.dispatch()
                 return queue.task("a")?.phase == .waiting
             },
-            Self.unit(.c11OutcomeIsKept, "a slot goes on before a run is recorded", .queuePolicy) {
+            Self.unit(.c11OutcomeIsKept, "a slot resumes before a run is recorded", .queuePolicy) {
                 var queue = SingleSlotQueueHarness()
                 queue.submit(queue.assign("a"))
                 queue.finishRun()
