@@ -139,6 +139,7 @@ package enum RequestedJobChange: Hashable, Sendable {
     case start
     case stop
     case restart
+    case automatic(AutomaticJobChange)
     case move(to: HostName)
     case schedule(RequestedScheduleChange)
 }

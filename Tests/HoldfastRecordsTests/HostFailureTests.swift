@@ -146,10 +146,50 @@ struct HostFailureTests {
             $0.restart.condition = .never
         }
         job.record.job?.isWanted = false
-        job.apply(.startOnDemand(request: Fixture.nonce(3), at: Fixture.time(0)))
+        job.apply(.automatic(.startForDependent, request: Fixture.nonce(3), at: Fixture.time(0)))
         #expect(try job.run(2, .exited(code: 0)) == "a")
-        job.apply(.startOnDemand(request: Fixture.nonce(4), at: Fixture.time(0)))
+        job.apply(.automatic(.startForDependent, request: Fixture.nonce(4), at: Fixture.time(0)))
         #expect(!job.record.shouldRun)
+    }
+
+    @Test(
+        "C23: Only a user starts an on-demand job that a user has stopped",
+        arguments: [
+            AutomaticJobChange.startForDependent, .startForConnection, .startForLookup, .restart,
+        ], [false, true])
+    func stoppedJobStaysStopped(change: AutomaticJobChange, wasStarted: Bool) throws {
+        var job = Job { $0.start = .onDemand }
+        job.record.job?.isWanted = wasStarted
+        var spec = try #require(job.record.job?.spec)
+        job.apply(.stop(request: Fixture.nonce(3)))
+        for (index, start) in [StartMode.onDemand, .automatic, .onDemand].enumerated() {
+            (spec.start, spec.command) = (start, ["/bin/version\(index)"])
+            job.apply(.declare(spec, request: Fixture.nonce(4)))
+            job.record = try KeyRecord(bytes: job.record.bytes)
+            job.apply(.automatic(change, request: Fixture.nonce(5), at: Fixture.time(0)))
+            #expect(!job.record.shouldRun)
+        }
+        job.apply(.start(request: Fixture.nonce(6), at: Fixture.time(0)))
+        #expect(job.record.shouldRun)
+    }
+
+    @Test("C23: An idle job stops only the run that was idle, and starts again")
+    func idleJobStartsAgain() throws {
+        var job = Job { $0.start = .onDemand }
+        (job.record.job!.isWanted, job.record.token) = (true, 8)
+        func apply(_ change: AutomaticJobChange) -> Bool {
+            job.apply(.automatic(change, request: Fixture.nonce(3), at: Fixture.time(0)))
+            return job.record.shouldRun
+        }
+        #expect(apply(.stopIdle(7)))
+        #expect(!apply(.stopIdle(8)))
+        #expect(!apply(.restart))
+        #expect(apply(.startForConnection))
+        #expect(!apply(.stopIdle(8)))
+        var spec = try #require(job.record.job?.spec)
+        spec.start = .automatic
+        job.apply(.declare(spec, request: Fixture.nonce(4)))
+        #expect(job.record.shouldRun)
     }
 
     @Test("A new description does not repeat a job that has finished, but a new command does")

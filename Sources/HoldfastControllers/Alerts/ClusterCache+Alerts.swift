@@ -55,7 +55,7 @@ extension ClusterCache {
         else { return nil }
         guard job.isWanted else {
             // The record of a job that has never started does not show when the job was declared.
-            guard let duration = job.spec.alertHooks.expectedEvery, job.spec.start == .onDemand,
+            guard let duration = job.spec.alertHooks.expectedEvery, job.canStartOnDemand,
                 record.lastOutcome == nil, let cached = self.keys[key],
                 now.clocks.voterElapsed(since: cached.learnedAt) > duration
             else { return nil }

@@ -186,7 +186,8 @@ final class HostSequenceNumberController {
         switch run.number.onRenumber {
         // A scheduled run exits by itself, and the next tick gets the new number.
         case .restart where run.spec.schedule != nil: finish(true)
-        case .restart: self.node.request(.change(run.key, .restart)) { finish($0.isChosen) }
+        case .restart:
+            self.node.request(.change(run.key, .automatic(.restart))) { finish($0.isChosen) }
         // A run may not have installed its signal handler before it is ready.
         case .signal where run.record.holder?.isReady != true: self.keysInFlight.remove(run.key)
         case .signal(let signal):

@@ -123,11 +123,8 @@ final class JobService {
             completion(.failure(self.context.unknownKey(key)))
             return
         }
-        // Only an explicit start releases a held job (R8).
-        let isStartable =
-            record.job?.spec.start == .onDemand && !record.shouldRun && record.idleReason != .held
-        if start, isStartable {
-            self.node.request(.change(key, .start)) { response in
+        if start, AutomaticJobChange.startForLookup.affects(record) {
+            self.node.request(.change(key, .automatic(.startForLookup))) { response in
                 auditor.record("start", of: key, response)
                 self.completeChange(
                     key, response, "start", wait: wait ?? Self.startTimeout,
@@ -135,7 +132,7 @@ final class JobService {
             }
             return
         }
-        let isStarting = start && record.job?.spec.start == .onDemand
+        let isStarting = start && record.job?.spec.start == .onDemand && record.shouldRun
         self.waiters.wait(
             for: key, within: wait ?? (isStarting ? Self.startTimeout : nil),
             until: Self.isRunning, record, completion)

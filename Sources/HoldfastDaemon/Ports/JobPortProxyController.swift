@@ -175,8 +175,18 @@ final class JobPortProxyController {
         }
         guard !self.ports.isEmpty || !self.routes.isEmpty else { return }
         self.portListeners.eventLoop.submit { [box = self.portListeners] in
-            (box.value?.proxy.keysWithClients ?? [:], box.value?.listenErrors ?? [:])
-        }.hop(to: self.node.loop).assumeIsolated().whenSuccess { busy, errors in
+            let proxy = box.value?.proxy
+            return (
+                proxy?.keysWithClients ?? [:], proxy?.idleRuns ?? [], box.value?.listenErrors ?? [:]
+            )
+        }.hop(to: self.node.loop).assumeIsolated().whenSuccess { busy, idle, errors in
+            for (key, token) in idle {
+                let change = AutomaticJobChange.stopIdle(token)
+                guard self.node.cache.keys[key].map({ change.affects($0.record) }) == true else {
+                    continue
+                }
+                self.node.request(.change(key, .automatic(change))) { _ in }
+            }
             self.keysWithClients.formIntersection(busy.keys)
             for (key, hasWaiting) in busy {
                 self.serveClients(of: key, hasWaitingClients: hasWaiting)
@@ -191,10 +201,9 @@ final class JobPortProxyController {
     private func serveClients(of key: Key, hasWaitingClients: Bool) {
         func start() {
             guard hasWaitingClients, let record = self.node.cache.keys[key]?.record,
-                record.job?.spec.start == .onDemand,
-                !record.shouldRun, record.idleReason != .gaveUp, record.idleReason != .held
+                AutomaticJobChange.startForConnection.affects(record)
             else { return }
-            self.node.request(.change(key, .start)) { _ in }
+            self.node.request(.change(key, .automatic(.startForConnection))) { _ in }
         }
         guard !self.isVoter else { return start() }
         self.node.request(.read(key)) { response in
@@ -300,6 +309,7 @@ final class JobPortProxyController {
             return route
         }
         (route.host, route.processID) = (self.node.host, processID)
+        route.idleTimeout = spec.port?.idleTimeout
         switch spec.port?.endpoint {
         case .port(_, let target):
             route.target = (target ?? self.runPorts.find(key, record.token))

@@ -110,7 +110,7 @@ final class PrerequisiteService {
         self.context.refreshAll { _ in
             self.start(round) { [keys = self.node.cache.keys] in
                 keys.compactMap { key, cached in
-                    guard let job = cached.record.job, job.isWanted || job.spec.start == .onDemand,
+                    guard let job = cached.record.job, !job.isStoppedByUser,
                         cached.record.idleReason != .finished,
                         !ReservedKeyPrefixes.isReserved(key.text)
                     else { return nil }

@@ -284,7 +284,7 @@ struct KeyDocumentBuilder {
         case .none: break
         }
         guard job.isWanted else {
-            return (.stopped, job.spec.start == .onDemand ? "starts on demand" : nil)
+            return (.stopped, job.canStartOnDemand ? "starts on demand" : nil)
         }
         if job.spec.queue != nil {
             // A non-voter does not know all tasks.

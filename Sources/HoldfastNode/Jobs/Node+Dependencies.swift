@@ -37,7 +37,7 @@ extension Node {
             guard !self.proposals.isQueued(.startDependency, at: register) else { continue }
             let request = self.outbox.randomness.nextIdentifier()
             self.submit(
-                .key(.startOnDemand(request: request, at: self.wall)),
+                .key(.automatic(.startForDependent, request: request, at: self.wall)),
                 to: register, for: .startDependency, within: .seconds(2))
         }
         return unmet

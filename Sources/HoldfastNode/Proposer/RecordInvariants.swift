@@ -50,6 +50,10 @@ extension KeyRecord {
         case .lock(let change): return self.lockViolation(after: change, of: old)
         case .schedule(.decideTicks(let plan, _, _, _)):
             if let violation = self.tickViolation(after: plan, of: old) { return violation }
+        case .automatic:
+            return InvariantViolation(
+                unless: old.job?.isStoppedByUser == false,
+                "C23: only a user starts a job that a user has stopped")
         case .move, .requestMove:
             return InvariantViolation(
                 unless: self.isMovable, "C9: only a restartable service moves")

@@ -190,6 +190,7 @@ extension RequestedJobChange {
         case .start: .start(request: nonce, at: now)
         case .stop: .stop(request: nonce)
         case .restart: .restart(request: nonce, at: now)
+        case .automatic(let change): .automatic(change, request: nonce, at: now)
         case .move(let host): .requestMove(to: host, request: nonce)
         case .schedule(.runNow): .schedule(.runNow(request: nonce, at: now))
         case .schedule(.pause(let duration, let note)):

@@ -16,6 +16,10 @@ package struct JobPort: Hashable, Sendable {
     package var endpoint: Endpoint
     /// How long a client connection waits for the job to become available.
     package var connectTimeout = Duration.seconds(30)
+    /// How long an on-demand job may have no connection before it is stopped.
+    ///
+    /// `nil` keeps the job running.
+    package var idleTimeout: Duration?
     /// Whether each connection starts with a PROXY protocol version 2 header.
     package var hasProxyHeader = false
 
@@ -53,6 +57,7 @@ package struct JobPort: Hashable, Sendable {
         .init(2, \.hasProxyHeader, .bool, default: false),
         .init(3, \.mode, .integer(), default: 0o600),
         .init(4, \.group, .text()),
+        .init(5, \.idleTimeout, .duration),
     ]
 }
 

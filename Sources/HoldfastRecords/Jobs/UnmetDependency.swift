@@ -77,7 +77,7 @@ extension KeyRecord {
                 return nil
             }
         }
-        guard job.isWanted else { return job.spec.start == .onDemand ? .notStarted : .stopped }
+        guard job.isWanted else { return job.canStartOnDemand ? .notStarted : .stopped }
         guard self.idleReason == .none else { return .failed }
         guard job.spec.queue == nil else { return nil }
         guard job.spec.isService else { return .notFinished }

@@ -84,7 +84,7 @@ extension ByteWriter {
     mutating func write(_ job: JobDefinition) {
         self.write(raw: job.encodedSpec.bytes)
         self.write(job.generation)
-        self.write(job.isWanted)
+        self.write(job.desiredState.rawValue)
         self.write(job.isTransient)
         self.write(job.visibleRunFloor)
     }
@@ -142,10 +142,13 @@ extension ByteReader {
     mutating func jobDefinition(
         _ decodeSpec: ([UInt8]) throws(WireFormatError) -> EncodedJobSpec
     ) throws(WireFormatError) -> JobDefinition {
-        JobDefinition(
-            encodedSpec: try decodeSpec(try self.jobSpecBytes()), generation: try self.counter(),
-            isWanted: try self.bool(),
+        let (spec, generation) = (try decodeSpec(try self.jobSpecBytes()), try self.counter())
+        let desiredState = try self.tag(JobDefinition.DesiredState.self)
+        var job = JobDefinition(
+            encodedSpec: spec, generation: generation, isWanted: false,
             isTransient: try self.bool(), visibleRunFloor: try self.counter())
+        job.desiredState = desiredState
+        return job
     }
 
     mutating func termination() throws(WireFormatError) -> RunOutcome.Termination {

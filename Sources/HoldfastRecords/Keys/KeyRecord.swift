@@ -138,7 +138,11 @@ package struct JobDefinition: Hashable, Sendable {
     /// A run of an older generation is stopped and replaced.
     package var generation: UInt64
     /// Whether the job's desired state is started rather than stopped.
-    package var isWanted: Bool
+    package var isWanted: Bool {
+        get { self.desiredState == .started }
+        set { self.desiredState = newValue ? .started : .idle }
+    }
+    var desiredState: DesiredState
     /// Whether the job was created by `holdfast run` rather than from a jobs file.
     package var isTransient: Bool
     /// The fencing token above which runs belong to this job.
@@ -163,7 +167,7 @@ package struct JobDefinition: Hashable, Sendable {
     ) {
         self.encodedSpec = encodedSpec
         self.generation = generation
-        self.isWanted = isWanted
+        self.desiredState = isWanted ? .started : .idle
         self.isTransient = isTransient
         self.visibleRunFloor = visibleRunFloor
     }

@@ -51,8 +51,9 @@ extension ByteWriter {
         case .requestMove(let host, let request):
             self.writeHeader(14, request)
             self.write(host.text)
-        case .startOnDemand(let request, let now):
+        case .automatic(let change, let request, let now):
             self.writeHeader(15, request)
+            self.write(change)
             self.write(now)
         }
     }
@@ -99,7 +100,9 @@ extension ByteReader {
             report.hasUntriedHost = try self.bool()
             return .free(nonce: nonce, report)
         case 14: return .requestMove(to: try self.hostName(), request: nonce)
-        case 15: return .startOnDemand(request: nonce, at: try self.wallTime())
+        case 15:
+            return .automatic(
+                try self.automaticJobChange(), request: nonce, at: try self.wallTime())
         case 16:
             return .claimWithoutDelay(
                 session: try self.session(), nonce: nonce, at: try self.wallTime())

@@ -19,10 +19,9 @@ package enum KeyRecordChange: Hashable, Sendable {
     ///
     /// Ticks that were due while it was stopped, through the cluster time `endedAt`, never run.
     case start(request: Nonce, at: WallTime)
-    /// Starts a stopped on-demand job for one of its dependents (C17).
-    ///
-    /// Unlike `start`, it never repeats a job that has finished, or shortens a restart delay.
-    case startOnDemand(request: Nonce, at: WallTime)
+    /// Starts, restarts or stops the job, unless a user has stopped it (C23).
+    case automatic(AutomaticJobChange, request: Nonce, at: WallTime)
+    /// Stops the job until a user starts or restarts it.
     case stop(request: Nonce)
     /// Stops the current run and starts a new one without delay.
     ///
@@ -171,19 +170,23 @@ package enum KeyRecordChange: Hashable, Sendable {
             if !job.isWanted { next.schedule?.restart(at: now) }
             job.isWanted = true
             return Self.write(job, request, &next)
-        case .startOnDemand(let request, let now):
-            guard let job = next.job, job.spec.start == .onDemand, !job.isWanted else {
-                return .keep(.already)
+        case .automatic(let change, let request, let now):
+            guard var job = next.job, change.affects(next) else { return .keep(.already) }
+            if case .stopIdle = change {
+                job.isWanted = false
+                return Self.write(job, request, &next)
             }
-            return KeyRecordChange.start(request: request, at: now)
-                .apply(to: record, counter: counter, isClosed: isClosed)
+            let requested: KeyRecordChange =
+                change == .restart
+                ? .restart(request: request, at: now) : .start(request: request, at: now)
+            return requested.apply(to: record, counter: counter, isClosed: isClosed)
         case .stop(let request):
             guard var job = next.job else { return .keep(.unknownKey) }
-            guard job.isWanted else { return .keep(.already) }
+            guard job.isWanted || job.canStartOnDemand else { return .keep(.already) }
             let isKeyHeld = next.holder != nil
             next.schedule?.cancelPendingTicks(
                 isKeyHeld: isKeyHeld, historyLimit: job.spec.schedule?.historyLimit)
-            job.isWanted = false
+            job.stopForUser()
             return Self.write(job, request, &next)
         case .restart(let request, let now):
             guard var job = next.job else { return .keep(.unknownKey) }
@@ -254,7 +257,7 @@ package enum KeyRecordChange: Hashable, Sendable {
     /// Whether the change would rerun the task in a queue's slot, or erase the slot's turn (C11).
     private var isForbiddenForSlot: Bool {
         switch self {
-        case .declare, .remove, .start, .startOnDemand, .restart, .schedule, .requestMove: true
+        case .declare, .remove, .start, .automatic, .restart, .schedule, .requestMove: true
         case .run(let spec, _): spec.task == nil
         case .stop, .claim, .claimWithoutDelay, .started, .free, .reap, .lock, .move: false
         }
@@ -266,7 +269,7 @@ package enum KeyRecordChange: Hashable, Sendable {
         switch self {
         case .declare(_, let request), .run(_, let request), .remove(let request),
             .start(let request, _), .stop(let request), .restart(let request, _),
-            .startOnDemand(let request, _), .requestMove(_, let request):
+            .automatic(_, let request, _), .requestMove(_, let request):
             return record.lastRequest == request
         case .claim(_, let nonce, _), .claimWithoutDelay(_, let nonce, _):
             return record.holder?.nonce == nonce
@@ -294,7 +297,7 @@ package enum KeyRecordChange: Hashable, Sendable {
         switch self {
         case .claim, .claimWithoutDelay, .started, .free, .reap, .lock, .move: true
         case .schedule(let change): change.request == nil
-        case .declare, .run, .remove, .start, .startOnDemand, .stop, .restart, .requestMove: false
+        case .declare, .run, .remove, .start, .automatic, .stop, .restart, .requestMove: false
         }
     }
 
@@ -314,10 +317,10 @@ package enum KeyRecordChange: Hashable, Sendable {
         // A change that restarts no running job must not repeat a finished one either.
         let staysFinished =
             isSame && !isTransient && next.job?.isTransient == false && next.idleReason == .finished
+        let previous = isTransient || next.job?.isTransient == true ? nil : next.job
+        let isStopped = previous?.isStoppedByUser == true
         let isWanted =
-            isTransient
-            || (next.job?.isTransient == false ? next.job?.isWanted : nil)
-                ?? (spec.start == .automatic)
+            isTransient || previous?.isWanted == true || spec.start == .automatic && !isStopped
         // A holding can outlive its job definition. The generation continues from the holder's, so
         // that the old run is recognized as outdated.
         let generation = next.job?.generation ?? next.holder?.generation ?? 0
@@ -325,6 +328,7 @@ package enum KeyRecordChange: Hashable, Sendable {
             spec: spec, generation: generation + (isSame ? 0 : 1), isWanted: isWanted,
             isTransient: isTransient,
             visibleRunFloor: next.visibleRunFloor(for: spec.user, counter: counter))
+        if isStopped { next.job?.stopForUser() }
         Self.resetRestartState(&next)
         if staysFinished { next.idleReason = .finished }
         next.lastRequest = request

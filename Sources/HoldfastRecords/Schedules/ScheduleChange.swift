@@ -134,7 +134,7 @@ package enum ScheduleChange: Hashable, Sendable {
         }
         next.job = JobDefinition(
             spec: spec, generation: generation + 1,
-            isWanted: next.job?.isTransient == false ? next.job?.isWanted ?? true : true,
+            isWanted: next.job?.isTransient != false || next.job?.isStoppedByUser == false,
             isTransient: false,
             visibleRunFloor: next.visibleRunFloor(for: spec.user, counter: counter))
         next.idleReason = .none

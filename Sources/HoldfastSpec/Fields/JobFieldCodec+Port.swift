@@ -8,8 +8,7 @@ extension JobFieldCodec {
     /// The value is `8080` or `{listen: 8080, target: 18080, timeout: 30s, proxy: true}`.
     static var port: Self {
         Self.endpoint(.port, subfields: ["listen", "target"]) { primary, table, diagnostics in
-            // The agent has no permission to bind ports below 1024.
-            guard let port = diagnostics.parseInteger(primary, of: "port", in: 1024...65_535) else {
+            guard let port = diagnostics.parseInteger(primary, of: "port", in: 1...65_535) else {
                 return nil
             }
             let target = table["target"].flatMap {
@@ -90,7 +89,7 @@ extension JobFieldCodec {
                 let isShorthand = if case .scalar = node.content { true } else { false }
                 let table = YAMLFieldTable(
                     isShorthand ? .mapping([(subfields[0], node)]) : node, of: field.rawValue,
-                    known: subfields + ["timeout", "proxy"],
+                    known: subfields + ["timeout", "idle_timeout", "proxy"],
                     renamed: field == .port ? .port : .socket,
                     &diagnostics)
                 guard let primary = table[subfields[0]] else {
@@ -111,6 +110,11 @@ extension JobFieldCodec {
                         $0, of: "timeout", in: .milliseconds(100) ... .seconds(3600))
                 }
                 port.connectTimeout = timeout?.value ?? port.connectTimeout
+                port.idleTimeout =
+                    table["idle_timeout"].flatMap {
+                        diagnostics.parseDuration(
+                            $0, of: "idle_timeout", in: .seconds(1) ... .seconds(7 * 86_400))
+                    }?.value
                 port.hasProxyHeader =
                     table["proxy"].flatMap { diagnostics.parseBool($0, of: "proxy") } ?? false
                 if field == .socket { Self.parsePermissions(table, into: &port, &diagnostics) }
@@ -127,6 +131,9 @@ extension JobFieldCodec {
                 if let group = port.group { pairs.append(("group", .string(group))) }
                 if includeDefaults || port.connectTimeout != JobPort(port.endpoint).connectTimeout {
                     pairs.append(("timeout", .plain(DurationFormat.format(port.connectTimeout))))
+                }
+                if let timeout = port.idleTimeout {
+                    pairs.append(("idle_timeout", .plain(DurationFormat.format(timeout))))
                 }
                 if port.hasProxyHeader { pairs.append(("proxy", .plain("true"))) }
                 return pairs.count == 1 ? pairs[0].1 : .mapping(pairs)

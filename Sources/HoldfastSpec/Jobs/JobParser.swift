@@ -82,6 +82,9 @@ struct JobParser {
     /// Errors about missing fields are reported at `position`, the position of the job's key.
     func finish(at position: SourcePosition, _ diagnostics: inout DiagnosticCollector) -> JobSpec? {
         let initialErrorCount = diagnostics.count
+        if self.spec.port?.idleTimeout != nil, self.spec.start != .onDemand {
+            diagnostics.report(position, "a job with 'idle_timeout' must have 'start: on-demand'")
+        }
         if self.commandPosition == nil, self.spec.queue == nil, self.spec.container == nil,
             self.isValid
         {

@@ -22,6 +22,8 @@ package final class PortProxy {
         /// The address at which the run listens, if it is on this host.
         package var target: SocketAddress?
         package var processID: Int32 = 0
+        /// How long the run may have no connection before it counts as idle, if it is on this host.
+        package var idleTimeout: Duration?
 
         package init(token: Token) { self.token = token }
     }
@@ -34,6 +36,8 @@ package final class PortProxy {
         /// The number of connection attempts in progress, and the current limit on that number.
         var (connectingCount, connectLimit) = (0, 1)
         var isBackingOff = false
+        /// The time at which the route last changed or a connection to the local run was closed.
+        var lastUse = NIODeadline.now()
         let share = ProxyStreamResourceLimits.JobShare()
     }
 
@@ -94,6 +98,19 @@ package final class PortProxy {
         }
     }
 
+    /// The runs on this host that have had no connection for their `idleTimeout`.
+    ///
+    /// The connections of all hosts count, because they all pass through this proxy.
+    package var idleRuns: [(key: Key, token: Token)] {
+        let now = NIODeadline.now()
+        return self.jobs.compactMap { key, job in
+            guard let timeout = job.route.idleTimeout, job.endpoints.isEmpty, job.waiting.isEmpty,
+                now >= job.lastUse + TimeAmount(timeout)
+            else { return nil }
+            return (key, job.route.token)
+        }
+    }
+
     private func connections(for key: Key) -> JobConnections {
         let job = self.jobs[key] ?? JobConnections()
         self.jobs[key] = job
@@ -106,6 +123,7 @@ package final class PortProxy {
     package func set(_ route: Route?, of key: Key) {
         let job = self.connections(for: key)
         (job.route, job.connectLimit) = (route ?? Route(token: .max), 1)
+        job.lastUse = .now()
         for (endpoint, token) in job.endpoints.values {
             if endpoint.onConnectResult != nil, token != job.route.token || job.route.host == nil {
                 // No data from this client has been sent yet, so it can wait for the next run.
@@ -208,7 +226,10 @@ package final class PortProxy {
         (endpoint.peer, client.peer) = (client, endpoint)
         endpoint.mayForward = { .now() < self.leaseDeadline }
         job.endpoints[ObjectIdentifier(endpoint)] = (endpoint, token)
-        endpoint.onClose = { job.endpoints[ObjectIdentifier(endpoint)] = nil }
+        endpoint.onClose = {
+            job.endpoints[ObjectIdentifier(endpoint)] = nil
+            job.lastUse = .now()
+        }
         let bound = NIOLoopBound((self, endpoint), eventLoop: self.loop)
         ClientBootstrap(group: self.loop).channelInitializer { channel in
             channel.eventLoop.makeCompletedFuture {

@@ -656,6 +656,8 @@ package enum Mutant: UInt16, Hashable, Sendable, CaseIterable {
     case c21WaitIsBounded
     /// A tick is decided while the end of the previous run is still deferred.
     case c21EndPrecedesNextTick
+    /// A connection starts an on-demand job that a user has stopped.
+    case c23StoppedJobStaysStopped
     /// A slot takes a turn that it has skipped.
     case c22SkippedTurnIsRefused
     /// The withdrawal of a task stops it if it has already started.

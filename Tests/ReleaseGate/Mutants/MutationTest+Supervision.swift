@@ -45,6 +45,15 @@ extension MutationTest {
                 $0.holder(of: client) != nil
             }
         },
+        Self.supervised(.c23StoppedJobStaysStopped, "a client connects after a stop", .liveness) {
+            let key = $0.simulation.key(1)
+            $0.declare(1, on: 0) { $0.start = .onDemand }
+            for change in [RequestedJobChange.stop, .automatic(.startForConnection)] {
+                $0.simulation.request(.change(key, change), on: 1)
+                $0.simulation.run(for: .seconds(2))
+            }
+            $0.require("the job stays stopped") { $0.holder(of: key) == nil }
+        },
         Self.supervised(.c18DependentsGoFirst, "a host is drained", .liveness, Self.drain),
         Self.supervised(.c18NextMoveWaits, "a host is drained", .liveness, Self.drain),
     ]

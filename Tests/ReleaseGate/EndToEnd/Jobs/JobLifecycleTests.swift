@@ -32,6 +32,44 @@ extension EndToEndTests {
         }
 
         @Test(
+            "An idle job starts again for a client, but a stopped job stays stopped",
+            .timeLimit(.minutes(3)))
+        func stoppedOnDemandJob() throws {
+            try Cluster.runFormed { cluster in
+                try cluster.apply(
+                    """
+                      lazy:
+                        shell: 'exec python3 -m http.server --bind 127.0.0.1 "$PORT"'
+                        directory: /
+                        start: on-demand
+                        port: {listen: 18931, timeout: 5s, idle_timeout: 2s}
+
+                    """)
+                let host = cluster.hosts[0]
+                func isServed() throws -> Bool {
+                    let client = try ChildProcess(
+                        [
+                            "/bin/sh", "-c",
+                            "printf 'GET / HTTP/1.0\\r\\n\\r\\n' | $0 connect lazy | grep -q 200",
+                            TestPrograms.command,
+                        ], output: cluster.scratch.path + "/client",
+                        environment: ["HOLDFAST_SOCKET=\(host.socket)"])
+                    return client.waitForExit(60) == .exited(0)
+                }
+                for _ in 1...2 {
+                    try MonotonicClock.wait(30, until: "the job serves a client") { try isServed() }
+                    try MonotonicClock.wait(30, until: "the idle job is stopped") {
+                        try cluster.whereis("lazy", at: host).state == .stopped
+                    }
+                }
+                _ = try host.api.send(EndpointRequest(.stopJob, "lazy"))
+                #expect(try !isServed())
+                let found = try host.api.send(EndpointRequest(.getKey, "lazy").with(.start, true))
+                #expect(found.state == .stopped)
+            }
+        }
+
+        @Test(
             "logs -f reports a failover and shows the new host's output from its first line",
             .timeLimit(.minutes(3)))
         func logFollowsFailover() throws {

@@ -124,6 +124,7 @@ package struct JobDefinitionModel: SequentialModel {
         record.job = state.job
         // Mark the job as finished, so that only the clients' changes affect the result.
         record.idleReason = .finished
+        if case .automatic(.stopIdle(let token)) = change { record.token = token }
         let nonce = Nonce(high: 0, low: 0)
         let result = change.keyChange(nonce, at: WallTime(milliseconds: 0))
             .apply(to: record, counter: 0) { _ in true }
@@ -195,6 +196,7 @@ extension JobDefinitionModel.Operation: CustomStringConvertible {
         case .change(.start): "start"
         case .change(.stop): "stop"
         case .change(.restart): "restart"
+        case .change(.automatic(let change)): "\(change)"
         case .change(.move(let host)): "move to \(host)"
         case .change(.schedule(let change)): "\(change)"
         }

@@ -13,6 +13,10 @@ extension Simulation {
         let request: NodeRequest
         switch self.chosen(key)?.job == nil ? 0 : self.random.below(20) {
         case 0..<4: request = .change(key, .declare(self.drawSupervisedSpec(index)))
+        case 4..<6 where self.chosen(key)?.job?.spec.start == .onDemand:
+            request = .change(key, .automatic(.startForConnection))
+        case 19 where self.chosen(key)?.job?.spec.start == .onDemand:
+            request = .change(key, .automatic(.stopIdle(self.chosen(key)?.token ?? 0)))
         case 4..<8: request = .change(key, .start)
         case 8: request = .change(key, .stop)
         case 9: request = .change(key, .remove)
@@ -39,7 +43,8 @@ extension Simulation {
     /// Returns a random job for the key with the given index, which may depend on earlier keys.
     private mutating func drawSupervisedSpec(_ index: Int) -> JobSpec {
         var spec = self.drawSpec()
-        spec.start = .automatic
+        // The model of the clients does not include the starts that dependents cause.
+        if index < self.keys.count - 1 { spec.start = .automatic }
         spec.stop.grace = min(spec.stop.grace, .seconds(1))
         // Without a delay, a job that fails everywhere would take most of the simulation's time.
         spec.restart.delay = max(spec.restart.delay, .milliseconds(100))

@@ -1,0 +1,63 @@
+package import HoldfastCore
+
+/// A start, restart or stop of a job that no user has requested.
+///
+/// None of these changes affects a job that a user has stopped (C23).
+package enum AutomaticJobChange: Hashable, Sendable {
+    /// Starts an on-demand job for one of its dependents (C17).
+    ///
+    /// It never repeats a job that has finished.
+    case startForDependent
+    /// Starts an on-demand job for a client that waits at its port.
+    case startForConnection
+    /// Starts an on-demand job for `whereis`, even if the job has reached its restart limit.
+    case startForLookup
+    /// Restarts a job whose host number has changed.
+    case restart
+    /// Stops the run with this token, because its port has had no connection for `idle_timeout`.
+    case stopIdle(Token)
+
+    /// Returns whether this change would modify `record`.
+    package func affects(_ record: KeyRecord) -> Bool {
+        guard let job = record.job else { return false }
+        // mutant c23StoppedJobStaysStopped: true
+        guard !job.isStoppedByUser else { return false }
+        let isOnDemand = job.spec.start == .onDemand
+        // Only an explicit start releases a held job (R8).
+        let isStartable = isOnDemand && !record.shouldRun && record.idleReason != .held
+        return switch self {
+        case .startForDependent: isOnDemand && !job.isWanted
+        case .startForConnection: isStartable && record.idleReason != .gaveUp
+        case .startForLookup: isStartable
+        case .restart: job.isWanted && record.idleReason != .held
+        case .stopIdle(let token): isOnDemand && job.isWanted && record.token == token
+        }
+    }
+}
+
+extension ByteWriter {
+    mutating func write(_ change: AutomaticJobChange) {
+        switch change {
+        case .startForDependent: self.write(UInt8(1))
+        case .startForConnection: self.write(UInt8(2))
+        case .startForLookup: self.write(UInt8(3))
+        case .restart: self.write(UInt8(4))
+        case .stopIdle(let token):
+            self.write(UInt8(5))
+            self.write(token)
+        }
+    }
+}
+
+extension ByteReader {
+    mutating func automaticJobChange() throws(WireFormatError) -> AutomaticJobChange {
+        switch try self.byte() {
+        case 1: return .startForDependent
+        case 2: return .startForConnection
+        case 3: return .startForLookup
+        case 4: return .restart
+        case 5: return .stopIdle(try self.counter())
+        default: throw .unknown
+        }
+    }
+}
