@@ -23,6 +23,7 @@
 
 /* These are newer than the headers that Holdfast is built with. */
 enum { hf_SO_PASSPIDFD = 76, hf_SCM_PIDFD = 4, hf_PIDFD_INFO_CGROUPID = 4, hf_PIDFD_INFO_EXIT = 8 };
+enum { hf_SO_PASSRIGHTS = 83 };
 struct process_information {
     uint64_t mask, cgroup, rest[6];
 };
@@ -82,6 +83,30 @@ int holdfast_run_notify_socket(const char *path, char abstract_name[8]) {
     abstract_name[0] = '@';
     memcpy(abstract_name + 1, address.sun_path + 1, 5);
     return fd;
+}
+
+int holdfast_run_listen_abstract(const void *name, size_t size) {
+    struct sockaddr_un address = {.sun_family = AF_UNIX};
+    if (size > sizeof address.sun_path) return -ENAMETOOLONG;
+    memcpy(address.sun_path, name, size);
+    int off = 0, fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+    if (fd < 0) return -errno;
+    /* Closing a descriptor that a peer has sent can block. Linux 6.16 can refuse them. */
+    setsockopt(fd, SOL_SOCKET, hf_SO_PASSRIGHTS, &off, sizeof off);
+    if (bind(fd, (struct sockaddr *)&address, sizeof address) < 0 || listen(fd, 128) < 0) {
+        return abandon(fd);
+    }
+    return fd;
+}
+
+int holdfast_run_accept_user(int listener, uid_t user) {
+    int fd = accept4(listener, NULL, NULL, SOCK_CLOEXEC | SOCK_NONBLOCK);
+    if (fd < 0) return -errno;
+    struct ucred peer;
+    socklen_t size = sizeof peer;
+    if (getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &peer, &size) == 0 && peer.uid == user) return fd;
+    close(fd);
+    return -EACCES;
 }
 
 ssize_t holdfast_run_receive(

@@ -489,6 +489,7 @@ package final class APILoopState {
         let ports = JobPortProxyController(
             APIServiceContext(node: node, hostInfo: hostInfo), configuration, portListeners)
         self.ports = ports
+        service.attach.ports = ports
         let audit = AuditTrail(node: node)
         let policy = HostJobLaunchPolicy(configuration, agentUserID: getuid())
         let prerequisites = PrerequisiteService(service.cluster.context, policy: policy)

@@ -23,7 +23,7 @@ struct JobLogPipeWriter {
         _ = Glibc.write(2, line, line.count)
     }
 
-    private static func line(_ message: String) -> [UInt8] {
+    static func line(_ message: String) -> [UInt8] {
         Array("holdfast-run: \(message)\n".utf8)
     }
 
@@ -31,9 +31,9 @@ struct JobLogPipeWriter {
         if self.backlog.count < Self.backlogLimit { self.append(Self.line(message)) }
     }
 
-    /// Passes on a hook's output.
+    /// Passes on the output of a hook or of an attached job.
     ///
-    /// The caller stops reading more while the log `isBlocked`.
+    /// The caller limits the total, or stops reading more while the log `isBlocked`.
     mutating func append(_ bytes: [UInt8]) {
         self.backlog += bytes
         self.flush()

@@ -35,6 +35,12 @@ final class Runner {
     var dyingGroups: [Int32] = []
     /// The children that `pre_start` hooks left behind, which never stand for the job.
     private var bystanders: [Int32] = []
+    /// The server of the job's pipes, if the run is attached to a client.
+    private var attachment: AttachServer?
+    /// Whether the guard has asked the runner to stop the job.
+    private var isStopRequested = false
+    /// Whether the runner has reported itself as the run's process, because the job has exited.
+    private var hasReplacedMain = false
 
     init(_ run: PreparedRun) throws(RunStepFailure) {
         self.run = run
@@ -47,6 +53,10 @@ final class Runner {
         if run.plan.needsKeeper { try System.check(holdfast_become_subreaper(), "adopt orphans") }
         for fd in [self.childSignals, RunnerRequest.channelDescriptor] {
             try System.check(self.watch(fd), "wait for events")
+        }
+        if let secret = run.plan.job.attachSecret {
+            let name = AttachSocketName(secret: secret, token: run.spec.name.token)
+            self.attachment = try AttachServer(name, for: run, epoll: self.epoll, at: Self.now)
         }
     }
 
@@ -65,11 +75,19 @@ final class Runner {
     func unwatch(_ fd: Int32) { holdfast_epoll_remove(self.epoll, fd) }
 
     func supervise() -> Never {
-        self.handle(.start)
+        if self.attachment == nil {
+            self.handle(.start)
+        } else {
+            // The run starts when its client has connected, which needs a reported process.
+            RunnerProgram.send(.status(RunStatus(processID: getpid(), isReady: false)))
+        }
         var event = holdfast_event()
         while true {
+            self.serveAttachment()
             self.watchLog()
-            let remaining = self.machine.nextWakeUp.map { ($0 - Self.now).wholeNanoseconds }
+            var wakeUp = self.machine.nextWakeUp
+            if let due = self.attachment?.nextWakeUp { wakeUp = min(wakeUp ?? due, due) }
+            let remaining = wakeUp.map { ($0 - Self.now).wholeNanoseconds }
             let timeout = remaining.map { Int32(clamping: (max(0, $0) + 999_999) / 1_000_000) }
             // One event at a time, because handling it may close the descriptor of the next.
             let count = holdfast_epoll_wait(self.epoll, &event, 1, timeout ?? -1)
@@ -116,6 +134,18 @@ final class Runner {
         self.deliverAnswers()
     }
 
+    /// Moves the data of an attached run, and exits once all of its output is delivered.
+    private func serveAttachment() {
+        guard let attachment = self.attachment else { return }
+        while let event = attachment.advance(log: &self.log, at: Self.now) { self.handle(event) }
+        if self.isStopRequested { attachment.exitSoon(at: Self.now) }
+        if attachment.isFinished(at: Self.now) { self.exit() }
+        if attachment.awaitsReconnection, !exchange(&self.hasReplacedMain, with: true) {
+            // The agent connects only to a socket of the reported process or of its runner.
+            RunnerProgram.send(.status(RunStatus(processID: getpid(), isReady: true)))
+        }
+    }
+
     /// Waits for room in the log pipe while it is full, and reads the helpers' output otherwise.
     private func watchLog() {
         guard
@@ -137,6 +167,12 @@ final class Runner {
     // MARK: - Events and effects
 
     func handle(_ event: RunEvent) {
+        switch event {
+        case .thawed: self.attachment?.didThaw(at: Self.now)
+        case .executed: self.attachment?.commandDidStart()
+        case .request(.stop): self.isStopRequested = true
+        default: break
+        }
         self.answers.append(event)
         self.deliverAnswers()
     }
@@ -169,11 +205,16 @@ final class Runner {
             self.answers.append(.pidFileRead(PIDFile.read(path, self.membership)))
         case .log(let message): self.log.append(message: message)
         case .exit:
-            self.command?.release(sparingGroup: true)
-            self.awaitDyingGroups()
-            self.log.finish()
-            _exit(0)
+            guard let attachment = self.attachment else { self.exit() }
+            attachment.jobDidExit()
         }
+    }
+
+    private func exit() -> Never {
+        self.command?.release(sparingGroup: true)
+        self.awaitDyingGroups()
+        self.log.finish()
+        _exit(0)
     }
 
     private func receiveRequest() {
@@ -212,7 +253,10 @@ final class Runner {
                 self.bystanders = RunOwnershipCheck.children(of: getpid())
             }
             try self.run.identity.assume(parent: self.guardID)
-            let child = try RunnerChild(RunnableCommand(mainOf: self.run), for: nil, in: self.run)
+            let child = try RunnerChild(
+                RunnableCommand(mainOf: self.run), for: nil, in: self.run,
+                streams: self.attachment?.pipes.jobEnds ?? [])
+            self.attachment?.pipes.closeJobEnds()
             self.command = child
             if let fd = child.startPipe { self.watch(fd) }
         } catch {

@@ -25,6 +25,8 @@ package enum RunEvent: Sendable {
     case pidFileRead(Result<Int32, RunStepFailure>)
     /// A process of the run has sent a message, in which any `MAINPID` is also in the run.
     case notified(SdNotifyMessage)
+    /// The client that owns an attached run has disconnected and has not come back.
+    case clientLost
 }
 
 /// An output of `RunStateMachine`.

@@ -120,6 +120,7 @@ package struct RunStateMachine: Sendable {
             self.handleExit(of: processID, status, survivor: survivor)
         case .pidFileRead(let result): self.handlePIDFile(result)
         case .notified(let notification): self.handleNotification(notification)
+        case .clientLost: self.fail(.unhealthy, RunStepFailure("the attached client disconnected"))
         }
         self.publishStatus()
         self.nextWakeUp = self.nextDeadline.map { now + max(.zero, $0 - self.clock) }

@@ -201,6 +201,7 @@ extension RecordSamples {
         plan.limits = RunPlan.ResourceLimits(memoryBytes: 1_048_576, milliCPUs: 500, pids: 64)
         plan.capabilities = ["net_bind_service"]
         plan.protections = [.tmp, .privileges]
+        plan.attachSecret = 0x1234
         return plan
     }
 

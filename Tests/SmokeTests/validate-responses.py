@@ -66,6 +66,8 @@ def call(method, template, *segments, at=h1, body=None, status=200, until=bool, 
             lines = (line.removeprefix(b"data:") for line in response)
             result = (validate(json.loads(line), content[kind]["schema"])
                       for line in lines if line.lstrip().startswith(b"{"))
+        elif template.endswith("/attach"):
+            result = response  # The connection stays open for frames.
         else:
             result = response.read()
         if response.status == status and until(result):
@@ -136,6 +138,9 @@ def jobs():
     call("GET", "/v1/keys/{key}/runs", "web", until=lambda list: list["runs"])
     failing = {"command": ["/no/such/program"], "restart": "never", **pinned}
     call("POST", "/v1/keys/{key}/run", "a/b c", body=failing, wait=30)
+    call("POST", "/v1/keys/{key}/run", "piped", body={**failing, "command": ["/bin/cat"]}, attach=True)
+    call("POST", "/v1/keys/{key}/attach", "piped").close()
+    call("DELETE", "/v1/keys/{key}", "piped")
     call("GET", "/v1/keys")
     call("GET", "/v1/keys", limit=1)
     call("DELETE", "/v1/keys/{key}", "a/b c")

@@ -61,6 +61,14 @@ int holdfast_run_connection_state(int fd);
  */
 int holdfast_run_notify_socket(const char *path, char abstract_name[8]);
 
+/*
+ * Listens on a Unix stream socket that does not block. Its abstract name is the `size` bytes of
+ * `name`, of which the first is 0, padded with zeros to the size of `sun_path`.
+ */
+int holdfast_run_listen_abstract(const void *name, size_t size);
+/* Accepts a connection. Closes it and fails with -EACCES if it does not come from `user`. */
+int holdfast_run_accept_user(int listener, uid_t user);
+
 struct holdfast_run_sender {
     pid_t process;
     uid_t user;

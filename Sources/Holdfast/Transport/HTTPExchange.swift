@@ -12,12 +12,12 @@ internal import SystemPackage
 package final class HTTPExchange: Sendable {
     /// The TCP endpoint of an agent on another machine.
     package struct RemoteEndpoint: Sendable {
-        let host: String
-        let port: Int
+        package let host: String
+        package let port: Int
         /// Creates the TLS handler for a connection.
         ///
         /// The caller supplies it because this library does not depend on TLS.
-        let makeTLSHandler: @Sendable () throws -> any ChannelHandler
+        package let makeTLSHandler: @Sendable () throws -> any ChannelHandler
 
         package init(
             host: String, port: Int,

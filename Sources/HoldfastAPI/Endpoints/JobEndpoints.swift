@@ -5,7 +5,7 @@ extension AnyEndpoint {
     static let jobs: [AnyEndpoint] = [
         listKeys, getKey, deleteJob, listRuns, listRevisions, applyJobs, deleteJobs, startJob,
         stopJob, restartJob, moveJob, reloadJob, signalJob, freezeJob, thawJob, runJob, logParts,
-        logText,
+        logText, attachToRun,
     ]
 
     /// The size limit of a body that contains a command.
@@ -96,9 +96,16 @@ extension AnyEndpoint {
 
     package static let runJob = Endpoint(
         .post, "/v1/keys/{key}/run", permission: .write,
-        summary: "Run a command as a job on one host of the cluster.", parameters: [.key, .wait],
+        summary: "Run a command as a job on one host of the cluster.",
+        parameters: [.key, .wait, .attach],
         body: .json(JobDocument.self, maxBytes: commandBodyBytes),
         response: .json(KeyDocument.self))
+
+    package static let attachToRun = Endpoint(
+        .post, "/v1/keys/{key}/attach", permission: .write,
+        summary: "Connect to the standard streams of a run that was started with `attach`. After "
+            + "the response head, the connection carries frames in both directions.",
+        parameters: [.key, .runToken, .attachConnection], response: .byteStream)
 
     package static let logParts = Endpoint(
         .get, "/v1/keys/{key}/logs", selectedBy: .parts, permission: .read,
@@ -131,6 +138,11 @@ extension AnyParameter {
     ).required(hint: "pass a number of seconds, such as duration=3")
     package static let runToken = unsigned(
         "token", "Fail unless the job's current run has this fencing token.")
+    package static let attach = flag(
+        "attach", "Start the command when a client attaches, and connect it to that client.")
+    package static let attachConnection = unsigned(
+        "connection",
+        "The ID in the client's hello. If it is set, a disconnect ends the run sooner.")
     package static let lines = number(
         "lines", in: 0...APILimits().maxLogLines,
         "Number of lines from the end. Default: \(defaultLogLines), or all lines if a run or a "

@@ -26,9 +26,10 @@ struct RunCommand: ParsableCommand {
             Holdfast cannot stop work that the command hands to a daemon or another machine, as \
             'docker run' and 'ssh' do. Two copies of such work can run at once.
 
-            With --attach, the job has no standard input, and its standard output and standard \
-            error are printed here as one stream. If the job is already running the same command, \
-            'run' waits for that run. Ctrl-C stops the job only if this invocation started it.
+            With --attach, the job's standard input, standard output and standard error are pipes \
+            to this command, without a size limit. The job is stopped if this command is \
+            interrupted or killed. If another client is already attached to the same command, \
+            'run' only shows the output and waits for that run.
 
             With --attach, the exit status is the command's, or 128 plus its signal number. It is \
             127 if the command could not start. It is 74 if the host was lost, or if the command \
@@ -50,6 +51,9 @@ struct RunCommand: ParsableCommand {
               # Run a command once, and show its output here.
               holdfast run migrate --attach -- /opt/app/migrate
 
+              # Copy a directory from a host of the cluster.
+              holdfast run backup --attach -- tar cz /srv/data > data.tgz
+
               # Run only on hosts with the label gpu=yes.
               holdfast run train --require gpu=yes --env EPOCHS=10 -- /opt/ml/train
             """)
@@ -64,7 +68,7 @@ struct RunCommand: ParsableCommand {
         completion: .list(["on-failure", "always", "never"]), transform: Self.parseRestartCondition)
     var restart: RestartPolicy.Condition?
 
-    @Flag(help: "Run the command once, print its output, and exit with its status.")
+    @Flag(help: "Run the command once, connect its input and output, and exit with its status.")
     var attach = false
 
     @Option(
@@ -129,22 +133,15 @@ struct RunCommand: ParsableCommand {
     /// process.
     private func runAttached(_ job: JobDocument, _ client: HoldfastClient) throws -> Int32 {
         TerminationSignalRecorder.install()
-        var pendingInputBytes: CInt = 0
-        if isatty(STDIN_FILENO) == 0, ioctl(STDIN_FILENO, UInt(FIONREAD), &pendingInputBytes) == 0,
-            pendingInputBytes > 0
-        {
-            Output.error(
-                "holdfast: standard input is not forwarded to the job; use a file that "
-                    + "exists on the hosts"
-            )
-        }
         var retries = self.retries ?? 0
         while true {
             let task = ForegroundRun(
                 self.key, client, startsWithin: self.waitOptions.timeout ?? .zero)
-            let outcome = try task.run(job) { Output.write($0) }
-            let willRetry =
+            let outcome = try task.run(job, input: STDIN_FILENO) { Output.write($1, to: $0) }
+            let mayRetry =
                 outcome.wasLost && retries > 0 && TerminationSignalRecorder.exitStatus == nil
+            let obstacle = mayRetry ? Self.retryObstacle(after: task) : nil
+            let willRetry = mayRetry && obstacle == nil
             if outcome.wasLost || outcome.exitReason != .exited || outcome.cause != nil {
                 let next =
                     willRetry
@@ -154,14 +151,21 @@ struct RunCommand: ParsableCommand {
                     TerminalSanitizer.sanitize(
                         "holdfast: '\(self.key)' \(Formatting.outcome(outcome))\(next)"))
             }
-            let isTruncated =
-                outcome.shellExitStatus == 0 && (task.hasGap || !task.isOutputComplete)
+            if let obstacle { Output.error("holdfast: not retrying, because \(obstacle)") }
+            let isTruncated = outcome.shellExitStatus == 0 && !task.isOutputComplete
             guard willRetry else {
                 return TerminationSignalRecorder.exitStatus
                     ?? (isTruncated ? ExitStatusCode.inputOutput.rawValue : outcome.shellExitStatus)
             }
             retries -= 1
         }
+    }
+
+    /// Returns why a second run would corrupt the data of a pipeline, or `nil` if it would not.
+    private static func retryObstacle(after task: ForegroundRun) -> String? {
+        if task.hasReadInput { return "the lost run has consumed standard input" }
+        guard Output.hasWritten, !Output.isTerminal else { return nil }
+        return "the lost run has written to standard output"
     }
 
     /// Warns if the job already exists with a definition other than the requested one.

@@ -106,6 +106,14 @@ enum Output {
         exit(ExitStatusCode.inputOutput.rawValue)
     }
 
+    /// Writes a job's output to the same stream of this process, without escaping it.
+    static func write(_ bytes: [UInt8], to channel: OutputChannel) {
+        switch channel {
+        case .standardOutput: Self.write(bytes)
+        case .standardError: _ = Self.write(bytes, to: STDERR_FILENO)
+        }
+    }
+
     /// Whether standard input and standard error are terminals, so that the user can answer a
     /// prompt.
     static var isInteractive: Bool { isatty(STDIN_FILENO) == 1 && Self.errorIsTerminal }
@@ -145,6 +153,9 @@ enum Output {
             }
             if count < 0 {
                 if errno == EINTR { continue }
+                // Another process may have made a shared pipe or terminal non-blocking.
+                var request = pollfd(fd: descriptor, events: Int16(POLLOUT), revents: 0)
+                if errno == EAGAIN, poll(&request, 1, -1) > 0 || errno == EINTR { continue }
                 return errno
             }
             remaining = remaining.dropFirst(count)

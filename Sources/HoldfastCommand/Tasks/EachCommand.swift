@@ -161,7 +161,11 @@ struct EachCommand: ParsableCommand {
             let task = ForegroundRun(key, client, startsWithin: .seconds(15))
             do {
                 let outcome = try task.run(self.makeJob(dispatcher.lines[index], placement)) {
-                    dispatcher.appendOutput($0, to: index)
+                    channel, bytes in
+                    guard channel == .standardOutput else {
+                        return Output.write(bytes, to: channel)
+                    }
+                    dispatcher.appendOutput(bytes, to: index)
                 }
                 let isLost =
                     outcome.wasLost
@@ -169,11 +173,10 @@ struct EachCommand: ParsableCommand {
                 guard !isLost else {
                     return dispatcher.complete(index, .lost("lost with its host \(host)"))
                 }
-                let result: EachInputLineDispatcher.Outcome =
-                    task.hasGap ? .failed("some of its output is missing") : .succeeded
                 dispatcher.complete(
                     index,
-                    outcome.shellExitStatus == 0 ? result : .failed(Formatting.outcome(outcome)))
+                    outcome.shellExitStatus == 0 ? .succeeded : .failed(Formatting.outcome(outcome))
+                )
             } catch let failure as CommandFailure where failure.exitStatus == .notRunning {
                 return dispatcher.complete(index, .notStarted)
             } catch {

@@ -2,40 +2,23 @@ internal import Glibc
 internal import Holdfast
 internal import HoldfastAPI
 internal import HoldfastCore
-internal import HoldfastLinux
 internal import HoldfastRecords
 internal import HoldfastSpec
 internal import Synchronization
 
-/// Runs a job once in the cluster, streams its output and waits for it to exit.
+/// Runs a job once in the cluster, connects to its standard streams and waits for it to exit.
 ///
 /// `holdfast run --attach` and `holdfast each` use this type.
 final class ForegroundRun: Sendable {
-    private struct OutputState {
-        /// The number of output bytes that have been delivered to the caller.
-        var deliveredBytes = 0
-        var isStreaming = false
-        /// Whether the whole log was read.
-        ///
-        /// This requires a stream that reached the end, and that either was the first or started
-        /// after the run had ended.
-        var isComplete = false
-        var hasStarted = false
-        /// Whether some output was lost to log rotation before it was read.
-        var hasGap = false
-    }
-
     /// How long to keep retrying while the agent or the quorum is unavailable.
     private static let outageTimeout = Duration.seconds(60)
 
     private let key: Key
     private let client: HoldfastClient
     private let startTimeout: Duration
-    private let outputState = Mutex(OutputState())
-    /// Whether `run` has returned, after which no output is delivered.
-    ///
-    /// The mutex is held during each delivery, which a slow consumer can block indefinitely.
-    private let isClosed = Mutex(false)
+    /// The streams of the latest run that this client has attached to.
+    private let stream = Mutex<AttachedStream?>(nil)
+    private let isCanceled = Atomic(false)
 
     init(_ key: Key, _ client: HoldfastClient, startsWithin startTimeout: Duration) {
         self.key = key
@@ -43,34 +26,40 @@ final class ForegroundRun: Sendable {
         self.startTimeout = startTimeout
     }
 
-    /// Whether the run's output was read to its end.
-    var isOutputComplete: Bool { self.outputState.withLock(\.isComplete) }
+    private var status: AttachedStream.Status {
+        self.stream.withLock { $0?.status } ?? AttachedStream.Status()
+    }
 
-    var hasGap: Bool { self.outputState.withLock(\.hasGap) }
+    /// Whether all of the run's output was delivered.
+    var isOutputComplete: Bool { self.status.hasOutputEnded && !self.status.hasGap }
+
+    /// Whether any bytes were taken from the input, so that another run would miss them.
+    var hasReadInput: Bool { self.status.hasReadInput }
+
+    /// Stops the job as an interrupt would, without waiting for it.
+    func cancel() { self.isCanceled.store(true, ordering: .relaxed) }
 
     /// Starts the job, or attaches to a run of the same definition, and waits until the run ends.
     ///
     /// - Parameters:
     ///   - job: The job definition, whose restart policy must be `never`.
+    ///   - input: The descriptor that supplies the job's standard input, or `nil` for no input.
     ///   - output: Receives each byte of the run's output once. It is called on another thread, and
-    ///     never after this method returns.
+    ///     never after this method returns. The job waits while it blocks.
     /// - Returns: The outcome of the run.
     /// - Throws: `CommandFailure` with the status `notRunning` if the job is certain never to
     ///   start. Any other `CommandFailure` or `APIFailure` means that the job was rejected or that
     ///   its result is unknown.
-    func run(_ job: JobDocument, output: @escaping @Sendable ([UInt8]) -> Void) throws
-        -> RunDocument
-    {
-        defer { self.isClosed.withLock { $0 = true } }
+    func run(
+        _ job: JobDocument, input: CInt? = nil,
+        output: @escaping @Sendable (OutputChannel, [UInt8]) -> Void
+    ) throws -> RunDocument {
+        defer { self.finishStream() }
         var isStartedHere =
             (try? self.client.wait { try await $0.describe(self.key.text) })?.token == nil
-        var document = try self.client.send(EndpointRequest(.runJob, self.key.text, body: job))
-        guard try document.job?.spec() == job.spec() else {
-            throw CommandFailure(
-                summary: "cannot run '\(self.key)'",
-                why: "a job with this name already exists with a different command or options",
-                next: "use another name, or wait until that job has finished", exitStatus: .badData)
-        }
+        var document = try self.client.send(
+            EndpointRequest(.runJob, self.key.text, body: job).with(.attach, true))
+        try self.checkDefinition(document, job)
         // A run that is stopping is an earlier run, not the requested one.
         let isAlreadyRunning = document.state != .stopping && document.token != nil
         let baselineToken =
@@ -95,26 +84,38 @@ final class ForegroundRun: Sendable {
                     ? last
                     : try self.findOutcome(
                         of: observedToken, after: baselineToken, latest: last.token)
-                self.drainOutput(outcome, output)
+                self.finishStream()
+                if let failure = self.status.failure,
+                    !self.isOutputComplete || self.status.isOwner == true
+                {
+                    throw failure
+                }
+                self.warnIfOutputIsMissing(outcome)
                 return outcome
             }
             if let token = document.token, token > baselineToken { observedToken = token }
-            if document.state == .running || document.state == .starting && document.pid != nil,
-                let token = document.token, token > baselineToken,
-                let host = document.host
+            if let token = document.token, token > baselineToken, document.pid != nil,
+                token != self.stream.withLock({ $0?.token })
             {
-                self.streamOutput(token, on: host, hasEnded: false, output)
+                try self.checkDefinition(document, job)
+                // Only a run that failed to start has a successor here, and it used no stream.
+                self.finishStream()
+                let stream = try AttachedStream(
+                    self.key, token, self.client, input: input, output: output)
+                self.stream.withLock { $0 = stream }
             }
-            let hasStarted = document.token != nil || self.outputState.withLock(\.hasStarted)
-            if document.state == .stopped
-                || TerminationSignalRecorder.exitStatus != nil && !isStartedHere
-            {
+            let status = self.status
+            if let failure = status.failure, status.isOwner != true { throw failure }
+            let isInterrupted =
+                TerminationSignalRecorder.exitStatus != nil || status.failure != nil
+                || self.isCanceled.load(ordering: .relaxed)
+            if document.state == .stopped || isInterrupted && !(status.isOwner ?? isStartedHere) {
                 throw self.notAwaitedError(document)
             }
+            let hasStarted = document.token != nil || status.isOwner != nil
             let elapsed = start.duration(to: .now)
             if document.desiredState == .running,
-                TerminationSignalRecorder.exitStatus != nil
-                    || !hasStarted && elapsed > self.startTimeout
+                isInterrupted || !hasStarted && elapsed > self.startTimeout
             {
                 _ = try self.withRetries {
                     try self.client.send(EndpointRequest(.stopJob, self.key.text))
@@ -125,6 +126,14 @@ final class ForegroundRun: Sendable {
                 try self.client.wait { try await $0.describe(self.key.text) }
             }
         }
+    }
+
+    private func checkDefinition(_ document: KeyDocument, _ job: JobDocument) throws {
+        guard try document.job?.spec() != job.spec() else { return }
+        throw CommandFailure(
+            summary: "cannot run '\(self.key)'",
+            why: "a job with this name already exists with a different command or options",
+            next: "use another name, or wait until that job has finished", exitStatus: .badData)
     }
 
     /// Looks up the outcome of a run that is no longer the job's last one.
@@ -200,72 +209,18 @@ final class ForegroundRun: Sendable {
 
     // MARK: Output
 
-    /// Starts streaming the run's log on another thread, unless a stream is active or the log is
-    /// complete.
-    ///
-    /// An interrupted stream is restarted, and skips the bytes that were already delivered.
-    private func streamOutput(
-        _ token: Token, on host: String, hasEnded: Bool,
-        _ output: @escaping @Sendable ([UInt8]) -> Void
-    ) {
-        let previous = self.outputState.withLock { current in
-            defer { (current.isStreaming, current.hasStarted) = (!current.isComplete, true) }
-            return current
-        }
-        guard !previous.isStreaming, !previous.isComplete else { return }
-        var query = LogSelection(host: try? HostName(host))
-        (query.filter.runs, query.filter.followsUntilExit) = (token...token, true)
-        let work: @Sendable () -> Void = { [query] in
-            let state = Mutex((known: previous.deliveredBytes, isMissing: false))
-            let end: Void? = try? query.read(self.key, with: self.client) { chunk in
-                let bytes = chunk.bytes
-                // A chunk that belongs to no run is a notice from the agent.
-                if chunk.run == nil && !bytes.isEmpty || bytes == LogDocument.truncationNotice {
-                    return self.outputState.withLock { $0.hasGap = true }
-                }
-                let known = state.withLock { state in
-                    defer {
-                        state = (
-                            max(0, state.known - bytes.count),
-                            state.isMissing || chunk.missing != nil
-                        )
-                    }
-                    return state.known
-                }
-                guard bytes.count > known else { return }
-                self.outputState.withLock { $0.deliveredBytes += bytes.count - known }
-                self.isClosed.withLock { if !$0 { output(Array(bytes[known...])) } }
-            }
-            // An agent that has just started may not have the run's pipe yet, and may wrongly treat
-            // the log as complete.
-            let isComplete =
-                end != nil && !state.withLock(\.isMissing) && (hasEnded || !previous.hasStarted)
-            if !isComplete { sleep(1) }
-            self.outputState.withLock { ($0.isStreaming, $0.isComplete) = (false, isComplete) }
-        }
-        if !DetachedThread.start(work) { work() }
-    }
+    private func finishStream() { self.stream.withLock { $0 }?.finish() }
 
-    /// Waits for the remaining output of a run that has ended, and warns if some of it is
-    /// unavailable.
-    private func drainOutput(
-        _ outcome: RunDocument, _ output: @escaping @Sendable ([UInt8]) -> Void
-    ) {
-        guard outcome.exitReason != .lost, outcome.exitReason != .failedToStart else { return }
-        for _ in 0..<4 where !self.isOutputComplete {
-            self.streamOutput(outcome.token, on: outcome.host, hasEnded: true, output)
-            while self.outputState.withLock(\.isStreaming) { usleep(500) }
-        }
-        if self.hasGap {
-            Output.error(
-                "warning: some of the output is missing: the log was rotated before it was read"
-            )
-        }
-        guard !self.isOutputComplete else { return }
-        Output.error(
-            "warning: the end of the output may be missing: \(TerminalSanitizer.sanitize(outcome.host)) is "
-                + "unreachable"
-        )
+    private func warnIfOutputIsMissing(_ outcome: RunDocument) {
+        guard !self.isOutputComplete, outcome.exitReason != .lost,
+            outcome.exitReason != .failedToStart, TerminationSignalRecorder.exitStatus == nil,
+            !self.isCanceled.load(ordering: .relaxed)
+        else { return }
+        let reason =
+            self.status.hasGap
+            ? "this read-only client attached too late or read too slowly"
+            : "the run ended before it was delivered"
+        Output.error("warning: some of the output is missing: \(reason)")
     }
 }
 

@@ -35,6 +35,7 @@ extension ByteCodec<RunPlan> {
             .init(
                 14, .list(of: .tag, limit: 4), default: [], get: { $0.protections },
                 set: { $0.protections = $1 }),
+            .init(15, .integer(), get: { $0.attachSecret }, set: { $0.attachSecret = $1 }),
         ], of: RunPlan())
 }
 

@@ -99,6 +99,10 @@ package struct RunPlan: Hashable, Sendable {
     package var capabilities: [String]?
     /// The sandboxing options, in ascending order.
     package var protections: [Protection] = []
+    /// A random number if the job's standard streams are pipes to a client, and otherwise `nil`.
+    ///
+    /// The runs derive their `AttachSocketName` from it. It is not part of a job's document.
+    package var attachSecret: UInt64?
 
     package init() {}
 

@@ -8,6 +8,7 @@ import HoldfastServer
 package final class APIServices {
     let jobs: JobService
     let control: RunControlService
+    let attach: AttachService
     let locks: LockService
     let schedules: ScheduleService
     let entries: EntryService
@@ -36,6 +37,7 @@ package final class APIServices {
         let waiters = KeyStateWaiters(context)
         self.jobs = JobService(context, waiters, relay)
         self.control = RunControlService(context)
+        self.attach = AttachService(context)
         self.locks = LockService(context, waiters)
         self.schedules = ScheduleService(context)
         self.entries = EntryService(context, processes)
@@ -53,6 +55,7 @@ package final class APIServices {
         let router = Router(AnyEndpoint.all)
         self.jobs.register(with: router, policy: policy)
         self.control.register(with: router)
+        self.attach.register(with: router, policy: policy)
         self.locks.register(with: router)
         self.schedules.register(with: router)
         self.entries.register(with: router)

@@ -112,11 +112,20 @@ extension JobService {
         }
         router.handle(.runJob) { request in
             let (key, accounts) = (request[.key], PrivilegeEscalationCheck(for: request, policy))
+            let isAttached = request[.attach]
             request.decode(inBackground: accounts != nil) { body in
-                let job = try Self.job(body, of: key, fieldPath: "")
+                var job = try Self.job(body, of: key, fieldPath: "")
                 guard job.schedule == nil else {
                     throw APIFailure.invalidBody(
                         "schedule", "a scheduled job must be applied with PUT /v1/jobs")
+                }
+                if isAttached {
+                    guard job.restart.condition == .never, job.container == nil, job.queue == nil
+                    else {
+                        throw APIFailure.invalidQuery(
+                            "'attach' requires 'restart: never', and no 'container' or 'queue'")
+                    }
+                    job.plan.attachSecret = .random(in: 0...UInt64.max)
                 }
                 try accounts?.check([(key, job)])
                 return job

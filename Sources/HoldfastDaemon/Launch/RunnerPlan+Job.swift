@@ -26,10 +26,10 @@ extension RunnerPlan {
             let start = path.text.hasPrefix("/") ? "" : (spec.directory ?? "") + "/"
             try Self.checkReachable(start + path.text, in: MountTable(processID: getpid()))
             self.listener = .socket(start + path.text)
-            self.proxyUserID = geteuid()
             self.proxyGroupIDs = Self.agentGroups
         case nil: break
         }
+        self.proxyUserID = geteuid()
         self.hasProxyHeader = spec.port?.hasProxyHeader == true
         self.isService = spec.schedule == nil && spec.task == nil
         self.isDaemon = spec.isDaemon

@@ -39,6 +39,8 @@ final class JobPortProxyController {
     /// The keys whose ports have client connections on this host.
     private var keysWithClients: Set<Key> = []
     private var routes: [Key: PortProxy.Route] = [:]
+    /// The hosts that were last passed to the proxy.
+    private var peers: [PeerInfo] = []
     private var listenErrorRounds: [HostName: Int] = [:]
     private var round = 0
     /// The timer of the next round, if rounds are being skipped.
@@ -99,6 +101,10 @@ final class JobPortProxyController {
         }
         self.node.onPortNeeded = { self.launch($0) }
         self.node.onKeyChange.append { key, _, now in
+            if now.job?.spec.plan.attachSecret != nil, now.holder?.session.host == self.node.host {
+                // The agent of the run's client is about to connect.
+                self.node.refresh { self.updatePeers() }
+            }
             guard now.job?.spec.port != nil || self.routes[key] != nil else { return }
             self.scheduleUpdate()
             if self.idleTimer != nil { self.scheduleRound() }
@@ -167,7 +173,10 @@ final class JobPortProxyController {
         self.scheduleRound()
         let isReportRound = self.round % Self.roundsPerReport == 0
         if isReportRound, self.node.cache.hosts.count > 1 {
-            self.node.refresh { self.requestPortList() }
+            self.node.refresh {
+                self.requestPortList()
+                self.updatePeers()
+            }
         }
         for (host, round) in self.listenErrorRounds
         where self.round - round > 3 * Self.roundsPerReport {
@@ -235,7 +244,7 @@ final class JobPortProxyController {
             changes.append((key, route))
         }
         let offers = self.offers(for: ports)
-        let peers = self.node.reachableMembers.filter { !$0.isLeaving }.map(PeerInfo.init)
+        self.updatePeers()
         var leaseEnd = NIODeadline.distantPast
         if case .serving(_, let left?) = cache.health.status.session, !cache.health.status.isFenced
         {
@@ -244,10 +253,36 @@ final class JobPortProxyController {
                 + TimeAmount(left)
         }
         self.portListeners.eventLoop.execute { [box = self.portListeners, changes, leaseEnd] in
-            box.value?.proxy.set(peers: peers)
             for (key, route) in changes { box.value?.proxy.set(route, of: key) }
             box.value?.proxy.leaseDeadline = leaseEnd
             box.value?.set(offers)
+        }
+    }
+
+    /// Tells the proxy which hosts it may exchange streams with.
+    private func updatePeers() {
+        let peers = self.node.reachableMembers.filter { !$0.isLeaving }.map(PeerInfo.init)
+        guard peers != exchange(&self.peers, with: peers) else { return }
+        self.portListeners.eventLoop.execute { [box = self.portListeners] in
+            box.value?.proxy.set(peers: peers)
+        }
+    }
+
+    /// Takes ownership of a connected socket, and connects it to the pipes of an attached run.
+    ///
+    /// `completion` receives whether the run has accepted the connection.
+    func connect(
+        _ descriptor: CInt, to run: PortProxy.AttachedRun, _ completion: @escaping (Bool) -> Void
+    ) {
+        self.node.refresh {
+            self.updatePeers()
+            self.portListeners.eventLoop.flatSubmit { [box = self.portListeners] in
+                guard let proxy = box.value?.proxy else {
+                    close(descriptor)
+                    return box.eventLoop.makeSucceededFuture(false)
+                }
+                return proxy.connect(descriptor, to: run)
+            }.hop(to: self.node.loop).assumeIsolated().whenSuccess(completion)
         }
     }
 

@@ -39,7 +39,7 @@ package struct Run: Hashable, Sendable {
 
     /// The status that the record should show, or `nil` while the job has no known process (C16).
     ///
-    /// The process of a launch with a runner is the runner, which the record never names.
+    /// The process of a launch with a runner is the runner, so the record waits for its report.
     var status: RunStatus? {
         guard case .running(let processID) = self.phase else { return nil }
         // mutant c16ReadyIsReported: return RunStatus(processID: processID, isReady: true)

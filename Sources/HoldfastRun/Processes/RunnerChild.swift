@@ -22,8 +22,11 @@ final class RunnerChild {
     private var killSwitch: [Int32] = []
 
     /// Starts a command without waiting for its exec.
-    init(_ command: RunnableCommand, for task: RunTask?, in run: PreparedRun) throws(RunStepFailure)
-    {
+    ///
+    /// `streams` replace its standard input, standard output and standard error.
+    init(
+        _ command: RunnableCommand, for task: RunTask?, in run: PreparedRun, streams: [Int32] = []
+    ) throws(RunStepFailure) {
         var start: [Int32] = [-1, -1]
         var output: [Int32] = [-1, -1]
         var killSwitch: [Int32] = [-1, -1]
@@ -44,6 +47,7 @@ final class RunnerChild {
                 dup2(output[1], 1)
                 dup2(output[1], 2)
             }
+            for (number, fd) in streams.enumerated() { dup2(fd, Int32(number)) }
             let failure = command.execute(in: run, parent: parent)
             let text = failure.message + "\0" + (failure.lastLine ?? "")
             _ = write(start[1], text, text.utf8.count)

@@ -18,7 +18,7 @@ package struct RunnerPlan: Hashable, Sendable {
     package var listener: Listener?
     /// Whether connections to `listener` start with a PROXY protocol header.
     package var hasProxyHeader = false
-    /// The user ID with which the proxy connects to `listener`.
+    /// The user ID with which the proxy connects to `listener` or to an attached run.
     package var proxyUserID: UInt32 = 0
     package var proxyGroupIDs: [UInt32] = []
     /// Whether the job is neither scheduled nor a task, so that it must not exit before it is ready.
@@ -57,6 +57,7 @@ package struct RunnerPlan: Hashable, Sendable {
         self.usesNotifications || self.job.ready?.probe != nil || self.job.ready?.after != nil
             || self.job.health != nil || self.job.pidFile != nil || !self.job.stopCommand.isEmpty
             || self.listener != nil || self.isDaemon || self.hasReloadCommand
+            || self.job.attachSecret != nil
     }
 
     /// Whether the job gets a `NOTIFY_SOCKET`.

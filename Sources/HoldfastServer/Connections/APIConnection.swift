@@ -402,6 +402,15 @@ final class APIConnection {
         self.scheduleFlush()
     }
 
+    /// Sends a response head, and then leaves both directions of the connection to `handler`.
+    func handOver(_ requestID: UInt64, to handler: ChannelSplice) throws {
+        guard self.isActive(requestID), let gate else { throw ChannelError.ioOnClosedChannel }
+        try gate.bypass(to: handler)
+        self.allowsChunks = false
+        self.startStream(requestID, type: BodyFormat.bytes(isStream: true).mediaType)
+        self.flush()
+    }
+
     /// Appends bytes to a streamed response.
     ///
     /// A client with too many unread bytes is disconnected.

@@ -1,4 +1,6 @@
+internal import Glibc
 internal import HoldfastAPI
+internal import HoldfastListeners
 internal import NIOCore
 
 /// The channel handler of a connection, which applies backpressure by parsing one request at a
@@ -30,6 +32,8 @@ final class RequestPipeliningGate: ChannelDuplexHandler {
     /// Whether `parse` is running or is queued in the scheduler.
     private var isScheduled = false
     private var hasRead = false
+    /// Whether the connection has left HTTP, so that its input goes to the next handler.
+    private var isBypassed = false
 
     init(for connection: APIConnection) {
         self.connection = connection
@@ -65,6 +69,7 @@ final class RequestPipeliningGate: ChannelDuplexHandler {
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         guard context.channel.isActive else { return }
+        guard !self.isBypassed else { return context.fireChannelRead(data) }
         let connection = self.connection
         guard self.input.count < Self.inputLimit else { return connection.close() }
         // Copying the bytes lets SwiftNIO reuse its receive buffer.
@@ -97,6 +102,26 @@ final class RequestPipeliningGate: ChannelDuplexHandler {
                 self.parse()
             }
         }
+    }
+
+    /// Passes all further input to `handler`.
+    ///
+    /// - Throws: An error if the channel has closed, or if the client sent data too early.
+    func bypass(to handler: ChannelSplice) throws {
+        guard let context = self.context, self.input.isEmpty else {
+            throw ChannelError.ioOnClosedChannel
+        }
+        let options = context.channel.syncOptions
+        try options?.setOption(.recvAllocator, value: AdaptiveRecvByteBufferAllocator())
+        try PassedDescriptorDefense.protectReads(of: context.channel)
+        // The connection has no timeout, so only these detect a client machine that has vanished.
+        try? options?.setOption(.socketOption(.so_keepalive), value: 1)
+        for (option, seconds) in [(TCP_KEEPIDLE, 15), (TCP_KEEPINTVL, 5)] {
+            try? options?.setOption(.tcpOption(.init(rawValue: option)), value: .init(seconds))
+        }
+        try context.pipeline.syncOperations.addHandler(handler)
+        self.isBypassed = true
+        self.resume()
     }
 
     /// Parses at most one request.

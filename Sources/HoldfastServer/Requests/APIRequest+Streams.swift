@@ -1,5 +1,6 @@
 package import HoldfastAPI
 internal import HoldfastJSON
+package import NIOCore
 
 /// Streamed responses.
 ///
@@ -29,6 +30,24 @@ extension APIRequest {
     package func streamBytes(_ subscribe: (@escaping Subscriber<[UInt8]>) -> Cancellation)
     where Response == StreamedResponse<[UInt8]> {
         self.stream(subscribe) { $0 }
+    }
+
+    /// Sends a response head, and then copies bytes in both directions between the client and
+    /// `channel`, until either closes.
+    ///
+    /// `channel` must be on the server's event loop. `onHangUp` is called if the client closes
+    /// first.
+    package func splice(with channel: any Channel, onHangUp: @escaping () -> Void)
+    where Response == StreamedResponse<[UInt8]> {
+        let (client, other) = ChannelSplice.makePair()
+        client.onHangUp = onHangUp
+        do {
+            try channel.pipeline.syncOperations.addHandler(other)
+            try self.connection.handOver(self.id, to: client)
+        } catch {
+            channel.close(promise: nil)
+            if self.isActive { self.connection.close() }
+        }
     }
 
     private func stream<Element>(

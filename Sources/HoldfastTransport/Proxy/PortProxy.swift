@@ -28,6 +28,18 @@ package final class PortProxy {
         package init(token: Token) { self.token = token }
     }
 
+    /// The location of the pipes of an attached run.
+    package struct AttachedRun: Sendable {
+        package var host: HostName
+        var name: AttachSocketName
+        /// A process of the run, by which its host verifies the listener.
+        var processID: Int32
+
+        package init(host: HostName, name: AttachSocketName, processID: Int32) {
+            (self.host, self.name, self.processID) = (host, name, processID)
+        }
+    }
+
     /// The route, the waiting clients and the open streams of one job.
     private final class JobConnections {
         var route = Route(token: 0)
@@ -46,6 +58,7 @@ package final class PortProxy {
     /// The limit starts at 1 and grows by 1 with each success (slow start).
     private static let maxConcurrentConnects = 32
     private static let retryDelay = TimeAmount.milliseconds(20)
+    private static let attachTimeout = TimeAmount.seconds(10)
 
     let loop: any EventLoop
     let budget: ProxyStreamResourceLimits
@@ -54,6 +67,8 @@ package final class PortProxy {
     private let onDemand: (Key) -> Void
     private let socketBelongsToRun: (_ socket: CInt, _ processID: Int32) -> Bool
     private var jobs: [Key: JobConnections] = [:]
+    /// The share of the memory pool that all attached runs use together.
+    private let attachShare = ProxyStreamResourceLimits.JobShare()
     private var peers: [HostName: PeerInfo] = [:]
     private var outboundLinks: [HostName: ProxyStreamMultiplexer] = [:]
     private var inboundLinks: [ProxyStreamMultiplexer] = []
@@ -178,15 +193,46 @@ package final class PortProxy {
             job.connectingCount += 1
             job.endpoints[ObjectIdentifier(client)] = (client, job.route.token)
             client.onConnectResult = { self.handleConnectResult(client, isAccepted: $0, key, job) }
-            if host == self.host {
-                self.open(key, job.route.token, for: client)
-            } else if let remote = self.link(to: host)?.makeStream() {
-                (client.peer, remote.peer) = (remote, client)
-                remote.handle(.open(key, job.route.token))
-            } else {
-                client.handle(.reset)
-            }
+            self.request(.open(key, job.route.token), on: host, for: client)
         }
+    }
+
+    /// Sends the first frame of a client's stream to this host or to another.
+    private func request(
+        _ frame: ProxyStreamFrame, on host: HostName, for client: ProxySocketEndpoint
+    ) {
+        guard host != self.host else { return self.serve(frame, for: client) }
+        guard let remote = self.link(to: host)?.makeStream() else { return client.handle(.reset) }
+        (client.peer, remote.peer) = (remote, client)
+        remote.handle(frame)
+    }
+
+    /// Takes ownership of a connected socket, and connects it to the pipes of an attached run.
+    ///
+    /// - Returns: Whether the run has accepted the connection. If not, the socket is closed.
+    package func connect(_ descriptor: CInt, to run: AttachedRun) -> EventLoopFuture<Bool> {
+        let client = ProxySocketEndpoint(budget: self.budget)
+        client.share = self.attachShare
+        let bound = NIOLoopBound((self, client), eventLoop: self.loop)
+        let promise = self.loop.makePromise(of: Bool.self)
+        ClientBootstrap(group: self.loop).channelInitializer { channel in
+            channel.eventLoop.makeCompletedFuture {
+                try bound.value.0.reserveDescriptor(for: channel)
+                try bound.value.1.attach(to: channel)
+            }
+        }.withConnectedSocket(descriptor).assumeIsolated().whenComplete { result in
+            guard case .success = result, !client.isClosed else { return promise.succeed(false) }
+            let timer = self.loop.assumeIsolated().scheduleTask(in: Self.attachTimeout) {
+                client.reset()
+            }
+            client.onConnectResult = { isAccepted in
+                timer.cancel()
+                if isAccepted { client.open() } else { client.reset() }
+                promise.succeed(isAccepted)
+            }
+            self.request(.attach(run.name, processID: run.processID), on: run.host, for: client)
+        }
+        return promise.futureResult
     }
 
     private func handleConnectResult(
@@ -215,6 +261,23 @@ package final class PortProxy {
 
     // MARK: Jobs
 
+    /// Handles the first frame of a stream to a run on this host.
+    private func serve(_ frame: ProxyStreamFrame, for client: any ProxyStreamEndpoint) {
+        switch frame {
+        case .open(let key, let token): self.open(key, token, for: client)
+        case .attach(let name, let processID):
+            var address = sockaddr_un()
+            address.sun_family = sa_family_t(AF_UNIX)
+            withUnsafeMutableBytes(of: &address.sun_path) { $0.copyBytes(from: name.bytes) }
+            // The lease is not checked. The stream belongs to one run, and a frozen run is silent.
+            let endpoint = ProxySocketEndpoint(budget: self.budget)
+            (endpoint.isJob, endpoint.share) = (true, self.attachShare)
+            (endpoint.peer, client.peer) = (client, endpoint)
+            self.connect(endpoint, to: SocketAddress(address), ofRun: processID)
+        default: client.handle(.reset)
+        }
+    }
+
     /// Connects a client to a run on this host, if the run has the given token and the lease is
     /// valid.
     private func open(_ key: Key, _ token: Token, for client: any ProxyStreamEndpoint) {
@@ -230,6 +293,13 @@ package final class PortProxy {
             job.endpoints[ObjectIdentifier(endpoint)] = nil
             job.lastUse = .now()
         }
+        self.connect(endpoint, to: target, ofRun: processID)
+    }
+
+    /// Connects the job's end of a stream, and tells its peer the result.
+    private func connect(
+        _ endpoint: ProxySocketEndpoint, to target: SocketAddress, ofRun processID: Int32
+    ) {
         let bound = NIOLoopBound((self, endpoint), eventLoop: self.loop)
         ClientBootstrap(group: self.loop).channelInitializer { channel in
             channel.eventLoop.makeCompletedFuture {
@@ -299,7 +369,7 @@ package final class PortProxy {
     }
 
     private func acceptInboundLink(_ channel: any Channel) throws {
-        let link = ProxyStreamMultiplexer(onOpen: self.open)
+        let link = ProxyStreamMultiplexer(onOpen: self.serve)
         try link.attach(to: channel, self.security) { key in
             self.unauthenticated.remove(channel)
             return self.isMember(key)

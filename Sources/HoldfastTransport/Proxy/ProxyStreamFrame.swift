@@ -5,6 +5,8 @@ internal import NIOCore
 enum ProxyStreamFrame: Equatable {
     /// Requests a connection to the run of the given job that has the given fencing token.
     case open(Key, Token)
+    /// Requests a connection to the pipes of an attached run that has the given process.
+    case attach(AttachSocketName, processID: Int32)
     /// The job has accepted the connection.
     ///
     /// No client data is sent before this frame.
@@ -60,6 +62,13 @@ extension ByteBuffer {
             case .reset: (6, ByteBuffer())
             case .releaseCredit(let count): (7, ByteBuffer(integer: UInt32(count)))
             case .responseComplete: (8, ByteBuffer())
+            case .attach(let name, let processID):
+                (
+                    9,
+                    ByteBuffer(
+                        bytes: Array(buffer: ByteBuffer(integer: name.number))
+                            + Array(buffer: ByteBuffer(integer: processID)))
+                )
             }
         self.reserveCapacity(minimumWritableBytes: Self.headerBytes + content.readableBytes)
         self.writeMultipleIntegers(kind, stream, UInt32(content.readableBytes))
@@ -115,6 +124,10 @@ struct ProxyStreamFrameDecoder {
         case (6, 0): return (stream, .reset)
         case (7, 4): return (stream, .releaseCredit(Int(content.readInteger(as: UInt32.self) ?? 0)))
         case (8, 0): return (stream, .responseComplete)
+        case (9, 12):
+            guard let (number, processID) = content.readMultipleIntegers(as: (UInt64, Int32).self)
+            else { throw .truncated }
+            return (stream, .attach(AttachSocketName(number: number), processID: processID))
         default: throw .unknown
         }
     }

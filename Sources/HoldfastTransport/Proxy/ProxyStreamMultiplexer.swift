@@ -39,7 +39,7 @@ final class ProxyStreamMultiplexer: ChannelInboundHandler {
     /// The key that the other host authenticated with, or `nil` until the handshake completes.
     private(set) var key: TLSPeerPublicKey?
     private(set) var isClosed = false
-    private let onOpen: ((Key, Token, any ProxyStreamEndpoint) -> Void)?
+    private let onOpen: ((ProxyStreamFrame, any ProxyStreamEndpoint) -> Void)?
     private var streams: [UInt64: RemoteEndpoint] = [:]
     private var lastStreamID: UInt64 = 0
     private var context: ChannelHandlerContext?
@@ -48,9 +48,11 @@ final class ProxyStreamMultiplexer: ChannelInboundHandler {
 
     /// Creates a multiplexer that is not attached to a channel yet.
     ///
-    /// - Parameter onOpen: Receives each stream that the other host opens. Pass `nil` on the
-    ///   dialing host.
-    init(onOpen: ((Key, Token, any ProxyStreamEndpoint) -> Void)? = nil) { self.onOpen = onOpen }
+    /// - Parameter onOpen: Receives each stream that the other host opens, with its first frame.
+    ///   Pass `nil` on the dialing host.
+    init(onOpen: ((ProxyStreamFrame, any ProxyStreamEndpoint) -> Void)? = nil) {
+        self.onOpen = onOpen
+    }
 
     /// Adds the handlers to `channel` and starts the TLS handshake.
     ///
@@ -135,11 +137,11 @@ final class ProxyStreamMultiplexer: ChannelInboundHandler {
 
     private func receive(_ frame: ProxyStreamFrame, _ streamID: UInt64) {
         switch frame {
-        case .open(let key, let token):
+        case .open, .attach:
             guard let onOpen, self.streams[streamID] == nil else { return self.close() }
             let endpoint = RemoteEndpoint(self, streamID)
             self.streams[streamID] = endpoint
-            onOpen(key, token, endpoint)
+            onOpen(frame, endpoint)
         case .reset: self.streams.removeValue(forKey: streamID)?.peer.take()?.handle(.reset)
         case .accepted, .data, .grantCredit, .releaseCredit, .responseComplete, .endOfStream:
             self.streams[streamID]?.peer?.handle(frame)

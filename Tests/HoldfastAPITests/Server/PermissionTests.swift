@@ -41,7 +41,7 @@ struct PermissionTests {
         #"PUT /v1/jobs {"jobs":[]}"#, #"POST /v1/keys/k/run {"command":["/bin/true"]}"#,
         "POST /v1/keys/k/start", "POST /v1/keys/k/restart", "POST /v1/keys/k/stop",
         "POST /v1/keys/k/move",
-        "POST /v1/keys/k/reload", "POST /v1/keys/k/signal?signal=HUP",
+        "POST /v1/keys/k/reload", "POST /v1/keys/k/signal?signal=HUP", "POST /v1/keys/k/attach",
         "POST /v1/keys/k/freeze?duration=1", "POST /v1/keys/k/thaw",
         #"POST /v1/prerequisites {"jobs":[]}"#,
         "POST /v1/keys/k/run-now", "POST /v1/keys/k/pause", "POST /v1/keys/k/resume",

@@ -21,23 +21,29 @@ extension EndToEndTests {
                 try cluster.expectCommand(
                     "holdfast run a --attach -- sh -c 'while echo x; do sleep 0.1; done' | head -1; holdfast ps a",
                     prints: "stopped")
-                let flood =
-                    "echo first; until test -e heard; do sleep 0.1; done; head -c 70M /dev/zero; touch written"
-                try cluster.expectCommand(
-                    "set -o pipefail; holdfast run b --attach -- sh -c '\(flood)' | (read; touch heard; until test -e written -o $SECONDS -gt 100; do sleep 0.1; done; wc -c)",
-                    status: 74, prints: "output is missing")
                 for retries in 0...1 {
                     try cluster.expectCommand(
-                        "(holdfast run r\(retries) --attach --retries \(retries) --require host=h3 --wait 2m -- sh -c 'test -e go || { echo begun; sleep 1000; }'; echo status $?) &> r\(retries) &"
+                        "(holdfast run r\(retries) --attach --retries \(retries) --require host=h3 --wait 2m -- sh -c 'test -e go || { echo begun >&2; sleep 1000; }'; echo status $?) </dev/null &> r\(retries) &"
                     )
                     try cluster.retryUntilSuccess("grep begun r\(retries)")
                 }
+                // A second run would repeat the output, or miss the input, of the first.
+                let retried = "--attach --retries 1 --require host=h3 -- sh -c"
+                try cluster.expectCommand(
+                    """
+                    (holdfast run w \(retried) 'echo begun; sleep 1000'; echo status $?) </dev/null &> w &
+                    (echo begun | holdfast run i \(retried) 'cat >&2; sleep 1000'; echo status $?) &> i &
+                    """)
+                try cluster.retryUntilSuccess("grep begun w && grep begun i")
                 try cluster.expectCommand("touch go")
                 try cluster.crash(cluster.hosts[2])
                 try cluster.retryUntilSuccess("grep status r0 && grep status r1")
                 try cluster.expectCommand(
                     "cat r0", prints: "may have partly completed", "status 74")
                 try cluster.expectCommand("cat r1", prints: "; retrying", "status 0")
+                try cluster.retryUntilSuccess("grep status w && grep status i")
+                try cluster.expectCommand("cat w", prints: "has written to standard", "status 74")
+                try cluster.expectCommand("cat i", prints: "has consumed standard", "status 74")
             }
         }
 
@@ -49,6 +55,7 @@ extension EndToEndTests {
                     holdfast run a --attach -- sh -c 'seq 50000; until test -e go; do sleep 0.1; done; exit 7' >/dev/null &
                     until holdfast whereis a || [ $SECONDS -gt 60 ]; do sleep 0.1; done; sleep 1
                     kill -STOP $!; touch go
+                    sleep 1; holdfast stop a
                     until holdfast run a --attach -- true || [ $SECONDS -gt 90 ]; do sleep 0.1; done
                     kill -CONT $!; wait $!
                     """, status: 7)

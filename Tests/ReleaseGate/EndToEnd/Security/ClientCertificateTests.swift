@@ -58,6 +58,9 @@ extension EndToEndTests {
                         run.status == status && run.output.contains(expectedText),
                         "\(client), \(command): \(run)")
                 }
+                try cluster.expectCommand(
+                    "set -o pipefail; seq 1000000 | HOLDFAST_CERTIFICATES=ci HOLDFAST_ADDRESS=\(address) "
+                        + "holdfast run cat --attach --directory / -- cat | cmp - <(seq 1000000)")
                 func response(_ options: String, _ header: String = "X: y") throws -> String {
                     try cluster.shell(
                         "printf 'GET /v1/status HTTP/1.0\\r\\n\(header)\\r\\n\\r\\n' | "

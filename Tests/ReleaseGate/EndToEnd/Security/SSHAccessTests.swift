@@ -70,6 +70,11 @@ extension EndToEndTests {
                 #expect(put.status == 0, "\(put.output)")
                 TimingReport.record("a command through ssh", put.seconds)
                 #expect(try run(["kv", "get", "leader"]).output.hasPrefix("h1"))
+                let piped = try run([
+                    "run", "yes", "--attach", "--directory", "/", "--", "sh", "-c",
+                    "yes | head -c 5000000",
+                ])
+                #expect(piped.status == 0 && piped.output.utf8.count == 5_000_000)
                 let lock = try run(["lock", "x", "--", "true"])
                 #expect(lock.status == 64 && lock.output.contains("cannot hold a lock"))
                 let unreachable = try run(["ps"], at: FreePorts.find(1)[0])

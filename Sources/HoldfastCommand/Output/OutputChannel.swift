@@ -1,0 +1,5 @@
+/// One of the two output streams of a process.
+enum OutputChannel: Sendable {
+    case standardOutput
+    case standardError
+}
