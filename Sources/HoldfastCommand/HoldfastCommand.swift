@@ -74,6 +74,9 @@ struct HoldfastCommand: ParsableCommand {
                     RunNowCommand.self, PauseCommand.self, ResumeCommand.self,
                     AcknowledgeCommand.self, AuditCommand.self,
                 ]),
+            CommandGroup(
+                name: "Alert",
+                subcommands: [AlertCommand.self, SilenceCommand.self, UnsilenceCommand.self]),
         ])
 
     /// The names of the read-only commands, as typed on the command line.
@@ -82,5 +85,6 @@ struct HoldfastCommand: ParsableCommand {
         "doctor", "import", "timers", "next",
         "history", "why", "audit", "kv", "kv get", "kv list", "kv owner", "kv watch",
         "seq", "seq info", "seq map", "seq watch", "queue", "queue ls", "queue show",
+        "alert", "alert list",
     ]
 }

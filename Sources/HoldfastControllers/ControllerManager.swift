@@ -18,6 +18,10 @@ package struct ControllerManager: Sendable {
         package var explain: @Sendable (KeyAlert, Key, KeyRecord, ClusterCache) -> KeyAlert = {
             alert, _, _, _ in alert
         }
+        /// Adds details for the operator to the text of a task's alert.
+        package var explainTask: @Sendable (KeyAlert, QueuedTaskID) -> KeyAlert = { alert, _ in
+            alert
+        }
         /// The maximum number of jobs with outcomes that are not in their run history yet.
         package var maxPendingHistories = 20_000
 
@@ -34,6 +38,7 @@ package struct ControllerManager: Sendable {
         self.runners = [
             ControllerRunner(QueueController()),
             ControllerRunner(AlertController(settings)),
+            ControllerRunner(HostProblemController()),
             ControllerRunner(TemporaryJobCleanupController(settings)),
             ControllerRunner(RunHistoryController(maxPendingKeys: settings.maxPendingHistories)),
             ControllerRunner(JobRevisionController()),

@@ -18,6 +18,8 @@ package enum ControllerOperation: Sendable {
     ///
     /// The result is the highest issued number.
     case resumeSequence(IDSequenceName, after: UInt64)
+    /// Replaces the problems that a host has reported about itself.
+    case reportProblems(HostName, [HostProblem])
 
     /// The internal entry that the operation changes.
     var entry: EntryID? {
@@ -26,6 +28,8 @@ package enum ControllerOperation: Sendable {
         case .createInvitation(let id, _, _), .useInvitation(let id, _): EntryID(invitation: id)
         case .allocate(let name, _), .hostNumber(let name), .resumeSequence(let name, _):
             EntryID(sequence: name)
+        case .reportProblems(let host, _):
+            (try? Key(host.text)).map { EntryID(bucket: .hostProblems, key: $0) }
         }
     }
 }

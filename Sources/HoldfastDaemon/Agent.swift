@@ -485,6 +485,7 @@ package final class APILoopState {
             directory: JobSocketDirectory(beside: configuration.socket).path, logger: logger
         ).start(sequences)
         node.controllers.jobs = service.jobs
+        HostProblemReporter(service.cluster).start()
         node.onWatchProcess = { processes.startWatching($0) }
         let ports = JobPortProxyController(
             APIServiceContext(node: node, hostInfo: hostInfo), configuration, portListeners)

@@ -32,6 +32,8 @@ public struct ClusterProblemDocument: Codable, Hashable, Sendable {
         case jobKeepsLosingHost = "job-keeps-losing-host"
         /// The clock was set back, so a schedule waits for a time in the future.
         case scheduleBlocked = "schedule-blocked"
+        /// An alert command keeps failing, so an alert has not reached its recipient.
+        case alertUndelivered = "alert-undelivered"
         /// The agent reported a problem that this version of the client does not know.
         case unknown
     }

@@ -4,6 +4,8 @@ internal import HoldfastRecords
 package enum ReservedKeyPrefixes {
     /// The prefix of the jobs that run `on_failure` and `on_recovery` commands.
     package static let alerts = "alerts/"
+    /// The prefix of the jobs that `holdfast alert test` creates.
+    package static let alertTests = Self.alerts + "test-"
     /// The prefix of the keys that `holdfast each` creates.
     package static let each = ".each/"
     /// The prefixes of temporary keys, which are used only once.
@@ -17,11 +19,16 @@ package enum ReservedKeyPrefixes {
     /// Returns whether `key` is reserved for Holdfast's internal jobs.
     package static func isReserved(_ key: String) -> Bool {
         let prefixes = Self.temporary + [TaskAttempt.prefix, Self.renumbered + "/"]
-        return prefixes.contains { key.utf8.starts(with: $0.utf8) }
+        return prefixes.contains { key.utf8.starts(with: $0.utf8) } || ClusterAlerts.owns(key)
             || key.utf8.reversed().starts(with: "/\(Self.renumbered)".utf8.reversed())
     }
 
     package static func contains(_ key: String) -> Bool {
         key.hasPrefix(TaskAttempt.prefix) || Self.temporary.contains(where: key.hasPrefix)
     }
+}
+
+extension KeyDocument {
+    /// Whether the key is the `cluster_alerts` section of a jobs file, which runs no process.
+    package var isClusterAlerts: Bool { ClusterAlerts.owns(self.key) && self.lock == nil }
 }

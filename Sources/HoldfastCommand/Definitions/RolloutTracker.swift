@@ -140,6 +140,7 @@ package struct RolloutTracker {
             return success("starting on \(document.host ?? "?")")
         case .stopped:
             return success(document.reason.map { "not started: \($0)" } ?? "stays stopped")
+        case .scheduled where document.isClusterAlerts: return success(document.reason ?? "")
         case .scheduled where document.tasks != nil:
             let note = document.tasks?.note
             return Outcome(key: key, isSuccess: note == nil, text: note ?? "accepts tasks")

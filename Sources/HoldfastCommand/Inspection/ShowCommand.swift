@@ -47,6 +47,12 @@ struct ShowCommand: ParsableCommand {
             try? client.tickHistoryIfScheduled(self.key))
         history.formatter.printZoneNotice()
         Self.printState(document, history.formatter)
+        if document.job != nil,
+            let silence = try? client.send(EndpointRequest(.getSilence, self.key.text)),
+            silence.until != nil
+        {
+            Output.line("alerts: silenced \(silence.text)")
+        }
         if let job = document.job, (try? JobRedactionNotice.requireUnredacted(document)) != nil {
             title("Definition")
             Output.text(
@@ -64,7 +70,7 @@ struct ShowCommand: ParsableCommand {
         let events = list?.events ?? []
         if !events.isEmpty { title("Events") }
         for event in events { Output.line(EventsCommand.line(event, history.formatter, style)) }
-        if document.job != nil, document.tasks == nil {
+        if document.job != nil, document.tasks == nil, !document.isClusterAlerts {
             title("Last output")
             // A user without permission to read the log gets a message, after all the other
             // sections.
@@ -155,6 +161,7 @@ struct ShowCommand: ParsableCommand {
         if document.problem != nil || document.state == .starting && document.hasFailed {
             throw ExitCode(ExitStatusCode.negative.rawValue)
         }
+        if document.isClusterAlerts, document.desiredState == .running { return }
         switch document.state {
         case .failed: throw ExitCode(ExitStatusCode.negative.rawValue)
         case .scheduled, .pending, .backoff, .finished:

@@ -50,6 +50,8 @@ enum RunLocationPrinter {
             outcome = "has finished: \(Formatting.outcome(last))"
         } else if document.state.isWaiting, let tasks = document.tasks {
             outcome = "accepts tasks" + (tasks.note.map { ", but \($0)" } ?? "")
+        } else if document.isClusterAlerts, document.desiredState == .running {
+            outcome = document.reason ?? "is started"
         } else if document.state.isWaiting, let delay = document.nextTickSeconds {
             outcome = "is scheduled, next run in \(Formatting.duration(delay))"
         } else {
@@ -100,6 +102,8 @@ enum RunLocationPrinter {
         case .failed: "check 'holdfast logs \(key)', then run 'holdfast start \(key)'"
         case .scheduled where document.tasks != nil:
             "run 'holdfast queue ls \(key)' to list the queue's tasks"
+        case .scheduled where document.isClusterAlerts:
+            "run 'holdfast alert list' to list the cluster's problems"
         case _ where document.state.isWaiting && !hasRun:
             "fix the error; the job is retried automatically"
         case .scheduled, .pending, .backoff:

@@ -3,10 +3,11 @@ import HoldfastJSON
 import HoldfastNode
 import HoldfastRecords
 
-/// Runs the `on_failure` and `on_recovery` hooks of jobs, as `AlertPolicy` decides.
+/// Runs the `on_failure` and `on_recovery` hooks of jobs, queues and the cluster, as `AlertPolicy`
+/// decides.
 ///
 /// The first live voter sends the alerts. Each message runs as a separate job, so it survives host
-/// failures and its output is logged. Jobs with hooks are evaluated once a second, because an alert
+/// failures and its output is logged. Keys with hooks are evaluated once a second, because an alert
 /// can become due without any change of a record.
 struct AlertController: Controller {
     enum Tag {
@@ -14,19 +15,25 @@ struct AlertController: Controller {
         case hook(AlertPolicy.Message)
     }
 
+    /// A key that was deleted or has lost its hooks, and may have an alert to resolve.
+    private struct RetiredKey {
+        var spec: JobSpec
+        /// The fencing token of the last run before that change.
+        var token: Token
+    }
+
     static let maxInFlight = 32
-    /// How long the alert state of a job is stored after its last update.
+    /// How long an alert state is stored after its last update.
     private static let stateRetention = Duration.seconds(60 * 86_400)
+    private static let retiredStateRetention = Duration.seconds(86_400)
 
     private let settings: ControllerManager.Settings
     private var policy = AlertPolicy()
+    private var taskFailures = TaskFailureTracker()
     private var keysWithHooks = SortedKeySet<Key>()
-    /// The jobs that were deleted since the last reconciliation.
-    private var deletedKeys: [Key] = []
+    private var retiredKeys: [Key: RetiredKey] = [:]
     /// The messages whose jobs were created since the last reconciliation.
     private var sentMessages: [AlertPolicy.Message] = []
-    /// The stored alert state of each job, as read by the latest evaluation.
-    private var storedStates: [Key: (entry: EntryRecord, state: AlertState?)] = [:]
     /// The number of requests without a response.
     private var outstandingCount = 0
     private var isRoundDue = false
@@ -34,20 +41,30 @@ struct AlertController: Controller {
     init(_ settings: ControllerManager.Settings) { self.settings = settings }
 
     var interval: Duration? {
-        self.keysWithHooks.isEmpty && self.policy.isIdle && self.storedStates.isEmpty
+        self.keysWithHooks.isEmpty && self.policy.isIdle && self.retiredKeys.isEmpty
             ? nil : .seconds(1)
     }
 
     mutating func observe(_ update: Learner.Update) -> Bool {
-        guard case .key(let key, let before, let now) = update else { return false }
-        if now.record.job?.spec.alertHooks.isEmpty == false {
-            self.keysWithHooks.insert(key)
-        } else if !self.keysWithHooks.isEmpty {
-            self.keysWithHooks.remove(key)
+        switch update {
+        case .key(let key, let before, let now):
+            if now.record.job?.spec.alertHooks.isEmpty == false {
+                self.keysWithHooks.insert(key)
+            } else if !self.keysWithHooks.isEmpty, self.keysWithHooks.contains(key) {
+                self.keysWithHooks.remove(key)
+                // A hook that was removed from the definition must not run again.
+                self.retiredKeys[key] = (now.record.job ?? before?.job).map {
+                    RetiredKey(spec: $0.spec, token: now.record.token)
+                }
+            }
+        case .entry(let entry, _, let now) where !self.keysWithHooks.isEmpty:
+            guard let name = QueuedTaskID(entry), self.keysWithHooks.contains(name.queue) else {
+                break
+            }
+            self.taskFailures.observe(name, now.record)
+        case .entry, .session, .host, .nextConfiguration: break
         }
-        guard before?.job != nil, now.record.job == nil else { return false }
-        self.deletedKeys.append(key)
-        return true
+        return false
     }
 
     mutating func startRound() { self.isRoundDue = true }
@@ -61,92 +78,109 @@ struct AlertController: Controller {
     }
 
     mutating func reconcile(_ cache: ClusterCache, at now: EventTime) -> [ControllerRequest<Tag>] {
-        var requests = exchange(&self.sentMessages, with: []).flatMap { self.markSent($0, at: now) }
-        // A new job with the same name must not inherit the state. Every host that has the state
-        // tries to delete it, because the first voter may fail before it succeeds.
-        for entry in exchange(&self.deletedKeys, with: []).map(Self.entry) {
-            guard let cached = cache.entries[entry]?.record, cached.hasValue else { continue }
-            let request = NodeRequest.write(
-                nil, to: entry, if: .unchanged(cached), keep: nil, at: now.wall)
-            requests.append(.node(request, .stateWrite))
+        var requests = exchange(&self.sentMessages, with: []).flatMap {
+            self.markSent($0, cache, at: now)
         }
-        let isRoundDue = exchange(&self.isRoundDue, with: false)
-        if isRoundDue { self.removeEvictedKeys(cache) }
-        if isRoundDue, cache.isComplete {
-            let isIdle = self.outstandingCount == 0 && requests.isEmpty
-            requests += self.evaluate(
-                cache, at: now, isFirst: isIdle && cache.isFirstVoter(at: now))
+        if exchange(&self.isRoundDue, with: false) {
+            // `observe` is not told about the keys that were evicted from the cache.
+            for key in self.keysWithHooks.all where cache.keys[key] == nil {
+                self.keysWithHooks.remove(key)
+            }
+            if cache.isComplete {
+                let isIdle = self.outstandingCount == 0 && requests.isEmpty
+                requests += self.evaluate(
+                    cache, at: now, isFirst: isIdle && cache.isFirstVoter(at: now))
+            } else {
+                self.retiredKeys = [:]
+                self.taskFailures.retain([])
+            }
         }
         self.outstandingCount += requests.count
         return requests
     }
 
-    /// Forgets the jobs that were evicted from the cache, which `observe` is not told about.
-    private mutating func removeEvictedKeys(_ cache: ClusterCache) {
-        for key in self.keysWithHooks.all where cache.keys[key] == nil {
-            self.keysWithHooks.remove(key)
-        }
-        if self.keysWithHooks.isEmpty { self.storedStates = [:] }
-    }
-
     private mutating func evaluate(_ cache: ClusterCache, at now: EventTime, isFirst: Bool)
         -> [ControllerRequest<Tag>]
     {
-        let time = cache.clusterTime(at: now)
-        let candidates = cache.candidates(at: now)
-        let earlier = exchange(&self.storedStates, with: [:])
-        var jobs: [AlertPolicy.JobStatus] = []
-        for key in self.keysWithHooks.all {
-            guard let record = cache.keys[key]?.record, let job = record.job else { continue }
-            if let entry = cache.entries[Self.entry(key)]?.record {
-                let isSame = earlier[key]?.entry.token == entry.token
-                self.storedStates[key] =
-                    isSame ? earlier[key] : (entry, entry.decodeValue(AlertState.self))
-            }
-            let recorded = cache.alert(of: key, record, at: time)
-            let alert =
-                recorded.map { self.settings.explain($0, key, record, cache) }
-                ?? cache.derivedAlert(of: key, record, candidates, at: now)
-            jobs.append(
-                AlertPolicy.JobStatus(
-                    key: key, spec: job.spec, alert: alert,
-                    isHealthy: record.isHealthy(at: time),
-                    isWanted: job.isWanted || alert?.kind == .overdue,
-                    state: self.storedStates[key]?.state))
-        }
-        let updates = self.policy.updates(jobs, at: time, isFirst: isFirst)
+        let jobs = self.retiredStatuses(cache) + self.statuses(cache, at: now)
+        let updates = self.policy.updates(jobs, at: cache.clusterTime(at: now), isFirst: isFirst)
         guard cache.health.status.quorum.isAvailable else { return [] }
-        var requests = updates.map { self.store($0, at: now) }
+        var requests = updates.map { self.store($0, cache, at: now) }
         for message in isFirst ? AlertPolicy.unsentMessages(jobs) : [] {
             if let key = try? Key(self.settings.hookPrefix + message.id),
                 !message.updates[0].command.isEmpty, cache.keys[key]?.record.job == nil
             {
                 requests.append(.alertHook(key, message, .hook(message)))
             } else {
-                requests += self.markSent(message, at: now)
+                requests += self.markSent(message, cache, at: now)
             }
         }
         return requests
     }
 
-    private static func entry(_ key: Key) -> EntryID { EntryID(bucket: .alerts, key: key) }
+    /// Returns the statuses of the keys that have hooks, with the unreported failures of tasks.
+    private mutating func statuses(_ cache: ClusterCache, at now: EventTime)
+        -> [AlertPolicy.JobStatus]
+    {
+        let (time, candidates) = (cache.clusterTime(at: now), cache.candidates(at: now))
+        var (jobs, queues) = ([AlertPolicy.JobStatus](), Set<Key>())
+        for key in self.keysWithHooks.all where self.retiredKeys[key] == nil {
+            guard let record = cache.keys[key]?.record else { continue }
+            for var job in cache.alertStatuses(of: key, record, candidates, self.settings, at: now)
+            {
+                if job.spec.queue != nil, job.isWanted, !job.isMuted(at: time) {
+                    queues.insert(key)
+                    job.taskFailures = self.taskFailures.failures(
+                        of: key, cache, self.settings, at: time)
+                }
+                jobs.append(job)
+            }
+        }
+        self.taskFailures.retain(queues)
+        return jobs
+    }
 
-    /// Returns the compare-and-swap that replaces the state that the latest evaluation read.
-    private func store(_ update: AlertPolicy.Update, at now: EventTime) -> ControllerRequest<Tag> {
+    /// Returns the statuses of the retired keys whose alerts are not resolved yet, and forgets the
+    /// other retired keys.
+    ///
+    /// A new job with the same name is evaluated only afterwards, so that its failure counts as new.
+    private mutating func retiredStatuses(_ cache: ClusterCache) -> [AlertPolicy.JobStatus] {
+        var jobs: [AlertPolicy.JobStatus] = []
+        for (key, retired) in self.retiredKeys.sorted(by: { $0.key < $1.key }) {
+            let isRedefined = self.keysWithHooks.contains(key)
+            let reason = AlertPolicy.JobStatus.deletedReason
+            let open = cache.closingStatuses(of: key, retired.spec, reason).filter {
+                guard let state = $0.state, !state.isOver || state.unsent != nil else {
+                    return false
+                }
+                // The alert may already be about the new job, or about tasks that a queue has kept.
+                return !isRedefined || state.token <= retired.token && retired.spec.queue == nil
+            }
+            if open.isEmpty { self.retiredKeys[key] = nil }
+            jobs += open
+        }
+        return jobs
+    }
+
+    /// Returns the compare-and-swap that replaces the cached state.
+    private func store(_ update: AlertPolicy.Update, _ cache: ClusterCache, at now: EventTime)
+        -> ControllerRequest<Tag>
+    {
+        let entry = EntryID(bucket: .alerts, key: update.key)
+        let isRetired = self.retiredKeys[update.key] != nil
         let request = NodeRequest.write(
-            try? JSON.encode(update.state), to: Self.entry(update.key),
-            if: .unchanged(self.storedStates[update.key]?.entry), keep: Self.stateRetention,
-            at: now.wall)
+            try? JSON.encode(update.state), to: entry, if: .unchanged(cache.entries[entry]?.record),
+            keep: isRetired ? Self.retiredStateRetention : Self.stateRetention, at: now.wall)
         return .node(request, .stateWrite)
     }
 
-    private func markSent(_ message: AlertPolicy.Message, at now: EventTime)
+    private func markSent(_ message: AlertPolicy.Message, _ cache: ClusterCache, at now: EventTime)
         -> [ControllerRequest<Tag>]
     {
-        message.updates.filter { self.storedStates[$0.key]?.state == $0.state }.map {
+        message.updates.filter { cache.alerts.states[$0.key] == $0.state }.map {
             var update = $0
             update.state.unsent = nil
-            return self.store(update, at: now)
+            return self.store(update, cache, at: now)
         }
     }
 }

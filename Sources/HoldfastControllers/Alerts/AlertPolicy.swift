@@ -8,14 +8,24 @@ package import HoldfastRecords
 /// The policy reads no clock. The hosts agree on the ID of a message before it is sent, and a host
 /// that takes over continues from that state. At worst, a message is sent twice with the same ID.
 package struct AlertPolicy: Sendable {
-    /// The current health and stored alert state of a job that has alert hooks.
+    /// The current health and stored alert state of a job, queue or cluster problem.
     package struct JobStatus {
+        /// The `recoveryReason` of a key that no longer exists.
+        package static let deletedReason = "deleted"
+
         package var key: Key
         package var spec: JobSpec
         package var alert: KeyAlert?
         package var isHealthy: Bool
         package var isWanted: Bool
         package var state: AlertState?
+        package var isPaused = false
+        /// The end of the latest silence, which may be in the past.
+        package var silenceEnd: WallTime?
+        /// The failures of a queue's tasks that `state` does not cover, oldest first.
+        package var taskFailures: [TaskFailure] = []
+        /// The text with which an alert is resolved.
+        package var recoveryReason = "recovered"
 
         package init(
             key: Key, spec: JobSpec, alert: KeyAlert?, isHealthy: Bool, isWanted: Bool = true,
@@ -27,6 +37,11 @@ package struct AlertPolicy: Sendable {
             self.isHealthy = isHealthy
             self.isWanted = isWanted
             self.state = state
+        }
+
+        /// Returns whether a pause or a silence suppresses the failure alerts.
+        package func isMuted(at time: WallTime) -> Bool {
+            self.isPaused || self.silenceEnd.map { $0 > time } == true
         }
     }
 
@@ -49,6 +64,16 @@ package struct AlertPolicy: Sendable {
         ///
         /// The hook runs with the settings of the first job.
         package var updates: [Update]
+        /// Whether an operator requested the message in order to test the hook.
+        package var isTest = false
+
+        /// Returns the message that tests a hook of `key`.
+        package static func test(of key: Key, _ spec: JobSpec, isRecovery: Bool) -> Self {
+            let state = AlertState(
+                kind: KeyAlert.Kind.failed.rawValue, token: 0,
+                reason: "this is a test of the alert command", at: 0, count: 1, isOver: isRecovery)
+            return Self(id: "", updates: [Update(key: key, spec: spec, state: state)], isTest: true)
+        }
     }
 
     /// The destination of an alert, as far as the hook's command line reveals it.
@@ -61,6 +86,7 @@ package struct AlertPolicy: Sendable {
         /// The job's environment variables that the command mentions.
         var variables: [EnvironmentVariable]
         var isRecovery: Bool
+        var isAboutCluster: Bool
 
         init(_ update: Update) {
             let words = update.command.flatMap {
@@ -70,6 +96,7 @@ package struct AlertPolicy: Sendable {
             (self.user, self.group) = (update.spec.user, update.spec.group)
             self.variables = update.spec.environment.filter { words.contains($0.name[...]) }
             self.isRecovery = update.state.isOver
+            self.isAboutCluster = update.spec.isClusterAlerts
         }
     }
 
@@ -90,12 +117,14 @@ package struct AlertPolicy: Sendable {
     /// How long a new alert waits so that related failures can be grouped with it.
     private static let groupWaitMilliseconds: Int64 = 3000
     /// How long a job may wait to start before an alert is sent.
-    private static let startGraceMilliseconds: Int64 = 60_000
+    private static let startGrace = Duration.seconds(60)
     /// The minimum time between two alerts to one recipient.
     ///
     /// At most `maxRecipients` are notified in this interval.
     private static let groupIntervalMilliseconds: Int64 = 30_000
     private static let maxRecipients = 20
+    /// The maximum number of queues whose task failures one recipient gets in that interval.
+    private static let maxQueueMessages = 10
     /// The maximum number of distinct hook environments in one group.
     ///
     /// A larger group is sent as one message, in the environment of its first job.
@@ -128,33 +157,40 @@ package struct AlertPolicy: Sendable {
     /// - Returns: The alert states to store now.
     package mutating func updates(_ jobs: [JobStatus], at now: WallTime, isFirst: Bool) -> [Update]
     {
-        let now = now.milliseconds
+        let (time, now) = (now, now.milliseconds)
         var due: [(update: Update, since: Int64)] = []
         var silent: [Update] = []
+        var taskFailures: [Key: [TaskFailure]] = [:]
         let previous = self.pending
         self.pending = [:]
         for job in jobs {
             let before = previous[job.key]
-            let alert = Self.effectiveAlert(of: job, before)
+            let isMuted = job.isMuted(at: time)
+            let alert = isMuted ? job.alert : Self.effectiveAlert(of: job, before)
+            // A muted failure is forgotten if it clears, but a muted wait keeps its start time.
+            if isMuted, let alert, alert.kind != .waiting { continue }
             guard let state = Self.nextState(job, alert, now) else { continue }
             let isStarting = alert?.kind == .waiting
             let isSame = isStarting ? before?.alert == alert : before?.alert?.kind != .waiting
             let since = isSame ? min(now, before?.sinceMilliseconds ?? now) : now
             self.pending[job.key] = PendingAlert(sinceMilliseconds: since, alert: alert)
-            let isMissedByFirstVoter =
-                alert != job.alert && now - since >= Self.fallbackDelayMilliseconds
+            // A recovery is sent even while muted, so that no reported failure stays unresolved.
+            if isMuted, alert != nil { continue }
+            let missedSince =
+                job.taskFailures.first?.seenAt.milliseconds ?? (alert != job.alert ? since : now)
+            let isMissedByFirstVoter = now - missedSince >= Self.fallbackDelayMilliseconds
+            let grace = job.spec.alertHooks.clusterDelay ?? Self.startGrace
             if state.isOver, job.isWanted, state.relapses ?? 0 >= 2,
                 now - since < Self.probationMilliseconds
             {
                 continue
             }
             guard isFirst || isMissedByFirstVoter, job.state?.unsent == nil,
-                !isStarting || now - since >= Self.startGraceMilliseconds
+                !isStarting || .milliseconds(now - since) >= grace
             else { continue }
             let update = Update(key: job.key, spec: job.spec, state: state)
-            // A stopped job gets no more notifications. Its state is still updated, so that its
-            // next failure counts as new.
-            if update.command.isEmpty || !job.isWanted {
+            if !job.taskFailures.isEmpty { taskFailures[job.key] = job.taskFailures }
+            if update.command.isEmpty {
                 silent.append(update)
             } else {
                 due.append((update, since))
@@ -172,11 +208,29 @@ package struct AlertPolicy: Sendable {
             .sorted { ($0.since, $0.updates[0].key) < ($1.since, $1.updates[0].key) }.prefix(
                 Self.maxRecipients - self.lastSentMilliseconds.count)
         for group in groups { self.lastSentMilliseconds[group.recipient] = now }
-        return groups.flatMap { Self.assignMessageIDs($0.updates, at: now) } + silent
+        var updates: [Update] = []
+        for group in groups {
+            // C24: the states of a shared message are written separately, so one can miss it.
+            let queues = group.updates.filter { taskFailures[$0.key] != nil }
+            let others = group.updates.filter { taskFailures[$0.key] == nil }
+            let oldestFirst = queues.sorted {
+                (taskFailures[$0.key]?[0].seenAt ?? time, $0.key)
+                    < (taskFailures[$1.key]?[0].seenAt ?? time, $1.key)
+            }
+            for message in [others] + oldestFirst.prefix(Self.maxQueueMessages).map({ [$0] }) {
+                updates += Self.assignMessageIDs(message, at: now)
+            }
+        }
+        return (updates + silent).map { update in
+            var update = update
+            update.state.report(taskFailures[update.key] ?? [])
+            return update
+        }
     }
 
     /// Returns the job's current alert, or an earlier failure that cleared before it was reported.
     private static func effectiveAlert(of job: JobStatus, _ before: PendingAlert?) -> KeyAlert? {
+        if let failure = job.taskFailures.first { return failure.alert }
         guard job.isWanted, job.alert == nil || job.alert?.kind == .waiting,
             let cleared = before?.alert, cleared.kind != .waiting, cleared.kind != .overdue,
             cleared.token > job.state?.token ?? 0, job.spec.queue == nil
@@ -214,13 +268,17 @@ package struct AlertPolicy: Sendable {
             // mutant c14RecoveryIsReported: if job.isWanted { return nil }
             guard job.isHealthy || !job.isWanted, let state else { return nil }
             return AlertState(
-                kind: state.kind, token: state.token, reason: "recovered", at: now,
-                count: state.count, isOver: true, relapses: state.relapses)
+                kind: state.kind, token: state.token, reason: job.recoveryReason, at: now,
+                count: state.count, isOver: true, relapses: job.isWanted ? state.relapses : nil,
+                reportedTasks: state.reportedTasks)
         }
-        // Only an escalation bypasses the repeat interval.
         let isWorse =
             [.gaveUp, .held].contains(alert.kind) && state?.kind != alert.kind.rawValue
-        if let state, !isWorse {
+            && job.spec.queue == nil
+        // mutant c24EachTaskIsReported: false
+        let hasNewTasks = !job.taskFailures.isEmpty
+        // An escalation, a newly failed task and the end of a silence bypass the repeat interval.
+        if let state, !isWorse, !hasNewTasks, job.silenceEnd?.milliseconds ?? .min <= state.at {
             let repeatMilliseconds =
                 state.count > 1 ? Self.laterRepeatMilliseconds : Self.firstRepeatMilliseconds
             // mutant c14AlertIsNotRepeated: true
@@ -230,8 +288,9 @@ package struct AlertPolicy: Sendable {
             job.state.map { $0.isOver && now - $0.at < Self.probationMilliseconds } ?? false
         return AlertState(
             kind: alert.kind.rawValue, token: alert.token, host: alert.host?.text,
-            reason: alert.text, at: now, count: (state?.count ?? 0) + 1,
-            relapses: isRelapse ? (job.state?.relapses ?? 0) + 1 : state?.relapses)
+            reason: alert.text, at: now, count: hasNewTasks ? 1 : (state?.count ?? 0) + 1,
+            relapses: isRelapse ? (job.state?.relapses ?? 0) + 1 : state?.relapses,
+            reportedTasks: job.state?.reportedTasks, taskCause: state?.taskCause)
     }
 
     /// Returns the messages that the hosts agreed on but have not marked as sent.

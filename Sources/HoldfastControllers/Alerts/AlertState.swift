@@ -1,5 +1,8 @@
-/// The replicated alert state of one job: the most recent failure or recovery that the hosts agreed
-/// to report.
+import HoldfastCore
+import HoldfastRecords
+
+/// The replicated alert state of one job, queue or cluster problem: the most recent failure or
+/// recovery that the hosts agreed to report.
 package struct AlertState: Codable, Hashable, Sendable {
     package var kind: UInt8
     package var token: UInt64
@@ -16,4 +19,42 @@ package struct AlertState: Codable, Hashable, Sendable {
     /// The number of consecutive times that the job failed again soon after a recovery was
     /// reported.
     package var relapses: Int?
+    /// The task failures that this notification reports for the first time.
+    package var tasks: TaskBatch?
+    /// The task failures that this and earlier notifications about a queue have reported.
+    package var reportedTasks: ReportedTaskFailures?
+    /// The reason why the task of the latest batch failed, without the name of the task.
+    package var taskCause: String?
+}
+
+extension AlertState {
+    /// The tasks in one notification, of which `AlertState.reason` describes the first.
+    package struct TaskBatch: Codable, Hashable, Sendable {
+        /// The slot in which the first task ran.
+        package var slot: UInt16
+        /// The number of all tasks.
+        package var count: Int
+        /// The descriptions of the tasks after the first, as far as they fit.
+        package var others: [String] = []
+    }
+
+    /// The maximum size of `TaskBatch.others` in JSON.
+    private static let maxListBytes = 12_000
+
+    /// Makes this state report task failures, of which `reason` already describes the first (C24).
+    mutating func report(_ failures: [TaskFailure]) {
+        guard let first = failures.first else { return }
+        var (batch, bytes) = (TaskBatch(slot: first.id.slot, count: failures.count), 0)
+        for alert in failures.lazy.dropFirst().map(\.alert) {
+            let line = alert.text + (alert.host.map { " (run \(alert.token) on \($0))" } ?? "")
+            bytes += line.utf8.reduce(3) { $0 + ($1 < 0x20 ? 6 : $1 == 0x22 || $1 == 0x5C ? 2 : 1) }
+            guard bytes <= Self.maxListBytes else { break }
+            batch.others.append(line)
+        }
+        var reported = self.reportedTasks ?? ReportedTaskFailures()
+        reported.add(failures.map(\.id))
+        let cause = first.alert.text.utf8.dropFirst("task '\(first.task)' ".utf8.count)
+        (self.tasks, self.reportedTasks) = (batch, reported)
+        self.taskCause = first.alert.kind == .failed ? String(decoding: cause, as: UTF8.self) : nil
+    }
 }

@@ -51,7 +51,7 @@ extension ClusterCache {
         of key: Key, _ record: KeyRecord, _ candidates: [PlacementOrder.Candidate]?,
         at now: EventTime
     ) -> KeyAlert? {
-        guard let job = record.job, job.spec.queue == nil, record.task == nil, record.holder == nil
+        guard let job = record.job, job.spec.hasOwnProcess, record.task == nil, record.holder == nil
         else { return nil }
         guard job.isWanted else {
             // The record of a job that has never started does not show when the job was declared.

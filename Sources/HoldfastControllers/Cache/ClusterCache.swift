@@ -32,6 +32,7 @@ package struct ClusterCache: Sendable {
     package private(set) var queueKeys: Set<Key> = []
     /// The task index of each queue that has tasks, even if the queue is no longer declared.
     package private(set) var tasks: [Key: TaskIndex] = [:]
+    package private(set) var alerts = AlertRecords()
     package var health: NodeHealth
     /// When the connection to each peer last closed.
     package var disconnections: [HostName: EventTime] = [:]
@@ -85,6 +86,7 @@ package struct ClusterCache: Sendable {
         case .entry(let entry, let before, let now):
             let cached = self.entries.updateValue(now, for: entry)
             self.updateTaskIndex(entry, before: cached?.record, now.record)
+            self.alerts.update(entry, now.record)
             guard let cached, before?.token == now.record.token else { return }
             // A value that was rewritten unchanged keeps the time at which it was first learned,
             // because its time to live keeps running (C5).
@@ -108,6 +110,7 @@ package struct ClusterCache: Sendable {
             if let entry = EntryID(register) {
                 let removed = self.entries.updateValue(nil, for: entry)
                 self.updateTaskIndex(entry, before: removed?.record, nil)
+                self.alerts.update(entry, nil)
             } else if let key = try? Key(register.key) {
                 if self.keys[key]?.record.isEmpty == true { self.keyTombstoneCount -= 1 }
                 (self.keys[key], self.ports[key]) = (nil, nil)

@@ -79,13 +79,7 @@ struct AlertHookJobBuilder {
     /// Returns the slot key under which a queue's failed task ran, or `nil` if the update is not
     /// about a task.
     private func slot(of update: AlertPolicy.Update) -> Key? {
-        let cache = self.node.cache
-        guard let id = cache.tasks[update.key]?.newestFailedOrHeld,
-            let name = QueuedTaskID(id, in: update.key),
-            let last = cache.entries[name.entry]?.record.task?.attempts.last,
-            last.outcome.token == update.state.token
-        else { return nil }
-        return TaskAttempt.key(of: last.assignment.slot, in: update.key)
+        update.state.tasks.flatMap { TaskAttempt.key(of: $0.slot, in: update.key) }
     }
 
     /// Replaces control characters with spaces.
@@ -103,17 +97,21 @@ struct AlertHookJobBuilder {
         _ message: AlertPolicy.Message, id: String, _ output: [Key: String]
     ) -> JobSpec {
         let (updates, first) = (message.updates, message.updates[0])
-        let subject = updates.count == 1 ? first.key.text : "\(updates.count) jobs"
         let isRecovery = first.state.isOver
-        let alertVariables = [
+        var alertVariables = [
             ("ALERT", isRecovery ? "recovery" : "failure"), ("ALERT_ID", id),
             ("ALERT_KEYS", updates.prefix(20).map(\.key.text).joined(separator: " ")),
             ("ALERT_REASON", first.state.reason), ("ALERT_HOST", first.state.host ?? ""),
             ("ALERT_TOKEN", "\(first.state.token)"),
-            ("ALERT_SUBJECT", isRecovery ? "RESOLVED: \(subject)" : "FAILED: \(subject)"),
-            ("ALERT_TEXT", Self.text(updates, output)),
+            ("ALERT_SUBJECT", Self.subject(of: message)),
+            ("ALERT_TEXT", Self.text(message, output)),
         ].map { EnvironmentVariable(name: "HOLDFAST_" + $0.0, value: $0.1) }
+        if message.isTest {
+            alertVariables.append(EnvironmentVariable(name: "HOLDFAST_ALERT_TEST", value: "1"))
+        }
         let spec = first.spec
+        // The name of a task or the text of a cluster problem must not change how the hook runs.
+        let cause = spec.hasOwnProcess ? first.state.reason : first.state.taskCause ?? ""
         // `Limits.alertCommandBytes` leaves room for the added variables.
         var environment =
             spec.environment.filter { !$0.name.hasPrefix("HOLDFAST_ALERT") } + alertVariables
@@ -121,15 +119,15 @@ struct AlertHookJobBuilder {
         let hasAccount = ![
             "unknown user '", "unknown group '", HostJobLaunchPolicy.accountRefusalPrefix,
         ]
-        .contains(where: first.state.reason.contains)
-        if first.state.reason.contains(HostJobLaunchPolicy.environmentRefusalPrefix) {
+        .contains(where: cause.contains)
+        if cause.contains(HostJobLaunchPolicy.environmentRefusalPrefix) {
             let strictest = ExecRestrictions(directories: ["/usr/bin"])
             environment.removeAll { !strictest.permits(entry: "\($0.name)=\($0.value)") }
         }
         var job = JobSpec(
             command: first.command,
             environment: environment.sorted { ByteEqualString($0.name) < ByteEqualString($1.name) },
-            directory: first.state.reason.contains(LaunchStep.directory.description)
+            directory: cause.contains(LaunchStep.directory.description)
                 ? nil : spec.directory,
             user: hasAccount ? spec.user : nil, group: hasAccount ? spec.group : nil,
             // The job's user and programs most likely exist on the hosts where the job may run.
@@ -137,8 +135,9 @@ struct AlertHookJobBuilder {
             restart: RestartPolicy(
                 condition: .onFailure, delay: .seconds(10), maximumDelay: .seconds(600),
                 limit: .init(count: 20, within: .seconds(86_400))))
+        if message.isTest { job.restart = RestartPolicy(condition: .never) }
         // An environment file may be the reason why the job failed to start.
-        if hasAccount, !first.state.reason.contains("env_file") {
+        if hasAccount, !cause.contains("env_file") {
             job.plan.environmentFiles = spec.plan.environmentFiles.map {
                 RunPlan.EnvironmentFile(path: $0.path, isOptional: true)
             }
@@ -146,7 +145,25 @@ struct AlertHookJobBuilder {
         return job
     }
 
-    private static func text(_ updates: [AlertPolicy.Update], _ output: [Key: String]) -> String {
+    /// Returns the subject of the alert that a job delivers.
+    static func subject(ofJob job: JobSpec) -> String {
+        job.environment.first { $0.name == "HOLDFAST_ALERT_SUBJECT" }?.value ?? ""
+    }
+
+    private static func subject(of message: AlertPolicy.Message) -> String {
+        let (updates, first) = (message.updates, message.updates[0])
+        var subject = first.key.text
+        if updates.count > 1 {
+            subject = "\(updates.count) \(first.spec.isClusterAlerts ? "cluster problems" : "jobs")"
+        } else if let count = first.state.tasks?.count, count > 1 {
+            subject += " (\(count) tasks)"
+        }
+        return (message.isTest ? "[TEST] " : "") + (first.state.isOver ? "RESOLVED: " : "FAILED: ")
+            + subject
+    }
+
+    private static func text(_ message: AlertPolicy.Message, _ output: [Key: String]) -> String {
+        let updates = message.updates
         var text = ""
         for (index, update) in updates.enumerated() {
             guard text.utf8.count < Self.maxTextBytes else {
@@ -162,8 +179,18 @@ struct AlertHookJobBuilder {
             for line in (output[update.key] ?? "").split(separator: "\n") {
                 text += "    \(line)\n"
             }
+            // A batch of tasks has a message to itself, and its list has a size limit.
+            guard let batch = update.state.tasks else { continue }
+            for line in batch.others { text += "\(update.key): \(line)\n" }
+            let rest = batch.count - 1 - batch.others.count
+            if rest > 0 { text += "\(update.key): … and \(rest) more tasks\n" }
+        }
+        if message.isTest { return text }
+        if updates[0].spec.isClusterAlerts {
+            return text + "\nFor details, run:\n    holdfast status\n    holdfast alert list\n"
         }
         let (key, state) = (TerminalSanitizer.shellQuote(updates[0].key.text), updates[0].state)
+        if state.reason == AlertPolicy.JobStatus.deletedReason { return text }
         if updates[0].spec.queue != nil {
             return text + "\nFor details, run:\n    holdfast queue ls \(key) --failed\n"
         }

@@ -15,6 +15,7 @@ final class ControllerDriver {
             hookPrefix: ReservedKeyPrefixes.alerts, temporaryPrefixes: ReservedKeyPrefixes.temporary
         )
         settings.explain = { alert, key, record, cache in cache.explain(alert, of: key, record) }
+        settings.explainTask = { $0.withRetryHint(for: $1) }
         return settings
     }
 

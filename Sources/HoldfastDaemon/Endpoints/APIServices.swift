@@ -64,6 +64,7 @@ package final class APIServices {
         self.membership.register(with: router)
         self.recovery.register(with: router)
         self.queues.register(with: router)
+        AlertService(self.jobs).register(with: router)
         return router
     }
 }

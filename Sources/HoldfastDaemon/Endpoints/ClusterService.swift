@@ -94,13 +94,21 @@ final class ClusterService {
         self.node.refresh(.warnings) { completion(.success(self.statusDocument())) }
     }
 
+    /// The diagnosis of this host as of the last refresh, without the problems of jobs.
+    var hostDiagnosis: HostDiagnosis {
+        var diagnosis = self.node.diagnosis
+        diagnosis.crashes = self.hostInfo.crashHistory?.recentReasons(at: WallClock.read()) ?? []
+        diagnosis.replacementSteps = self.hostInfo.replacementSteps
+        return diagnosis
+    }
+
     private func statusDocument() -> StatusDocument {
         let cache = self.node.cache
         let now = NodeDriver.now()
         let status = cache.health.status
         var jobs = StatusDocument.JobCounts()
         let builder = self.context.documentBuilder
-        var diagnosis = self.node.diagnosis
+        var diagnosis = self.hostDiagnosis
         let time = cache.clusterTime(at: now)
         diagnosis.blockedSchedules = cache.keys.compactMap {
             $0.value.record.scheduleBlockedUntil(at: time) == nil ? nil : $0.key
@@ -108,8 +116,8 @@ final class ClusterService {
         diagnosis.repeatedlyLostJobs = cache.keys.compactMap {
             Self.isRepeatedlyLost($0.value.record, at: time) ? $0.key : nil
         }
-        diagnosis.crashes = self.hostInfo.crashHistory?.recentReasons(at: now.wall) ?? []
-        diagnosis.replacementSteps = self.hostInfo.replacementSteps
+        diagnosis.undeliveredAlerts = (cache.isComplete ? cache.undeliveredAlerts : [])
+            .filter { $0.record.recentExitTimes.count > 1 || !$0.record.shouldRun }.map(\.key)
         let problems = diagnosis.problems
         // A host with an incomplete cache, such as a non-voter, counts only its own jobs.
         let isLocalOnly = !self.node.isCacheComplete

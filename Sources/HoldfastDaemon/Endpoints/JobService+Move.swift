@@ -106,6 +106,9 @@ extension JobService {
         guard let job = record.job else { return .unknownKey(key) }
         let start = "run 'holdfast start \(Self.quoted(key))' first"
         let place = "set 'hosts.prefer' or 'hosts.require' to choose its host"
+        if job.spec.isClusterAlerts {
+            return Self.moveError(key, why: "it has no process of its own", next: place)
+        }
         if job.spec.queue != nil || record.task != nil {
             return Self.moveError(key, why: "a queue places each of its tasks", next: place)
         }

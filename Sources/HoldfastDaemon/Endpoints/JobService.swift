@@ -141,7 +141,7 @@ final class JobService {
     private static func isRunning(_ document: KeyDocument) -> Bool {
         switch document.state {
         case .running, .locked, .failed, .finished: true
-        case .scheduled, .pending, .backoff: document.tasks != nil
+        case .scheduled, .pending, .backoff: document.tasks != nil || document.isClusterAlerts
         case .unknown, .stopped, .starting, .frozen, .stopping: false
         }
     }

@@ -340,19 +340,18 @@ final class QueueService {
     }
 }
 
-extension QueuedTask {
-    /// Returns the alert for a failed or held task.
-    ///
-    /// The alert for a held task includes the command that releases it.
-    func alertWithHint(_ name: QueuedTaskID, others: Int = 0) -> KeyAlert? {
-        var alert = self.alert(name.id, others: others)
-        if self.phase == .held {
-            let command = TaskDocument.retryCommand(name.id.text, in: name.queue.text)
-            alert?.text += "; run it again with '\(command)'"
-        }
+extension KeyAlert {
+    /// Returns the alert of a task, with the command that releases the task if it is held.
+    func withRetryHint(for name: QueuedTaskID) -> KeyAlert {
+        guard self.kind == .held else { return self }
+        var alert = self
+        let command = TaskDocument.retryCommand(name.id.text, in: name.queue.text)
+        alert.text += "; run it again with '\(command)'"
         return alert
     }
+}
 
+extension QueuedTask {
     fileprivate var state: TaskDocument.State {
         switch self.phase {
         case .waiting: .pending

@@ -11,10 +11,8 @@ extension ClusterCache {
     func explain(_ alert: KeyAlert, of key: Key, _ record: KeyRecord) -> KeyAlert {
         var alert = alert
         if record.job?.spec.queue != nil {
-            guard alert.kind == .held, let id = self.tasks[key]?.newestFailedOrHeld
-            else { return alert }
-            alert.text +=
-                "; run it again with '\(TaskDocument.retryCommand(id.text, in: key.text))'"
+            let task = self.tasks[key]?.newestFailedOrHeld.flatMap { QueuedTaskID($0, in: key) }
+            return task.map(alert.withRetryHint) ?? alert
         } else if let last = record.lastOutcome, last.token == alert.token,
             case .launchFailed(let step, let number) = last.termination
         {

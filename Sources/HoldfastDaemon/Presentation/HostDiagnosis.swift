@@ -1,7 +1,9 @@
 package import HoldfastAPI
+import HoldfastControllers
 package import HoldfastCore
 package import HoldfastNode
 import HoldfastPaxos
+import HoldfastRecords
 
 /// Derives the problems and warnings of `holdfast status` from the state of one host.
 package struct HostDiagnosis {
@@ -37,6 +39,8 @@ package struct HostDiagnosis {
 
     /// How long `holdfast status` reports a slow commit or a crash after it occurred.
     package static let reportingPeriod = Duration.seconds(600)
+    /// How long the cluster alerts count a disk as slow after a slow commit.
+    private static let slowDiskAlertPeriod = Duration.seconds(60)
     /// The number of crashes within `reportingPeriod` that counts as a crash loop.
     private static let crashLoopCount = 3
     /// The free space below which the disk counts as full.
@@ -68,6 +72,8 @@ package struct HostDiagnosis {
     package var crashes: [String] = []
     /// Scheduled jobs that are blocked until a future time because the clock was set back.
     package var blockedSchedules: [Key] = []
+    /// The jobs of the alerts whose commands keep failing.
+    package var undeliveredAlerts: [Key] = []
 
     package init(host: HostName, status: NodeStatus) {
         self.host = host
@@ -84,12 +90,7 @@ package struct HostDiagnosis {
     /// Warnings about conditions that have cleared or do not affect jobs yet.
     package var warnings: [String] {
         var warnings: [String] = []
-        if let space = self.diskSpace, self.fullDisk == nil,
-            space.freeBytes < min(Self.lowDiskBytes, space.totalBytes / 10)
-        {
-            warnings.append(
-                "low disk space: \(space.freeBytes >> 20) MiB free for \(space.directory)")
-        }
+        if let warning = self.lowDiskWarning { warnings.append(warning) }
         if let commit = self.slowCommit, !commit.isLatest, commit.age < Self.reportingPeriod {
             warnings.append(
                 "a disk write took \(Self.text(commit.duration)), \(Self.text(commit.age)) ago")
@@ -98,6 +99,26 @@ package struct HostDiagnosis {
             warnings.append("the agent exited unexpectedly in the last 10 minutes: \(reason)")
         }
         return warnings
+    }
+
+    /// The problems of this host that the cluster alerts report.
+    ///
+    /// Low disk space counts as a full disk, because a host cannot report anything once its writes
+    /// fail. A slow write counts for a while, so that fast writes in between do not hide it.
+    var alertProblems: [HostProblem] {
+        func text(_ problem: Description?) -> String? {
+            problem.map { "\($0.text); \($0.hint)" }
+        }
+        let slowWrite = self.slowCommit.flatMap {
+            $0.age < Self.slowDiskAlertPeriod
+                ? "the disk of \(self.dataDirectory) is too slow: a write took "
+                    + Self.text($0.duration) : nil
+        }
+        let texts: [(String?, ClusterAlerts.Problem)] = [
+            (text(self.fullDisk) ?? self.lowDiskWarning, .diskFull),
+            (text(self.stalledDisk) ?? slowWrite, .diskSlow),
+        ]
+        return texts.compactMap { text, kind in text.map { HostProblem(kind, $0) } }
     }
 
     /// The voters that are unreachable or can no longer vote.
@@ -123,6 +144,7 @@ package struct HostDiagnosis {
         case .jobStuck: self.stuckJob
         case .jobKeepsLosingHost: self.repeatedlyLostJob
         case .scheduleBlocked: self.blockedSchedule
+        case .alertUndelivered: self.undeliveredAlert
         case .unknown: nil
         }
     }
@@ -296,6 +318,13 @@ package struct HostDiagnosis {
         )
     }
 
+    private var lowDiskWarning: String? {
+        guard let space = self.diskSpace, self.fullDisk == nil,
+            space.freeBytes < min(Self.lowDiskBytes, space.totalBytes / 10)
+        else { return nil }
+        return "low disk space: \(space.freeBytes >> 20) MiB free for \(space.directory)"
+    }
+
     private var stalledDisk: Description? {
         guard self.status.isDiskStalled else { return nil }
         return (
@@ -360,6 +389,14 @@ package struct HostDiagnosis {
                 + "the clock was set back",
             "if the clock is correct now, run 'holdfast delete \(TerminalSanitizer.shellQuote(key.text))' "
                 + "and apply the job again. 'holdfast ps --failed' lists all affected jobs."
+        )
+    }
+
+    private var undeliveredAlert: Description? {
+        guard !self.undeliveredAlerts.isEmpty else { return nil }
+        return (
+            "an alert command keeps failing: \(Self.list(self.undeliveredAlerts))",
+            "run 'holdfast alert list' to see the undelivered alerts and the errors."
         )
     }
 

@@ -237,7 +237,7 @@ struct KeyDocumentBuilder {
         guard isUnheld, record.idleReason == .none, record.job?.isWanted == true else {
             return self.state(key, record).0
         }
-        if record.job?.spec.queue != nil { return .scheduled }
+        if record.job?.spec.hasOwnProcess == false { return .scheduled }
         if let left = self.remainingBackoff(key, record), left > .zero { return .backoff }
         return self.waitsForTick(record) ? .scheduled : .pending
     }
@@ -286,6 +286,7 @@ struct KeyDocumentBuilder {
         guard job.isWanted else {
             return (.stopped, job.canStartOnDemand ? "starts on demand" : nil)
         }
+        if job.spec.isClusterAlerts { return (.scheduled, "reports cluster problems") }
         if job.spec.queue != nil {
             // A non-voter does not know all tasks.
             guard self.cache.configuration?.voter(self.host) != nil else {

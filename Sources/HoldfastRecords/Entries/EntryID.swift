@@ -21,12 +21,17 @@ package struct BucketName: Hashable, Comparable, Sendable, CustomStringConvertib
     package static let runs = BucketName(unchecked: ".runs")
     /// The internal bucket for the alerts that were sent about failing jobs.
     package static let alerts = BucketName(unchecked: ".alarms")
+    /// The internal bucket for the periods in which alerts are suppressed.
+    package static let silences = BucketName(unchecked: ".silences")
+    /// The internal bucket for the problems that each host reports about itself.
+    package static let hostProblems = BucketName(unchecked: ".problems")
     /// The internal bucket for the tasks of all queues.
     package static let tasks = BucketName(unchecked: ".tasks")
 
     /// The internal buckets that contain key-value entries.
     fileprivate static let internalBuckets = [
         Self.sequences, Self.invitations, Self.jobRevisions, Self.alerts, Self.runs, Self.tasks,
+        Self.silences, Self.hostProblems,
     ]
 
     /// Whether the bucket is internal to Holdfast.

@@ -11,6 +11,10 @@ package struct AlertHooks: Hashable, Sendable {
     @ByteEqual package var onRecovery: [String]
     /// The time without a successful run after which the job counts as failing.
     package var expectedEvery: Duration?
+    /// How long a cluster problem must last before it is reported.
+    ///
+    /// It is set only in the `cluster_alerts` section.
+    package var clusterDelay: Duration?
 
     package init(
         onFailure: [String] = [], onRecovery: [String] = [], expectedEvery: Duration? = nil
@@ -38,7 +42,7 @@ package struct KeyAlert: Hashable, Sendable {
         case held = 5
         /// The job has had no successful run for longer than expected.
         case overdue = 6
-        /// The job should be running but is not.
+        /// The job should be running but is not, or the cluster has a problem.
         ///
         /// This is a problem only if it persists.
         case waiting = 7
@@ -142,13 +146,15 @@ extension KeyRecord {
 
     /// Returns an alert if the job has had no successful run for longer than expected, or if its
     /// schedule is blocked.
+    ///
+    /// A paused job is not overdue, and the end of a pause starts a new interval.
     package func overdueAlert(at now: WallTime) -> KeyAlert? {
         if let until = self.scheduleBlockedUntil(at: now) {
             return KeyAlert(
                 .overdue, token: self.lastOutcome?.token ?? 0, host: nil, Self.blockedText(until))
         }
         guard let job, job.isWanted, let interval = job.spec.alertHooks.expectedEvery,
-            self.isScheduled || !self.isRunning
+            self.isScheduled || !self.isRunning, !self.isPaused(at: now)
         else {
             return nil
         }
@@ -159,14 +165,18 @@ extension KeyRecord {
             return result.endedAt
         }
         let lastSuccess = self.lastOutcome.flatMap { $0.status == .succeeded ? $0.endedAt : nil }
-        guard
-            let since = (successTimes + [lastSuccess, self.schedule?.since].compactMap(\.self))
-                .max(),
+        let starts = [self.schedule?.since, self.schedule?.pause?.until, self.schedule?.resumedAt]
+        guard let since = (successTimes + (starts + [lastSuccess]).compactMap(\.self)).max(),
             now.milliseconds - since.milliseconds > interval.wholeNanoseconds / 1_000_000
         else { return nil }
         return KeyAlert(
             .overdue, token: self.lastOutcome?.token ?? 0, host: nil,
             "no successful run for more than \(DurationFormat.format(interval))")
+    }
+
+    /// Returns whether an operator has paused the job, which suppresses its alerts.
+    package func isPaused(at now: WallTime) -> Bool {
+        self.isScheduled && self.schedule?.pause(at: now) != nil
     }
 
     /// Returns whether the current run has lasted long enough to reset the failure count (C3).
@@ -181,7 +191,7 @@ extension KeyRecord {
     /// Returns whether the job is known to be healthy.
     package func isHealthy(at now: WallTime) -> Bool {
         guard let job = self.job, job.isWanted else { return false }
-        if job.spec.queue != nil { return true }
+        if !job.spec.hasOwnProcess { return true }
         if job.spec.schedule != nil { return self.lastTickResult?.status == .succeeded }
         guard self.isRunning else { return self.lastOutcome?.status == .succeeded }
         return self.restarts == 0 || self.isStable(at: now)

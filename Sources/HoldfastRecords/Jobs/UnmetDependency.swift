@@ -79,7 +79,7 @@ extension KeyRecord {
         }
         guard job.isWanted else { return job.canStartOnDemand ? .notStarted : .stopped }
         guard self.idleReason == .none else { return .failed }
-        guard job.spec.queue == nil else { return nil }
+        guard job.spec.hasOwnProcess else { return nil }
         guard job.spec.isService else { return .notFinished }
         guard let holder = self.holder, holder.generation == job.generation,
             !isClosed(holder.session),

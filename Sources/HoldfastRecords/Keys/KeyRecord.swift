@@ -71,7 +71,7 @@ package struct KeyRecord: Hashable, Sendable {
     /// Whether the job should be running on some host.
     package var shouldRun: Bool {
         guard let job = self.job else { return false }
-        guard job.isWanted, self.idleReason == .none, job.spec.queue == nil else { return false }
+        guard job.isWanted, self.idleReason == .none, job.spec.hasOwnProcess else { return false }
         return job.spec.schedule == nil || self.schedule?.shouldRun == true
     }
 

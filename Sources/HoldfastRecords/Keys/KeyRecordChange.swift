@@ -138,7 +138,9 @@ package enum KeyRecordChange: Hashable, Sendable {
             guard next.removeAbandonedLock(isClosed) else { return .keep(.locked) }
             if let task = spec.task { return next.assigning(task, spec, request, counter: counter) }
             // A queue neither replaces an existing job nor is replaced by one.
-            if let job = next.job, spec.queue ?? job.spec.queue != nil { return .keep(.declared) }
+            if let job = next.job, !spec.hasOwnProcess || !job.spec.hasOwnProcess {
+                return .keep(.declared)
+            }
             if next.shouldRun, next.holder != nil { return .keep(.running) }
             if next.shouldRun, next.delay == .zero, next.job?.isTransient == true,
                 next.job?.spec == spec

@@ -32,6 +32,8 @@ package struct TaskIndex: Sendable {
     package var pendingCount: Int { self.waiting.count + self.assigned.count - self.busySlotCount }
     package var failedCount: Int { self.failedOrHeld.count - self.heldCount }
     package var newestFailedOrHeld: Key? { self.failedOrHeld.first?.id }
+    /// The IDs of all failed and held tasks, oldest first.
+    package var failedOrHeldIDs: [Key] { self.failedOrHeld.all.reversed().map(\.id) }
     package var isIdle: Bool { self.waiting.isEmpty && self.assigned.isEmpty }
     package var isDone: Bool { self.isIdle && self.failedOrHeld.isEmpty }
     package var isEmpty: Bool { self.isDone && self.doneCount == 0 }

@@ -20,6 +20,7 @@ extension ByteWriter {
         self.write(packed: state.outcomes)
         self.write(state.trimmedThrough) { $0.write($1) }
         self.write(state.unknownThrough) { $0.write($1) }
+        self.write(state.resumedAt) { $0.write($1) }
     }
 
     private mutating func write(_ run: UnfinishedTick) {
@@ -110,6 +111,7 @@ extension ByteReader {
         state.outcomes = try self.packedOutcomes(limit: limit)
         state.trimmedThrough = try self.optional { (r) throws(WireFormatError) in try r.wallTime() }
         state.unknownThrough = try self.optional { (r) throws(WireFormatError) in try r.wallTime() }
+        state.resumedAt = try self.optional { (r) throws(WireFormatError) in try r.wallTime() }
         return state
     }
 

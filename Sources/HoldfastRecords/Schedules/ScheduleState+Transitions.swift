@@ -6,7 +6,7 @@ extension ScheduleState {
     mutating func decide(
         _ plan: DueTickDecisionPlan, _ schedule: JobSchedule, at now: WallTime, isKeyHeld: Bool
     ) {
-        if self.pause(at: now) == nil { self.pause = nil }
+        if let end = self.pause?.until, end <= now { (self.pause, self.resumedAt) = (nil, end) }
         var previous = self.decidedThrough
         // mutant c7MissedTickIsRecorded: []
         for missed in plan.missed {

@@ -22,6 +22,8 @@ package struct ScheduleState: Hashable, Sendable {
     package var queue: [WallTime] = []
     @Indirect package var held: UnacknowledgedLostTick?
     @Indirect package var pause: SchedulePause?
+    /// The end of the latest pause that was removed from `pause`, from which `expect` counts.
+    @Indirect package var resumedAt: WallTime?
     /// The latest tick outcomes, in the order in which they were recorded.
     package var outcomes: [TickOutcome] = []
     /// The latest tick whose outcome was trimmed from the history, or `nil` if the history is

@@ -11,6 +11,7 @@ package enum JobField: String, Hashable, Sendable, CaseIterable {
     case shell
     case container
     case queue
+    case clusterAlerts = "cluster_alerts"
     case env
     case envFile = "env_file"
     case directory
@@ -54,6 +55,7 @@ package enum JobField: String, Hashable, Sendable, CaseIterable {
         case .shell: .shell
         case .container: .container
         case .queue: .queue
+        case .clusterAlerts: .clusterAlerts
         case .env: .environment
         case .envFile: .environmentFiles
         case .runtimeDirectory: .managedDirectory(self, \.runtimeDirectory, below: "/run")

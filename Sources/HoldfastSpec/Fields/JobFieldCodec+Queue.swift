@@ -12,7 +12,7 @@ extension JobFieldCodec {
     /// The job fields that are not allowed in a queue.
     static let disallowedInQueues: [JobField] = [
         .command, .shell, .number, .port, .socket, .start, .schedule, .restart, .expect,
-        .reload, .pidFile, .dependsOn, .runtimeDirectory,
+        .reload, .pidFile, .dependsOn, .runtimeDirectory, .clusterAlerts,
     ]
 
     static var queue: Self {
@@ -105,19 +105,23 @@ extension YAMLNode {
                 renamed: .queue, &diagnostics
             ).isValid
         else { return nil }
-        let queueSettings = Self(.mapping(self.pairs.filter { $0.field == nil }), at: self.position)
+        return self.nestingSettings(under: .queue)
+    }
+
+    /// Returns this mapping with everything but the job fields nested under `field`.
+    func nestingSettings(under field: JobField) -> Self {
+        let settings = Self(.mapping(self.pairs.filter { $0.field == nil }), at: self.position)
         return Self(
             .mapping(
-                [Pair(key: .string("queue"), value: queueSettings)]
+                [Pair(key: .string(field.rawValue), value: settings)]
                     + self.pairs.filter { $0.field != nil }),
             at: self.position)
     }
 
-    /// The job definition as an entry under `queues`, with the `queue` settings moved to the top
-    /// level.
-    var jobAsQueue: Self {
+    /// Returns this job definition with the settings under `field` moved to the top level.
+    func flattening(_ field: JobField) -> Self {
         Self(
-            .mapping(self.pairs.flatMap { $0.field == .queue ? $0.value.pairs : [$0] }),
+            .mapping(self.pairs.flatMap { $0.field == field ? $0.value.pairs : [$0] }),
             at: self.position)
     }
 }

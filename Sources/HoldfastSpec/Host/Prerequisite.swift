@@ -65,7 +65,7 @@ extension JobSpec {
             if self.container != nil { add(self.program(self.command), .command) }
             return uses
         }
-        if self.queue == nil {
+        if self.hasOwnProcess {
             add(self.program(self.command), .command)
             add(self.scriptProgram, .command)
         }

@@ -22,6 +22,9 @@ package struct DependencyGraph: Sendable {
         package static let pruned = Self(
             objection: ("--prune would delete", "add that job to the file, or omit --prune"))
 
+        fileprivate static let clusterAlerts = Self(
+            objection: ("is not a job", "remove it from 'depends_on'"))
+
         private init(objection: (reason: String, remedy: String)?) { self.objection = objection }
 
         private init(dependencies: [Key], isQueue: Bool) {
@@ -82,7 +85,8 @@ package struct DependencyGraph: Sendable {
         var problems: [Problem] = []
         for key in self.roots {
             for other in self.vertices[key]?.dependencies ?? [] {
-                guard let (reason, remedy) = self.vertices[other]?.objection else { continue }
+                let vertex = other == ClusterAlerts.key ? .clusterAlerts : self.vertices[other]
+                guard let (reason, remedy) = vertex?.objection else { continue }
                 problems.append(
                     Problem(
                         key: key,

@@ -85,11 +85,12 @@ struct JobParser {
         if self.spec.port?.idleTimeout != nil, self.spec.start != .onDemand {
             diagnostics.report(position, "a job with 'idle_timeout' must have 'start: on-demand'")
         }
-        if self.commandPosition == nil, self.spec.queue == nil, self.spec.container == nil,
+        if self.commandPosition == nil, self.spec.hasOwnProcess, self.spec.container == nil,
             self.isValid
         {
             diagnostics.report(position, "the job requires 'command' or 'shell'")
         }
+        if self.spec.isClusterAlerts { self.checkClusterAlerts(at: position, &diagnostics) }
         self.checkSizeLimits(at: position, &diagnostics)
         guard self.isValid else { return nil }
         var spec = self.spec
@@ -98,7 +99,7 @@ struct JobParser {
         self.finishProbes(of: &spec, &diagnostics)
         self.checkSocketPath(at: position, &diagnostics)
         guard diagnostics.count == initialErrorCount else { return nil }
-        if spec.queue != nil { spec.command = QueuePolicy.placeholderCommand }
+        if !spec.hasOwnProcess { spec.command = QueuePolicy.placeholderCommand }
         if spec.schedule != nil {
             spec.start = .automatic
             spec.restart = RestartPolicy()
@@ -116,6 +117,22 @@ struct JobParser {
             return nil
         }
         return spec
+    }
+
+    private func checkClusterAlerts(
+        at position: SourcePosition, _ diagnostics: inout DiagnosticCollector
+    ) {
+        let allowed = JobFieldCodec.allowedInClusterAlerts
+        if let field = JobField.allCases.first(where: {
+            self.fieldPositions[$0] != nil && !allowed.contains($0)
+        }) {
+            diagnostics.report(
+                self.fieldPositions[.clusterAlerts] ?? position,
+                "'cluster_alerts' cannot be combined with '\(field.rawValue)'; move it to the top "
+                    + "level of the jobs file")
+        } else if self.isValid, self.spec.alertHooks.onFailure.isEmpty {
+            diagnostics.report(position, "'cluster_alerts' requires 'on_failure'")
+        }
     }
 
     /// Reports a socket that the agent could not find or reach.
@@ -181,6 +198,11 @@ extension JobSpec {
         guard !key.text.hasPrefix(TaskAttempt.prefix) else {
             return "keys that begin with '\(TaskAttempt.prefix)' are reserved for queues"
         }
+        guard self.isClusterAlerts ? key == ClusterAlerts.key : !ClusterAlerts.owns(key.text) else {
+            return self.isClusterAlerts
+                ? "'cluster_alerts' belongs at the top level of the jobs file"
+                : "the name '\(key)' is reserved for 'cluster_alerts'"
+        }
         return self.queue.flatMap { _ in QueuePolicy.validationError(forName: key) }
     }
 
@@ -212,6 +234,9 @@ extension JobSpec {
         .mapping(
             JobField.allCases.compactMap { field in
                 if self.queue != nil, JobFieldCodec.disallowedInQueues.contains(field) {
+                    return nil
+                }
+                if self.isClusterAlerts, !JobFieldCodec.allowedInClusterAlerts.contains(field) {
                     return nil
                 }
                 return field.codec.write(self, includeDefaults).map { (field.rawValue, $0) }

@@ -39,16 +39,20 @@ struct JobsFileParser {
             return
         }
         let table = YAMLFieldTable(
-            root, of: "a jobs file", known: ["version", "defaults", "jobs", "queues"], &diagnostics)
+            root, of: "a jobs file",
+            known: ["version", "defaults", "jobs", "queues", "cluster_alerts"], &diagnostics)
         guard Self.checkVersion(table["version"], root: root, &diagnostics) else { return }
         if let node = table["defaults"] {
             var job = JobParser(node, of: "defaults", &diagnostics)
             job.isDefaults = true
             self.defaults = InheritedBlock(block: node, job: job)
         }
-        defer { if let node = table["queues"] { self.parseQueues(node, &diagnostics) } }
+        defer {
+            if let node = table["queues"] { self.parseQueues(node, &diagnostics) }
+            if let node = table["cluster_alerts"] { self.parseClusterAlerts(node, &diagnostics) }
+        }
         guard let node = table["jobs"] else {
-            if table.isValid, table["queues"] == nil {
+            if table.isValid, table["queues"] == nil, table["cluster_alerts"] == nil {
                 diagnostics.report(root.position, "'jobs' is missing, so the file defines nothing")
             }
             return
@@ -107,6 +111,17 @@ struct JobsFileParser {
             }
             self.addJob(JobBlock(key: key, position: name.position, body: body), &diagnostics)
         }
+    }
+
+    private mutating func parseClusterAlerts(
+        _ node: YAMLNode, _ diagnostics: inout DiagnosticCollector
+    ) {
+        guard let body = node.clusterAlertsAsJob(&diagnostics) else { return }
+        if self.jobs.contains(where: { $0.spec.isClusterAlerts }) {
+            diagnostics.report(node.position, "'cluster_alerts' is already set in a job")
+        }
+        self.addJob(
+            JobBlock(key: ClusterAlerts.key, position: node.position, body: body), &diagnostics)
     }
 
     private static func parseKey(_ name: Located<String>, _ diagnostics: inout DiagnosticCollector)

@@ -37,7 +37,8 @@ package class AnyEndpoint: @unchecked Sendable {
 
     /// Every operation of the API.
     package static let all: [AnyEndpoint] = [
-        monitoring, jobs, schedules, locks, entries, sequences, queues, membership, recovery,
+        monitoring, jobs, schedules, locks, entries, sequences, queues, alerts, membership,
+        recovery,
     ].flatMap(\.self)
 
     package let method: Method

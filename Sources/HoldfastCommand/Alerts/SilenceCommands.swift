@@ -1,0 +1,149 @@
+internal import ArgumentParser
+internal import Holdfast
+internal import HoldfastAPI
+internal import HoldfastCore
+
+/// `holdfast silence`: suppresses failure alerts for a time.
+struct SilenceCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "silence",
+        abstract: "Suppress the failure alerts of jobs for a time.",
+        discussion: """
+            A failure that still exists when the silence ends is reported then. The recovery from \
+            a failure that was already reported is still sent. A new silence replaces the \
+            previous one.
+
+            The key '.cluster' stands for all cluster alerts, and a name such as \
+            '.cluster/host-down/h2' for one of them. In a pattern, '*' matches any text and '?' \
+            matches one character. A pattern selects the jobs and queues that exist now.
+
+            EXIT STATUS:
+              0   The alerts are silenced.
+              4   A job does not exist, or a pattern matches nothing.
+              69  There is no quorum, or the agent is unreachable.
+
+            EXAMPLES:
+              # Silence a job for two hours, and record the reason.
+              holdfast silence billing --for 2h --note 'database upgrade'
+
+              # Silence all workers and the cluster alerts.
+              holdfast silence 'worker@*' .cluster --for 30m
+            """)
+
+    @Argument(
+        help: "Job names or quoted patterns.", completion: .keys, transform: KeyPattern.argument)
+    var keys: [KeyPattern]
+
+    @Option(
+        name: .customLong("for"), help: .init("How long to silence.", valueName: "duration"),
+        transform: Duration.argument)
+    var duration: Duration
+
+    @Option(help: .init("The reason, shown by 'holdfast alert list'.", valueName: "text"))
+    var note: String?
+
+    @Flag(help: "Print each silence as JSON.")
+    var json = false
+
+    @OptionGroup var connection: ConnectionOptions
+
+    func validate() throws {
+        guard self.duration > .zero, self.duration <= AnyParameter.maxSilence else {
+            throw ValidationError(
+                "--for must be greater than 0 and at most "
+                    + DurationFormat.format(AnyParameter.maxSilence))
+        }
+    }
+
+    func run() throws {
+        let client = try self.connection.client()
+        for key in try self.matchingKeys(client) {
+            let silence = try client.send(
+                EndpointRequest(.silence, key).with(.silenceDuration, self.duration)
+                    .with(.note, self.note))
+            if self.json {
+                try Output.json(silence)
+            } else {
+                Output.line("\(TerminalSanitizer.shellQuote(key)) is silenced \(silence.text)")
+            }
+        }
+    }
+
+    private func matchingKeys(_ client: HoldfastClient) throws -> [String] {
+        try self.keys.flatMap { pattern in
+            guard !pattern.isLiteral else { return [pattern.prefix] }
+            var keys: [String] = []
+            try client.forEachPage(matching: pattern) { page in
+                // A key without a job definition is a lock.
+                keys += page.filter {
+                    $0.desiredState != .absent && !ReservedKeyPrefixes.contains($0.key)
+                }.map(\.key)
+            }
+            guard keys.isEmpty else { return keys }
+            throw CommandFailure(
+                summary: "cannot silence \(TerminalSanitizer.shellQuote(pattern.description))",
+                why: "no matching jobs",
+                next: "run 'holdfast ps' to list the jobs; nothing was changed",
+                exitStatus: .unknownKey)
+        }
+    }
+}
+
+/// `holdfast unsilence`: ends silences early.
+struct UnsilenceCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "unsilence",
+        abstract: "End silences early.",
+        discussion: """
+            A failure that still exists is reported within a few seconds. A pattern selects from \
+            the silences that 'holdfast alert list' shows.
+
+            EXIT STATUS:
+              0   The silences have ended.
+              1   A key is not silenced, or a pattern matches no silence.
+              69  There is no quorum, or the agent is unreachable.
+
+            EXAMPLES:
+              # End one silence.
+              holdfast unsilence billing
+
+              # End all silences.
+              holdfast unsilence '*'
+            """)
+
+    @Argument(
+        help: "Job names or quoted patterns.", completion: .keys, transform: KeyPattern.argument)
+    var keys: [KeyPattern]
+
+    @OptionGroup var connection: ConnectionOptions
+
+    func run() throws {
+        let client = try self.connection.client()
+        let silenced =
+            self.keys.allSatisfy(\.isLiteral) ? [] : try client.send(.listAlerts).silences
+        var (ended, unmatched) = ([String](), [String]())
+        for pattern in self.keys {
+            for key in pattern.isLiteral
+                ? [pattern.prefix] : silenced.map(\.key).filter(pattern.matches)
+            where try client.send(EndpointRequest(.unsilence, key)).until != nil {
+                ended.append(key)
+                Output.line("\(TerminalSanitizer.shellQuote(key)) is no longer silenced")
+            }
+            if !ended.contains(where: pattern.matches) { unmatched.append(pattern.description) }
+        }
+        guard !unmatched.isEmpty else { return }
+        throw CommandFailure(
+            summary: "cannot unsilence "
+                + unmatched.map(TerminalSanitizer.shellQuote).joined(separator: " "),
+            why: "no such silence", next: "run 'holdfast alert list' to list the silences",
+            exitStatus: .negative)
+    }
+}
+
+extension SilenceDocument {
+    /// The end of the silence in local time and its note, such as "until today 14:00: upgrade".
+    var text: String {
+        Formatting.localizingTimes("until \(self.until ?? "now")")
+            + (self.note.map { ": " + TerminalSanitizer.sanitize($0) } ?? "")
+    }
+}

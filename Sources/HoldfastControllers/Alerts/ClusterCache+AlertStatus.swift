@@ -1,0 +1,102 @@
+package import HoldfastCore
+import HoldfastNode
+import HoldfastPaxos
+package import HoldfastRecords
+import HoldfastSessions
+
+/// Builds the input of `AlertPolicy`, which `holdfast alert list` also shows.
+extension ClusterCache {
+    /// Returns the status of a job or queue, or of each problem that the cluster alerts cover.
+    package func alertStatuses(
+        of key: Key, _ record: KeyRecord, _ candidates: [PlacementOrder.Candidate],
+        _ settings: ControllerManager.Settings, at now: EventTime
+    ) -> [AlertPolicy.JobStatus] {
+        guard let job = record.job else { return [] }
+        let time = self.clusterTime(at: now)
+        guard !job.spec.isClusterAlerts else {
+            guard job.isWanted else { return self.closingStatuses(of: key, job.spec, "stopped") }
+            return self.clusterStatuses(job.spec, at: time)
+        }
+        let alert =
+            self.alert(of: key, record, at: time).map { settings.explain($0, key, record, self) }
+            ?? self.derivedAlert(of: key, record, candidates, at: now)
+        var status = self.status(of: key, job.spec, alert, isHealthy: record.isHealthy(at: time))
+        status.isWanted = job.isWanted || alert?.kind == .overdue
+        status.isPaused = record.isPaused(at: time)
+        if !status.isWanted { status.recoveryReason = "stopped" }
+        return [status]
+    }
+
+    /// Returns the statuses that resolve the alerts of a key that was stopped or deleted.
+    func closingStatuses(of key: Key, _ spec: JobSpec, _ reason: String) -> [AlertPolicy.JobStatus]
+    {
+        (spec.isClusterAlerts ? self.alerts.clusterKeys.sorted() : [key]).map {
+            var status = self.status(of: $0, spec, nil, isHealthy: false)
+            (status.isWanted, status.recoveryReason) = (false, reason)
+            return status
+        }
+    }
+
+    private func status(of key: Key, _ spec: JobSpec, _ alert: KeyAlert?, isHealthy: Bool)
+        -> AlertPolicy.JobStatus
+    {
+        var status = AlertPolicy.JobStatus(
+            key: key, spec: spec, alert: alert, isHealthy: isHealthy, state: self.alerts.states[key]
+        )
+        status.silenceEnd = self.alerts.silenceEnd(of: key)
+        return status
+    }
+
+    /// Returns the status of each cluster problem that exists or has an alert state.
+    ///
+    /// The problems follow from chosen records, so that a new first voter finds the same ones.
+    private func clusterStatuses(_ spec: JobSpec, at time: WallTime) -> [AlertPolicy.JobStatus] {
+        var problems: [Key: String] = [:]
+        var reasons: [Key: String] = [:]
+        for host in self.hosts {
+            if self.sessions[host]?.record.isOpen != true {
+                let key = ClusterAlerts.Problem.hostDown.key(of: host)
+                if self.hostRecords[host]?.isDrained(at: time) == true {
+                    reasons[key] = "host \(host) is drained"
+                } else {
+                    problems[key] = "host \(host) is down"
+                }
+            }
+            for problem in (try? Key(host.text)).flatMap({ self.alerts.hostProblems[$0] }) ?? [] {
+                problems[problem.kind.key(of: host)] = "on \(host), \(problem.text)"
+            }
+        }
+        let tolerance = ClusterAlerts.Problem.noFailureTolerated.key(of: self.host)
+        problems[tolerance] = self.faultToleranceProblem(
+            isReported: self.alerts.states[tolerance]?.isOver == false)
+        return self.alerts.clusterKeys.union(problems.keys).sorted().map { key in
+            let alert = problems[key].map { KeyAlert(.waiting, token: 0, host: nil, $0) }
+            var status = self.status(of: key, spec, alert, isHealthy: alert == nil)
+            if let reason = reasons[key] { status.recoveryReason = reason }
+            if alert == nil, status.state?.isOver == false, key != tolerance,
+                let host = key.text.split(separator: "/", maxSplits: 2).last,
+                !self.hosts.contains(where: { $0.text == host })
+            {
+                status.recoveryReason = "host \(host) was removed"
+            }
+            return status
+        }
+    }
+
+    /// Describes a cluster that loses its quorum with the next voter.
+    ///
+    /// A cluster that is too small to tolerate a failure raises no alert. Removing the failed host
+    /// does not resolve one either.
+    private func faultToleranceProblem(isReported: Bool) -> String? {
+        let voters = self.configuration?.voters.map(\.host) ?? []
+        let missing = voters.filter {
+            self.sessions[$0]?.record.isOpen != true || self.health.amnesicHosts.contains($0)
+        }
+        guard voters.count - missing.count <= voters.count / 2 + 1 else { return nil }
+        guard missing.isEmpty else {
+            let names = missing.sorted().map(\.text).joined(separator: ", ")
+            return "no further host failure is tolerated while \(names) cannot vote"
+        }
+        return isReported ? "no host failure is tolerated with fewer than three voters" : nil
+    }
+}
