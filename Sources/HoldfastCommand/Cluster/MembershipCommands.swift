@@ -471,13 +471,16 @@ struct UndrainCommand: ParsableCommand {
               holdfast undrain h2
             """)
 
-    @Argument(help: "The drained host.", completion: .hosts)
-    var host: String
+    @Argument(
+        help: .init("The drained host. (default: this host)", valueName: "host"),
+        completion: .hosts)
+    var named: String?
 
     @OptionGroup var options: MembershipOptions
 
     func run() throws {
-        try self.options.show(
-            self.options.connection.client().wait { try await $0.undrain(self.host) })
+        let client = try self.options.connection.client()
+        let host = try self.named ?? client.wait { try await $0.detailedStatus() }.host
+        try self.options.show(client.wait { try await $0.undrain(host) })
     }
 }
