@@ -4,6 +4,7 @@ internal import HoldfastAPI
 internal import HoldfastCalendar
 internal import HoldfastCore
 internal import HoldfastSpec
+internal import Synchronization
 
 /// `holdfast show`: prints a job's state, definition, runs, events and recent output, for
 /// troubleshooting.
@@ -25,7 +26,25 @@ struct ShowCommand: ParsableCommand {
             EXAMPLES:
               # Show the details of a job.
               holdfast show web
+
+              # Get the same information for a script.
+              holdfast show web --json
             """)
+
+    /// The output of `--json`, without the parts that the caller may not read.
+    private struct Report: Encodable {
+        struct Lines: Encodable {
+            var host: String
+            var run: UInt64?
+            var text: String
+        }
+
+        var status: KeyDocument
+        var runs: [RunDocument]?
+        var ticks: [ScheduleTickDocument]?
+        var events: [EventDocument]?
+        var output: [Lines]?
+    }
 
     private static let runCount = 5
     private static let eventCount = 10
@@ -34,12 +53,19 @@ struct ShowCommand: ParsableCommand {
     @Argument(help: "The name of a job, queue or lock.", completion: .keys, transform: Key.argument)
     var key: Key
 
+    @Flag(help: "Print the status, runs, ticks, events and output as one JSON object.")
+    var json = false
+
     @OptionGroup var environment: ShowEnvOption
     @OptionGroup var connection: ConnectionOptions
 
     func run() throws {
         let client = try self.connection.client()
         let document = try client.wait { try await $0.describe(self.key.text) }
+        if self.json {
+            try Output.json(self.report(document, client))
+            return try Self.checkState(document)
+        }
         let style = TerminalStyle.standardOutput
         func title(_ text: String) { Output.line("\n" + style.colorize(text, .dim)) }
         let history = RunHistoryTable(
@@ -83,6 +109,35 @@ struct ShowCommand: ParsableCommand {
             }
         }
         try Self.checkState(document)
+    }
+
+    private func report(_ document: KeyDocument, _ client: HoldfastClient) -> Report {
+        var report = Report(status: document)
+        if !self.environment.showEnv { report.status.job = document.job?.hidingEnvironment() }
+        report.runs = try? client.wait { try await $0.runs(of: self.key.text) }.runs
+        report.ticks = (try? client.tickHistoryIfScheduled(self.key))?.ticks
+        report.events = try? client.wait {
+            try await $0.eventHistory(of: self.key.text, count: Self.eventCount)
+        }.events
+        guard document.job != nil, document.tasks == nil else { return report }
+        // A chunk can end inside a character, so the chunks of a run are joined first.
+        let parts = Mutex<[(host: String, run: UInt64?, bytes: [UInt8])]>([])
+        for query in Self.logQueries(document) {
+            let isRead: Void? = try? query.read(self.key, with: client) { chunk in
+                guard chunk.missing == nil else { return }
+                parts.withLock { parts in
+                    if parts.last?.host != chunk.host || parts.last?.run != chunk.run {
+                        parts.append((chunk.host, chunk.run, []))
+                    }
+                    parts[parts.count - 1].bytes += chunk.bytes
+                }
+            }
+            if isRead == nil { return report }
+        }
+        report.output = parts.withLock { $0 }.map {
+            .init(host: $0.host, run: $0.run, text: String(decoding: $0.bytes, as: UTF8.self))
+        }
+        return report
     }
 
     /// Returns the log queries for the "Last output" section.

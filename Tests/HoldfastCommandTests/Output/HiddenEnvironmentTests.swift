@@ -27,6 +27,7 @@ struct HiddenEnvironmentTests {
             }
             let definitionCommands = [
                 ["get"], ["get", "web", "-o", "json"], ["show", "web"], ["diff", "-"],
+                ["show", "web", "--json"],
             ]
             let otherCommands = ["whereis", "stop", "start", "restart"].map {
                 [$0, "web", "--json"]
