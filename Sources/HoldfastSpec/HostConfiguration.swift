@@ -159,6 +159,14 @@ package struct HostConfiguration: Equatable, Sendable {
         }
     }
 
+    /// Returns whether a file is meant as a host configuration rather than as a jobs file.
+    ///
+    /// The top-level fields decide, even if the YAML is invalid. If the file has no known field,
+    /// its name decides.
+    package static func isHostConfiguration(_ bytes: [UInt8], file: String) -> Bool {
+        HostConfigurationParser.recognizes(bytes) ?? file.hasSuffix("holdfast.yaml")
+    }
+
     /// Parses a host configuration.
     ///
     /// `file` is the path of the file, and relative paths are resolved against its directory. If

@@ -13,6 +13,8 @@ package struct JobsFile: Sendable {
         package var position: SourcePosition
         /// The source position of each field that is set in the job, its template or the defaults.
         package var fieldPositions: [JobField: SourcePosition]
+        /// Whether the job has a schedule that uses UTC only because it names no time zone.
+        var hasDefaultTimeZone = false
     }
 
     package var file: String

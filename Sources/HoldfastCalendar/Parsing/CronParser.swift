@@ -64,7 +64,9 @@ package enum CronParser {
                     reason: "both the day of the month and the day of the week are set, so the "
                         + "job runs when either one matches"))
         }
-        if hasSeconds, let lint = Self.secondsLint(words) { lints.append(lint) }
+        if let lint = (hasSeconds ? Self.secondsLint(words) : nil) ?? Self.minuteLint(words) {
+            lints.append(lint)
+        }
         let pattern = CalendarPattern(
             months: fields[4].numbers,
             days: CalendarDayRule(
@@ -174,5 +176,32 @@ package enum CronParser {
         return ScheduleLint(
             kind: .secondsByAccident, offset: words[0].startIndex, reason: reason,
             suggestion: fiveFields.map(\.text).joined(separator: " "))
+    }
+
+    /// Warns about `*` as the minute of single hours or of a single day.
+    ///
+    /// A range, as in `* 9-17 * * *` or `* * * * 1-5`, is a usual way to limit a frequent job.
+    private static func minuteLint(_ words: [ArraySlice<Unicode.Scalar>]) -> ScheduleLint? {
+        var texts = words.map(\.text)
+        let (minute, hour) = (texts.count - 5, texts.count - 4)
+        guard texts[minute] == "*" else { return nil }
+        let period: String
+        if texts[hour] == "*" {
+            let days = [texts[hour + 1], texts[hour + 3]]
+            guard days.contains(where: { $0.allSatisfy { $0.isLetter || $0.isNumber } }) else {
+                return nil
+            }
+            (period, texts[hour]) = ("day", "0")
+        } else {
+            guard texts[hour] != "*/1", !texts[hour].contains("-") || texts[hour].contains("/")
+            else { return nil }
+            period = "hour"
+        }
+        texts[minute] = "0"
+        return ScheduleLint(
+            kind: .everyMinuteByAccident, offset: words[minute].startIndex,
+            reason: "the minute is '*', so the job runs every minute of each matching \(period) "
+                + "(write 0-59 if that is intended)",
+            suggestion: texts.joined(separator: " "))
     }
 }

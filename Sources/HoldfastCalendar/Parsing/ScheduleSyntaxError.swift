@@ -24,6 +24,8 @@ package struct ScheduleLint: Hashable, Sendable {
         case unevenStep
         case timeChange
         case secondsByAccident
+        /// The minute is `*` although the other fields suggest a single run, as in `* 2 * * *`.
+        case everyMinuteByAccident
         /// Both the day of the month and the day of the week are set, so cron runs the job when
         /// either matches.
         case eitherDay

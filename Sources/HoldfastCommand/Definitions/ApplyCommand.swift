@@ -55,7 +55,7 @@ struct ApplyCommand: ParsableCommand {
         if self.prune { try jobs.checkDependencies { _ in .pruned } }
         let pruned = self.prune ? try self.confirmedJobsToPrune(notIn: jobs, client) : []
         // The overlap notes are optional, so a failure to fetch them does not prevent the apply.
-        Output.notes(jobs.warnings + ((try? jobs.overlapNotes(client)) ?? []))
+        Output.notes(jobs.localWarnings + ((try? jobs.overlapNotes(client)) ?? []))
         Output.warnOfDaemons(in: jobs)
         if !pruned.isEmpty {
             Output.error(

@@ -44,6 +44,7 @@ struct DiffCommand: ParsableCommand {
         try file.checkDependencies { key in
             current[ByteEqualString(key.text)]?.job.map { .init($0) } ?? .missing
         }
+        Output.notes(file.localWarnings)
         var (changed, restarts) = (0, 0)
         for job in file.jobs {
             let document = current[ByteEqualString(job.key.text)]

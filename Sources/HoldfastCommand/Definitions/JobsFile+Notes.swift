@@ -1,9 +1,19 @@
 internal import Holdfast
 internal import HoldfastAPI
+internal import HoldfastCalendar
 internal import HoldfastCore
+internal import HoldfastRecords
 internal import HoldfastSpec
 
 extension JobsFile {
+    /// The parser's warnings, and notes about schedules that use UTC although this machine does not.
+    var localWarnings: [Diagnostic] {
+        let local = RelativeTimeFormatter.local
+        return self.warnings
+            + self.timeZoneNotes(
+                in: local.zone, named: RelativeTimeFormatter.localZoneName, now: local.now)
+    }
+
     /// Returns a note for each scheduled job whose typical run time, as reported by the cluster,
     /// overlaps its next tick.
     func overlapNotes(_ client: HoldfastClient) throws -> [Diagnostic] {
@@ -21,6 +31,22 @@ extension JobsFile {
 }
 
 extension Output {
+    /// Prints notes about variables on the command line that will not have their usual effect.
+    static func noteLiteralVariables(
+        in command: [String], _ environment: [EnvironmentVariable] = []
+    ) {
+        if let variable = LiteralVariableLint.unexpandedVariable(in: command) {
+            Self.error(
+                "note: '\(variable)' is passed to the program as written; to expand it on the "
+                    + "job's host, use: sh -c 'COMMAND'")
+        }
+        if environment.contains(where: { $0.name == "MAILTO" }),
+            !command.contains(where: { $0.contains("MAILTO") })
+        {
+            Self.error("note: 'MAILTO' sends no mail; use 'on_failure' in a jobs file")
+        }
+    }
+
     /// Prints notes about settings in a jobs file that are valid but probably unintended.
     ///
     /// If more than three notes differ only in names and numbers, prints the first one with a

@@ -118,6 +118,7 @@ struct RunCommand: ParsableCommand {
             self.command, Placement(require: self.require.sorted(), prefer: self.prefer.sorted()),
             restart: self.attach ? .never : self.restart ?? .onFailure)
         Output.warnOfDaemon(in: self.command)
+        Output.noteLiteralVariables(in: self.command, self.options.environment)
         let client = try self.connection.client()
         if self.attach { throw ExitCode(try self.runAttached(job, client)) }
         let document = try client.start(

@@ -15,6 +15,18 @@ extension RelativeTimeFormatter {
         RelativeTimeFormatter(zone: Self.localZone, now: Formatting.now)
     }
 
+    /// The name of this machine's time zone in the tz database, or `nil` if it has none.
+    static var localZoneName: String? {
+        var buffer = [CChar](repeating: 0, count: Int(PATH_MAX))
+        let count = max(0, readlink("/etc/localtime", &buffer, buffer.count))
+        let text =
+            getenv("TZ").map { String(String(cString: $0).drop { $0 == ":" }) }
+            ?? String(decoding: buffer.prefix(count).map(UInt8.init(bitPattern:)), as: UTF8.self)
+        let name = text.split(separator: "/").split(separator: "zoneinfo").last?
+            .joined(separator: "/")
+        return name.flatMap { try? TimeZoneDatabase.system.load($0).name.text }
+    }
+
     private static let localZone: TimeZoneRules = {
         let name = getenv("TZ").map { String(String(cString: $0).drop { $0 == ":" }) }
         let path = name.map { $0.hasPrefix("/") ? $0 : "\(TimeZoneDatabase.system.path)/\($0)" }

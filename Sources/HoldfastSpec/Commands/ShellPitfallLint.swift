@@ -28,6 +28,9 @@ struct ShellPitfallLint {
                         + "variable, begin 'shell' with 'export \(variable.name)=…;'"
                 ))
         }
+        if let position = job.fieldPositions[.env] {
+            warnings += LiteralVariableLint.cronVariableNotes(for: job.spec).map { (position, $0) }
+        }
         warnings += Self.hookWarnings(for: job)
         guard let position = job.fieldPositions[.shell], let line = job.spec.command.last else {
             return warnings
@@ -58,10 +61,7 @@ struct ShellPitfallLint {
 
     /// Warns about variables in lists of arguments, and about bash syntax in the scripts of hooks.
     private static func hookWarnings(for job: JobParser) -> [(SourcePosition, String)] {
-        var commands = job.spec.hookCommands
-        // systemd expands the variables of an environment file in the command.
-        if !job.spec.plan.environmentFiles.isEmpty { commands.append((.command, job.spec.command)) }
-        return commands.compactMap { field, command in
+        job.spec.allCommands.compactMap { field, command in
             guard let position = job.fieldPositions[field] else { return nil }
             if let script = JobFieldCodec.shellScript(of: command) {
                 guard field != .command, let word = Self.bashism(in: script) else { return nil }
@@ -71,12 +71,12 @@ struct ShellPitfallLint {
                         + "bash; to use bash, write the command as [bash, -c, …]"
                 )
             }
-            guard !command.contains("-c"), let word = command.first(where: Self.referencesVariable),
-                !word.contains(" ")
-            else { return nil }
+            guard let variable = LiteralVariableLint.unexpandedVariable(in: command) else {
+                return nil
+            }
             return (
                 position,
-                "\(quoted(word)) is not expanded in a list of arguments; "
+                "\(quoted(variable)) is not expanded in a list of arguments; "
                     + (field == .command ? "use 'shell'" : "write the command as one string")
             )
         }

@@ -34,6 +34,35 @@ struct HostConfigurationParser {
     private let baseDirectory: String
     private let machineName: String?
 
+    /// Returns whether a file has the top-level fields of a host configuration, or `nil` if it has
+    /// neither those nor the fields of a jobs file.
+    static func recognizes(_ bytes: [UInt8]) -> Bool? {
+        // Reading the starts of lines is enough for block style, and works for invalid YAML.
+        let names = bytes.split(separator: 0x0A).map { line in
+            String(decoding: line.prefix(32).prefix { $0 != UInt8(ascii: ":") }, as: UTF8.self)
+        }
+        var ignored = DiagnosticCollector(file: "")
+        return Self.recognizes(fields: names)
+            ?? YAMLParser.parse(bytes, suggestedFirstLine: "", &ignored).flatMap(Self.recognizes)
+    }
+
+    static func recognizes(_ root: YAMLNode) -> Bool? {
+        guard case .mapping(let pairs) = root.content else { return nil }
+        return Self.recognizes(
+            fields: pairs.compactMap {
+                if case .scalar(let name, _) = $0.key.content { name } else { nil }
+            })
+    }
+
+    private static func recognizes(fields names: [String]) -> Bool? {
+        // A job that was pasted without its `jobs:` line can have a `user` or a `socket`.
+        let jobFields = ["jobs", "queues", "defaults", "command"]
+        if names.contains(where: jobFields.contains) { return false }
+        let count = names.count(where: Self.fields.contains)
+        if names.contains("version") { return count > 1 }
+        return count > 0 ? true : nil
+    }
+
     /// Parses the contents of a host configuration file.
     ///
     /// - Returns: The configuration, or `nil` if an error prevented building it. The caller must

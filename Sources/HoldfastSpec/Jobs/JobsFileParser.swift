@@ -38,6 +38,12 @@ struct JobsFileParser {
                 root.position, "a jobs file must be a mapping that begins with 'version: 1'")
             return
         }
+        guard HostConfigurationParser.recognizes(root) != true else {
+            return diagnostics.report(
+                root.position,
+                "this is a host configuration, not a jobs file; it takes effect when the agent "
+                    + "of its host restarts")
+        }
         let table = YAMLFieldTable(
             root, of: "a jobs file",
             known: ["version", "defaults", "jobs", "queues", "cluster_alerts"], &diagnostics)
@@ -194,7 +200,8 @@ struct JobsFileParser {
         self.jobs.append(
             JobsFile.Definition(
                 key: block.key, spec: spec, position: block.position,
-                fieldPositions: job.fieldPositions))
+                fieldPositions: job.fieldPositions,
+                hasDefaultTimeZone: job.schedule?.hasTimeZone == false))
     }
 }
 

@@ -13,6 +13,8 @@ struct ParsedSchedule: Sendable {
     /// The validation that must run once the job's key is known, or `nil` if all keys have the same
     /// ticks.
     var validator: ScheduleValidator?
+    /// Whether the schedule names a time zone or a UTC offset.
+    var hasTimeZone: Bool
 }
 
 /// Parses and validates the `schedule` field of a job.
@@ -40,6 +42,7 @@ struct ScheduleParser {
     var warnings: [ScheduleWarning] = []
     /// Whether the cron expression contains `H`, whose value is a hash of the job's key.
     private var dependsOnKey = false
+    private var hasTimeZone = false
     private var expressionPosition: SourcePosition?
     private var validator: ScheduleValidator?
 
@@ -63,7 +66,8 @@ struct ScheduleParser {
         guard diagnostics.count == initialErrorCount, let schedule else { return nil }
         return ParsedSchedule(
             schedule: schedule, position: node.position, rulePosition: parser.rulePosition,
-            warnings: parser.warnings, validator: parser.validator)
+            warnings: parser.warnings, validator: parser.validator,
+            hasTimeZone: parser.hasTimeZone)
     }
 
     private init(_ node: YAMLNode, _ diagnostics: inout DiagnosticCollector) {
@@ -76,6 +80,7 @@ struct ScheduleParser {
 
     private mutating func parseSchedule(_ diagnostics: inout DiagnosticCollector) -> JobSchedule? {
         let zone = self.parseZone(&diagnostics)
+        self.hasTimeZone = zone != nil
         guard let (rule, rules) = self.parseRule(zone, &diagnostics) else { return nil }
         var schedule = JobSchedule(rule, zone: rules.name.text)
         self.parseDSTPolicy(&schedule, &diagnostics)
@@ -146,6 +151,12 @@ struct ScheduleParser {
                     node, of: "every", in: .seconds(1)...Limits.jobDuration)
             else { return nil }
             let anchor = self.parseInstant("anchor", rules, .start, &diagnostics)
+            // After the date, these characters can only begin an offset.
+            if case .scalar(let text, _)? = self.table["anchor"]?.content,
+                text.dropFirst(10).contains(where: "Zz+-".contains)
+            {
+                self.hasTimeZone = true
+            }
             return (.every(period.value, anchor: anchor ?? WallTime(milliseconds: 0)), rules)
         default:
             guard var text = diagnostics.parseString(node, of: name) else { return nil }
@@ -192,7 +203,7 @@ struct ScheduleParser {
                 guard let found = Self.loadZone(located, "calendar", &diagnostics) else {
                     return nil
                 }
-                rules = found
+                (rules, self.hasTimeZone) = (found, true)
             }
             return (name == "cron" ? .cron(text.value) : .calendar(text.value), rules)
         } catch {
