@@ -1,6 +1,7 @@
 # Holdfast host configuration. See 'man holdfast.yaml' for all settings.
 # This file must be writable only by root. Otherwise no job starts.
-# To apply a change, run 'systemctl restart holdfast-agent'. Jobs keep running.
+# To apply a change, run 'holdfast check /etc/holdfast/holdfast.yaml', and then
+# 'systemctl restart holdfast-agent'. Jobs keep running.
 
 # This host's name in the cluster. Default: the hostname at the time of 'holdfast init' or 'join'.
 #name: h1

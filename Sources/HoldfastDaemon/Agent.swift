@@ -25,6 +25,7 @@ import NIOPosix
 /// Stopping the agent stops no jobs. The guard keeps them running, and the next agent takes them
 /// over (S11).
 package final class Agent: Sendable {
+    private let source: AgentConfiguration
     private let configuration: HostConfiguration
     /// The listen and advertise addresses, or `nil` if this host does not listen for peers.
     private let addressPlan: PeerListenAddressPlan?
@@ -50,14 +51,15 @@ package final class Agent: Sendable {
     /// It is `nil` until `start` creates it.
     private let leaseLoopState: NIOLoopBoundBox<LeaseLoopState?>
 
-    /// Creates an agent for the configuration that was read from `file`.
     init(
-        configuration: HostConfiguration, file: String, listeners: Listeners,
-        systemd: SystemdConnection?, logger: Logger
+        _ source: AgentConfiguration, listeners: Listeners, systemd: SystemdConnection?,
+        logger: Logger
     ) {
+        let configuration = source.settings
+        self.source = source
         self.listeners = listeners
         self.systemd = systemd
-        self.startupAdvice = DataDirectoryAdvice(file: file, configuration: configuration)
+        self.startupAdvice = DataDirectoryAdvice(file: source.file, configuration: configuration)
         self.configuration = configuration
         self.addressPlan = PeerListenAddressPlan(configuration)
         self.logger = logger
@@ -109,6 +111,7 @@ package final class Agent: Sendable {
         let store = try self.openStore(keys)
         try store.preallocateLog()
         let durable = try store.load()
+        try self.checkLeaseTerm(of: durable)
         let key = try keys.loadOrCreate()
         if durable.configuration == nil, durable.acceptor != key.fingerprint {
             // The key file was lost. A host outside a cluster has no state to keep, so it starts
@@ -123,6 +126,7 @@ package final class Agent: Sendable {
         partialInfo.crashHistory = CrashHistory(
             socket: self.configuration.socket, at: WallClock.read())
         partialInfo.replacementSteps = self.startupAdvice.rejoinSteps(self.configuration.name.text)
+        partialInfo.configurationFile = ConfigurationFile.absolutePath(self.source.file)
         let hostInfo = partialInfo
         try LogDirectory.create(self.configuration.logsDirectory)
         let (loop, state) = (self.loop, self.leaseLoopState)
@@ -154,11 +158,14 @@ package final class Agent: Sendable {
             return components.driver.node.health(at: NodeDriver.now())
         }.wait()
         let peerWarning = try self.listenForPeers()
-        try apiLoop.flatSubmit {
+        let client = try apiLoop.flatSubmit {
             let node = APILoopNodeClient(
                 host: self.configuration.name, health: health, commands: commands, logs: logs,
                 logger: self.logger, loop: apiLoop)
             node.lockClients = self.lockClients
+            node.rejectedConfiguration = self.source.rejection.map {
+                .init(file: ConfigurationFile.absolutePath(self.source.file), reason: $0)
+            }
             node.addresses = self.addressPlan.map { AdvertisedAddressManager(node: node, plan: $0) }
             // The node client and the API state live as long as the process.
             let api = APILoopState(
@@ -167,10 +174,12 @@ package final class Agent: Sendable {
             notifications.open { api.node.receive($0) }
             self.watchDiskSpace(NIOLoopBound(node, eventLoop: apiLoop), on: apiLoop)
             if let peerWarning { self.waitForPeerAddress(warning: peerWarning, on: node) }
-            return api.listen(with: self.listeners)
+            let client = NIOLoopBound(node, eventLoop: apiLoop)
+            return api.listen(with: self.listeners).map { client }
         }.wait()
         self.listeners.closeUnused(.host)
         try loop.submit { state.value?.start() }.wait()
+        self.saveConfiguration(warning: client)
         self.startMemoryTrimming()
         logs.loop.scheduleRepeatedTask(initialDelay: .minutes(1), delay: .hours(1)) { _ in
             logs.deleteOldLogs(
@@ -185,8 +194,35 @@ package final class Agent: Sendable {
                 "listen": "\(self.addressPlan.map { "\($0.listen)" } ?? "nowhere")",
                 "advertise": "\(self.addressPlan.map { "\($0.advertised)" } ?? "nothing")",
             ])
-        self.systemd?.notify("READY=1\nSTATUS=serving")
+        let fallback = self.source.rejection.map { " with the last good configuration: \($0)" }
+        self.systemd?.notify("READY=1\nSTATUS=serving\(fallback ?? "")")
         self.startWatchdog()
+    }
+
+    /// Rejects a changed lease term before the configuration can be saved as good.
+    ///
+    /// The node enforces the same rule (S7), but only once it runs.
+    private func checkLeaseTerm(of durable: DurableAcceptorState) throws {
+        guard let cluster = durable.configuration.flatMap({ try? ClusterConfiguration(bytes: $0) }),
+            cluster.leaseDuration != self.configuration.lease.leaseDuration
+        else { return }
+        let difference = "lease.term was \(DurationFormat.format(cluster.leaseDuration))"
+        throw self.startupAdvice.explain(
+            FatalNodeError.changedConfiguration(difference), members: [])
+    }
+
+    /// Saves the last good configuration, or warns in `holdfast status` that there is none.
+    private func saveConfiguration(warning node: NIOLoopBound<APILoopNodeClient>) {
+        do {
+            try self.source.saveAsLastGood()
+        } catch {
+            let text =
+                "cannot save the last good configuration as \(self.source.lastGood.path): "
+                + "\(error.fragment). An error in the file would keep the agent from starting. "
+                + "Pass a writable path to 'holdfastd --last-good'"
+            self.logger.warning("\(text)")
+            node.eventLoop.execute { node.value.setWarnings([text], about: "last good") }
+        }
     }
 
     /// Starts listening for peers.
@@ -198,9 +234,11 @@ package final class Agent: Sendable {
             try self.loop.flatSubmit(self.startNetwork).wait()
             return nil
         } catch PeerListenError.addressInUse(let address) {
-            guard let warning = ListenAddressConflictDetector.warning(peerAddress: address) else {
-                throw PeerListenError.addressInUse(address)
-            }
+            let failure = PeerListenError.addressInUse(address)
+            // The previous address is better than none.
+            guard !self.source.isCausedByChange(failure),
+                let warning = ListenAddressConflictDetector.warning(peerAddress: address)
+            else { throw failure }
             return warning
         }
     }

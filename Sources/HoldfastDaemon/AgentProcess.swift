@@ -13,8 +13,9 @@ package enum AgentProcess {
     /// Runs the agent until it receives a stop signal or fails to start.
     ///
     /// - Returns: The exit status.
-    package static func run(
-        configuration path: String, exitWithParent: Bool, isVerbose: Bool
+    static func run(
+        configuration path: String, lastGood: LastGoodConfiguration, exitWithParent: Bool,
+        isVerbose: Bool
     ) -> Int32 {
         LoggingSystem.bootstrap { label in
             var log = ConsoleLogHandler(label: label)
@@ -31,6 +32,8 @@ package enum AgentProcess {
         let inherited = SystemdConnection.takeDescriptors().merging(Self.takeInheritedListeners()) {
             $1
         }
+        let startFailure = getenv(Self.startFailureVariable).map { String(cString: $0) }
+        unsetenv(Self.startFailureVariable)
         // Block the signals before any thread starts, so that only `sigwait` below receives them.
         var signals = MainThreadSignals.block([SIGTERM, SIGINT, SIGUSR1])
         let logger = Logger(label: "holdfastd")
@@ -38,16 +41,30 @@ package enum AgentProcess {
         let listeners = Listeners(inherited: inherited, store: systemd)
         defer { systemd?.flush() }
         do {
-            let configuration = try HostConfiguration.parse(
-                bytes: try ConfigurationFile.read(path), file: path,
-                machineName: LocalAddresses.hostName,
-                storedName: StoredHostName.find)
+            let source = try AgentConfiguration.load(
+                path, lastGood: lastGood, startFailure: startFailure
+            ) { _ = Self.report($0) }
+            let configuration = source.settings
+            if let rejection = source.rejection {
+                logger.error(
+                    "cannot use the host configuration; starting with the last good one",
+                    metadata: ["cause": "\(rejection)", "copy": "\(lastGood.path)"])
+            }
             try ThreadLimitCheck.check()
             try Self.startKeeper(logger: logger)
-            let agent = Agent(
-                configuration: configuration, file: path, listeners: listeners, systemd: systemd,
-                logger: logger)
-            try agent.start()
+            let agent = Agent(source, listeners: listeners, systemd: systemd, logger: logger)
+            do {
+                try agent.start()
+            } catch  where startFailure == nil && source.isCausedByChange(error) {
+                _ = Self.report(error)
+                // The failed start has marked itself as running, unless the store was the cause.
+                if !(error is DataDirectoryAdvice.Failure) {
+                    CrashHistory.clear(socket: configuration.socket)
+                }
+                // A new process is the only way to release the threads and the store.
+                throw Self.reexec(
+                    keeping: listeners, startFailure: ConfigurationFile.describe(error))
+            }
             var number: Int32 = 0
             sigwait(&signals, &number)
             CrashHistory.clear(socket: configuration.socket)
@@ -102,6 +119,21 @@ package enum AgentProcess {
         }
     }
 
+    /// Validates a configuration file instead of running the agent.
+    ///
+    /// - Returns: The exit status.
+    static func check(_ path: String, lastGood: LastGoodConfiguration?) -> Int32 {
+        Self.restrictUmask()
+        do {
+            let (lines, isUsable) = try CheckConfigurationCommand.run(path, lastGood: lastGood)
+            lines.forEach(Self.printError)
+            if isUsable { print("\(path): host configuration, no errors") }
+            return (isUsable ? ExitStatusCode.success : .configuration).rawValue
+        } catch {
+            return Self.report(error)
+        }
+    }
+
     /// Makes new files inaccessible to other users, who could lock any database that they can read.
     private static func restrictUmask() { umask(umask(0o077) | 0o027) }
 
@@ -138,6 +170,9 @@ package enum AgentProcess {
     /// threads are still using.
     private static let listenersVariable = "HOLDFAST_LISTENERS"
 
+    /// The environment variable that tells a re-executed agent why it must not use the file.
+    private static let startFailureVariable = "HOLDFAST_START_FAILURE"
+
     private static func takeInheritedListeners() -> [CInt: String] {
         guard let list = getenv(Self.listenersVariable).map({ String(cString: $0) }) else {
             return [:]
@@ -158,7 +193,9 @@ package enum AgentProcess {
     /// Jobs keep running under the guard.
     ///
     /// - Returns: The error if `execve` fails. On success, the function does not return.
-    private static func reexec(keeping listeners: Listeners) -> ReexecError {
+    private static func reexec(
+        keeping listeners: Listeners, startFailure: String? = nil
+    ) -> ReexecError {
         // The new program must not inherit this process's other descriptors.
         if let directory = opendir("/proc/self/fd") {
             while let entry = readdir(directory) {
@@ -173,8 +210,12 @@ package enum AgentProcess {
         for descriptor in kept.values { _ = fcntl(descriptor, F_SETFD, 0) }
         let list = kept.map { "\($1)=\($0)" }.joined(separator: ",")
         // `setenv` is not safe while other threads run.
-        var environment = [strdup("\(Self.listenersVariable)=\(list)")]
-        while let entry = environ[environment.count - 1] { environment.append(entry) }
+        var environment: [UnsafeMutablePointer<CChar>?] = []
+        while let entry = environ[environment.count] { environment.append(entry) }
+        environment.append(strdup("\(Self.listenersVariable)=\(list)"))
+        if let startFailure {
+            environment.append(strdup("\(Self.startFailureVariable)=\(startFailure)"))
+        }
         execve("/proc/self/exe", CommandLine.unsafeArgv, environment + [nil])
         return ReexecError(errorNumber: errno)
     }
@@ -189,9 +230,14 @@ package enum AgentProcess {
             default:
                 ("holdfastd: cannot start: \(error)", .software)
             }
+        Self.printError(text)
+        return status.rawValue
+    }
+
+    /// Writes one line to standard error.
+    static func printError(_ text: String) {
         var bytes = Array((text + "\n").utf8)
         _ = write(STDERR_FILENO, &bytes, bytes.count)
-        return status.rawValue
     }
 }
 

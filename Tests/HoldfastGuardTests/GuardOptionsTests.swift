@@ -39,6 +39,7 @@ struct GuardOptionsTests {
             containment: .group, socketPath: "/tmp/s", name: "a.b-c_D9",
             allowedUsers: .only([0, 1000]))
         (expected.hasUserList, expected.configurationPath) = (true, "/etc/passwd")
+        expected.lastGoodPath = "/etc/passwd.guard-last-good"
         #expect(options == expected)
         #expect(try Self.parse("--config", "/etc/passwd", "--users", "any")?.allowedUsers == .any)
         #expect(try GuardOptions.parse(["--config", "/etc/passwd", "--help"]) == .help)

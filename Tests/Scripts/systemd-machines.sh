@@ -35,7 +35,7 @@ make_machine() { # NAME NUMBER
     mkdir "$root/up" "$root/work" "$root/root"
     mount -t overlay overlay -o "lowerdir=/,upperdir=$root/up,workdir=$root/work" "$root/root"
     local etc=$root/root/etc
-    rm -rf "$etc/systemd/system" "$root/root/var/lib/holdfast"
+    rm -rf "$etc/systemd/system" "$root/root/var/lib/holdfast"{,-guard}
     mkdir -p "$etc/systemd/system"
     echo "$1" > "$etc/hostname"
     : > "$etc/machine-id"

@@ -195,6 +195,8 @@ public struct StatusDocument: Codable, Hashable, Sendable {
     ///
     /// It is absent if the host does not listen for peers.
     public var address: String?
+    /// The absolute path of the host configuration on the responding host.
+    public var configurationFile: String?
     /// A description of the users that jobs may run as on this host.
     public var users: String
     /// Conditions that need an operator, most urgent first.
@@ -243,6 +245,7 @@ public struct StatusDocument: Codable, Hashable, Sendable {
         case session
         case containment, users, warnings, jobs, loop, summary, problems, address, replica
         case prerequisites
+        case configurationFile = "configuration_file"
         case guardPrivileges = "guard"
     }
 }

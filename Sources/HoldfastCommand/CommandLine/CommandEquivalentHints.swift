@@ -25,7 +25,7 @@ enum CommandEquivalentHints {
     static let commands: [Command] = [
         .init("list jobs", "ps", "list,ls,jobs,job,pods,services,list-units,list-jobs,locks"),
         .init("list hosts", "hosts", "nodes,node,members,member,peers,servers,server,host"),
-        .init("validate a jobs file", "check FILE", "validate,lint,verify"),
+        .init("validate a file", "check FILE", "validate,lint,verify"),
         .init("convert a systemd unit", "import systemd FILE", "convert,migrate"),
         .init("preview changes", "diff FILE", "plan,dry-run"),
         .init("create or update jobs", "apply FILE", "create,deploy,submit,update,daemon-reload"),

@@ -51,6 +51,12 @@ struct CheckCommand: ParsableCommand {
 
     func run() throws {
         let bytes = try InputFile.read(self.file)
+        if HostConfiguration.isHostConfiguration(bytes, file: self.file) {
+            guard HostConfigurationCheck.print(self.file, bytes) else {
+                throw ExitCode(ExitStatusCode.negative.rawValue)
+            }
+            return
+        }
         let jobs: JobsFile
         do {
             jobs = try JobsFile.parse(bytes: bytes, file: InputFile.displayName(self.file))
@@ -60,7 +66,7 @@ struct CheckCommand: ParsableCommand {
             throw ExitCode(ExitStatusCode.negative.rawValue)
         }
         Output.notes(
-            jobs.warnings + jobs.advice + (self.cluster ? [] : jobs.externalDependencyNotes),
+            jobs.localWarnings + jobs.advice + (self.cluster ? [] : jobs.externalDependencyNotes),
             all: self.allNotes)
         Output.warnOfDaemons(in: jobs, all: self.allNotes)
         var report: PrerequisiteReport?

@@ -9,8 +9,9 @@ struct DoctorCommand: ParsableCommand {
         commandName: "doctor",
         abstract: "Check whether this machine is suitable for Holdfast.",
         discussion: """
-            The command tests the kernel, the clocks and the disk, and queries the agent if one \
-            is running. It changes nothing. Each check reports ok, warn or fail.
+            The command tests the kernel, the clocks, the disk and the host configuration, and \
+            queries the agent if one is running. It changes nothing. \
+            Each check reports ok, warn or fail.
 
             EXIT STATUS:
               0   No check failed. There may be warnings.
@@ -57,12 +58,19 @@ struct DoctorCommand: ParsableCommand {
         }
         let testDirectory: String = self.directory ?? defaultDirectory ?? "/tmp"
         var probe = DoctorMeasurements.collect(directory: testDirectory)
+        let packaged = "/etc/holdfast/holdfast.yaml"
+        var file = access(packaged, F_OK) == 0 ? packaged : nil
         if let status = try? self.connection.client().send(.status) {
+            // The file of a remote agent is not on this machine.
+            if (try? self.connection.localClient(for: "check")) != nil {
+                file = status.configurationFile
+            }
             probe.containment = status.containment
             probe.problems = status.problems
             probe.address = status.address
             probe.warnings = status.warnings.filter { !$0.hasPrefix("containment is") }
         }
+        probe.configuration = file.flatMap(HostConfigurationCheck.run)
         let findings = probe.findings
         if self.json {
             try Output.json(Report(findings: findings, promise: probe.guarantee))

@@ -40,8 +40,24 @@ extension DoctorMeasurements {
     private static let minOpenFiles = 4096
 
     package var findings: [DoctorFinding] {
-        self.machineFindings + self.warnings.map { DoctorFinding("agent", .warning, $0) }
+        self.machineFindings + self.configurationFindings
+            + self.warnings.map { DoctorFinding("agent", .warning, $0) }
             + self.problems.map { DoctorFinding("agent", .failure, $0.text, next: $0.hint) }
+    }
+
+    private var configurationFindings: [DoctorFinding] {
+        guard let check = self.configuration else { return [] }
+        let subject = "configuration"
+        guard check.isUsable else {
+            let errors = check.lines.filter { !$0.hasPrefix("\(check.file): note: ") }
+            let more = errors.count > 1 ? " (and \(errors.count - 1) more)" : ""
+            return [
+                DoctorFinding(
+                    subject, .failure, (errors.first ?? "cannot check \(check.file)") + more,
+                    next: "fix the file until 'holdfast check \(check.file)' passes")
+            ]
+        }
+        return [DoctorFinding(subject, .ok, "\(check.file) has no errors")]
     }
 
     private var machineFindings: [DoctorFinding] {

@@ -35,6 +35,8 @@ package final class APILoopNodeClient {
     ///
     /// Another thread measures it every few seconds, because a disk may hang.
     var diskSpace: HostDiagnosis.DiskSpace?
+    /// The configuration file that the agent replaced with its last good copy, if it did.
+    var rejectedConfiguration: HostDiagnosis.RejectedConfiguration?
     private var counters = AgentMetrics()
     private let commands: Mailbox<NodeCommand>
     private var isWakeUpScheduled = false
@@ -242,6 +244,7 @@ package final class APILoopNodeClient {
         }.map(\.host)
         diagnosis.hostsRefusingKey = health.hostsRefusingKey.filter(self.cache.hosts.contains)
         diagnosis.stuckKeys = health.stuckKeys
+        diagnosis.rejectedConfiguration = self.rejectedConfiguration
         diagnosis.diskSpace = self.diskSpace
         diagnosis.slowCommit = self.slowCommit
         return diagnosis

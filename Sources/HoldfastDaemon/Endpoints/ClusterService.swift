@@ -153,6 +153,7 @@ final class ClusterService {
             summary: StatusFormatter.summary(
                 status, jobs, problems: problems, isLocalOnly: isLocalOnly))
         document.problems = problems
+        document.configurationFile = self.hostInfo.configurationFile
         document.replica = status.replica?.text
         document.guardPrivileges = self.node.guardPrivileges
         document.address = self.node.addresses.map { "\($0.advertised)" }

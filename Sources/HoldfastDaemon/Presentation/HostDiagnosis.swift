@@ -37,6 +37,12 @@ package struct HostDiagnosis {
         }
     }
 
+    /// A configuration file that the agent could not use.
+    struct RejectedConfiguration: Hashable, Sendable {
+        var file: String
+        var reason: String
+    }
+
     /// How long `holdfast status` reports a slow commit or a crash after it occurred.
     package static let reportingPeriod = Duration.seconds(600)
     /// How long the cluster alerts count a disk as slow after a slow commit.
@@ -66,6 +72,7 @@ package struct HostDiagnosis {
     package var replacementSteps: [String] = []
     /// Jobs and locks whose processes on this host were killed but have not exited (G11).
     package var stuckKeys: [Key] = []
+    var rejectedConfiguration: RejectedConfiguration?
     package var diskSpace: DiskSpace?
     package var slowCommit: SlowCommit?
     /// The reasons for the agent's crashes within `reportingPeriod`, oldest first.
@@ -141,12 +148,23 @@ package struct HostDiagnosis {
         case .noQuorum: self.lostQuorum
         case .voterRolledBack: self.rolledBackVoter
         case .agentCrashing: self.crashLoop
+        case .configInvalid: self.invalidConfiguration
         case .jobStuck: self.stuckJob
         case .jobKeepsLosingHost: self.repeatedlyLostJob
         case .scheduleBlocked: self.blockedSchedule
         case .alertUndelivered: self.undeliveredAlert
         case .unknown: nil
         }
+    }
+
+    private var invalidConfiguration: Description? {
+        guard let rejected = self.rejectedConfiguration else { return nil }
+        return (
+            "this host runs with its last good configuration: \(rejected.reason). No later change "
+                + "is in effect, so access that the file revokes is still granted",
+            "fix the file until 'holdfast check \(rejected.file)' passes, then restart the agent "
+                + "(with systemd: 'systemctl restart holdfast-agent')."
+        )
     }
 
     // MARK: Membership

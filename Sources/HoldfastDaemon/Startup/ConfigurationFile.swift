@@ -1,5 +1,6 @@
 import Glibc
 import HoldfastCore
+import HoldfastSpec
 import HoldfastSystem
 import SystemPackage
 
@@ -23,6 +24,32 @@ enum ConfigurationFile {
         } catch let error as Errno {
             throw ConfigurationFileFailure(path: path, errorNumber: error.rawValue)
         }
+    }
+
+    /// Returns the directory that contains `path`.
+    static func directory(of path: String) -> String {
+        let parent = FilePath(path).removingLastComponent()
+        return parent.isEmpty ? "." : parent.string
+    }
+
+    /// Returns `path` as seen from the root directory, with its symbolic links unresolved.
+    static func absolutePath(_ path: String) -> String {
+        guard path.utf8.first != UInt8(ascii: "/"), let text = getcwd(nil, 0) else { return path }
+        defer { free(text) }
+        return String(cString: text) + "/" + path
+    }
+
+    /// Describes the reason why a configuration cannot be used, in one short line.
+    static func describe(_ error: any Error) -> String {
+        let text =
+            switch error {
+            case let failure as InvalidConfigFileError:
+                (failure.errors.first?.description ?? failure.why)
+                    + (failure.errors.count > 1 ? " (and \(failure.errors.count - 1) more)" : "")
+            case let failure as any UserFacingError: "\(failure.summary): \(failure.why)"
+            default: "\(error)"
+            }
+        return String(text.prefix(500).map { $0.isNewline ? " " : $0 })
     }
 }
 

@@ -17,17 +17,25 @@ struct HoldfastDaemonCommand: ParsableCommand {
             Restarting the agent does not stop jobs. If it stays down, the guard fences them \
             before the lease expires. With systemd, 'systemctl start holdfast' starts both programs.
 
+            After each successful start, the agent saves a copy of the configuration. If the file \
+            later cannot be used, the agent starts with that copy, and 'holdfast status' reports \
+            the problem 'config-invalid'.
+
             If the agent cannot use its data directory, the error lists the recovery steps. \
             --adopt-data and --reset-data modify the directory and exit. Run them as root or as \
             the agent's user, while the agent is stopped.
 
-            Exit status: 0 after SIGTERM or SIGINT; 64 invalid command line; 69 address or socket \
+            Exit status: 0 after SIGTERM or SIGINT, or a successful check; \
+            64 invalid command line; 69 address or socket \
             in use; 71 other system error; 73 or 74 cannot create, read or write a file or \
             directory; 77 permission denied; 78 invalid host configuration.
 
             EXAMPLES:
               # Run the agent in the foreground.
               holdfastd --config /etc/holdfast/holdfast.yaml
+
+              # Validate the configuration before a restart.
+              holdfastd --config /etc/holdfast/holdfast.yaml --check
 
               # Accept a single host's data directory after moving it to a new disk.
               holdfastd --config /etc/holdfast/holdfast.yaml --adopt-data
@@ -39,6 +47,15 @@ struct HoldfastDaemonCommand: ParsableCommand {
 
     @Option(help: ArgumentHelp("Path of the host configuration.", valueName: "FILE"))
     var config: String
+
+    @Flag(help: "Validate the configuration, try its users, paths and addresses, and exit.")
+    var check = false
+
+    @Option(
+        help: ArgumentHelp(
+            "Path of the last good copy of the configuration. (default: FILE.last-good)",
+            valueName: "PATH"))
+    var lastGood: String?
 
     @Flag(help: "Exit when the parent process exits.")
     var exitWithParent = false
@@ -74,8 +91,8 @@ struct HoldfastDaemonCommand: ParsableCommand {
     @Flag(help: .private) var anyDirectoryOwner = false
 
     func validate() throws {
-        if self.adoptData, self.resetData {
-            throw ValidationError("--adopt-data and --reset-data cannot be used together")
+        if [self.check, self.adoptData, self.resetData].count(where: \.self) > 1 {
+            throw ValidationError("--check, --adopt-data and --reset-data cannot be used together")
         }
         if self.lost != nil || self.above != nil, !self.adoptData {
             throw ValidationError("--lost and --above require --adopt-data")
@@ -83,6 +100,8 @@ struct HoldfastDaemonCommand: ParsableCommand {
     }
 
     func run() throws {
+        let lastGood = self.lastGood.map(LastGoodConfiguration.init)
+        if self.check { throw ExitCode(AgentProcess.check(self.config, lastGood: lastGood)) }
         if let user = self.printPolicy {
             let userID = UInt32(user)
             guard userID != nil || user == "default" else {
@@ -90,7 +109,7 @@ struct HoldfastDaemonCommand: ParsableCommand {
             }
             let command = PrintPolicyCommand(
                 userID: userID, agentUserID: self.agentUser,
-                acceptsAnyDirectoryOwner: self.anyDirectoryOwner)
+                acceptsAnyDirectoryOwner: self.anyDirectoryOwner, lastGood: lastGood)
             throw ExitCode(AgentProcess.run(command, configuration: self.config))
         }
         if self.adoptData || self.resetData {
@@ -100,8 +119,8 @@ struct HoldfastDaemonCommand: ParsableCommand {
             throw ExitCode(AgentProcess.run(command, configuration: self.config))
         }
         let status = AgentProcess.run(
-            configuration: self.config, exitWithParent: self.exitWithParent,
-            isVerbose: self.verbose)
+            configuration: self.config, lastGood: lastGood ?? .beside(self.config),
+            exitWithParent: self.exitWithParent, isVerbose: self.verbose)
         throw ExitCode(status)
     }
 }

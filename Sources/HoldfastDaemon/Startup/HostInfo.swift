@@ -17,6 +17,8 @@ package struct HostInfo: Sendable {
     package var lease: LeaseSettings
     /// The source of candidate peer addresses, if `discover` is configured.
     var discovery: PeerDiscovery?
+    /// The absolute path of the host configuration file.
+    var configurationFile: String?
     var crashHistory: CrashHistory?
     /// The steps that discard the data directory and add this host to its cluster again.
     var replacementSteps: [String] = []

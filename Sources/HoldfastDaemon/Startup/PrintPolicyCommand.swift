@@ -9,8 +9,8 @@ import HoldfastSpec
 /// It runs with the guard's privileges and reads no file that the agent can write.
 ///
 /// The first line of the output is `allow UID`, `deny UID` or `untrusted`. The encoded
-/// `LaunchPolicy` follows `allow`. There is no output if the configuration is invalid or a lookup
-/// fails.
+/// `LaunchPolicy` follows `allow`. There is no output if a lookup fails, or if the configuration is
+/// invalid and has no last good copy.
 struct PrintPolicyCommand {
     /// The user to check, or `nil` for the default user of jobs.
     let userID: UInt32?
@@ -20,6 +20,8 @@ struct PrintPolicyCommand {
     /// The guard sets it if `--users` restricts the launches. The owner of such a directory can
     /// replace the file only with another file that root owns.
     let acceptsAnyDirectoryOwner: Bool
+    /// The guard's own copy of the last valid file, which is as protected as the file must be.
+    let lastGood: LastGoodConfiguration?
 
     private static let maxSymbolicLinks = 40
 
@@ -28,13 +30,7 @@ struct PrintPolicyCommand {
     /// - Throws: A `Refusal`, which carries its own output, or the error from reading the
     ///   configuration.
     func run(configuration path: String) throws -> [UInt8] {
-        try self.checkOwnership(of: path)
-        // The host name is irrelevant here, and the stored name is untrusted because the agent can
-        // write it.
-        let configuration = try HostConfiguration.parse(
-            bytes: try ConfigurationFile.read(path, check: { try self.check($0, at: path) }),
-            file: path, storedName: { _ in try? HostName("host") })
-        let policy = HostJobLaunchPolicy(configuration, agentUserID: self.agentUserID)
+        let policy = HostJobLaunchPolicy(try self.load(path), agentUserID: self.agentUserID)
         var userID = self.userID ?? self.agentUserID
         let account: UserAccount
         do throws(LaunchPreparationError) {
@@ -64,15 +60,61 @@ struct PrintPolicyCommand {
         return try Array("allow \(userID)\n".utf8) + allowed.encoded()
     }
 
-    /// Checks the owner and permissions of every directory and symbolic link on the path to the
-    /// configuration file.
-    private func checkOwnership(of path: String) throws {
+    /// Reads the configuration file and saves a copy, or reads the copy if the file is missing or
+    /// invalid.
+    ///
+    /// A file that other users can change is refused. The copy does not replace it.
+    private func load(_ path: String) throws -> HostConfiguration {
+        func check(_ status: stat) throws { try Self.check(status, at: path, false) }
+        func parse(_ bytes: [UInt8]) throws -> HostConfiguration {
+            // The host name is irrelevant here, and the stored name is untrusted because the agent
+            // can write it.
+            try HostConfiguration.parse(
+                bytes: bytes, file: path, storedName: { _ in try? HostName("host") })
+        }
+        func checkPath(_ path: String) throws {
+            try Self.checkOwnership(
+                of: path, acceptsAnyDirectoryOwner: self.acceptsAnyDirectoryOwner)
+        }
+        let bytes: [UInt8]
+        let configuration: HostConfiguration
+        do {
+            try checkPath(path)
+            bytes = try ConfigurationFile.read(path, check: check)
+            configuration = try parse(bytes)
+        } catch {
+            guard !(error is Refusal), let copy = self.lastGood, (try? checkPath(copy.path)) != nil,
+                let saved = copy.read(check: check), let configuration = try? parse(saved.bytes)
+            else { throw error }
+            AgentProcess.printError(
+                "holdfastd: the guard enforces the last good configuration, \(copy.path): "
+                    + ConfigurationFile.describe(error))
+            return configuration
+        }
+        guard let copy = self.lastGood else { return configuration }
+        do {
+            try checkPath(ConfigurationFile.directory(of: copy.path))
+            try copy.save(.init(bytes: bytes), check: check)
+        } catch {
+            // A copy that was not updated must not be used after its directory is repaired.
+            unlink(copy.path)
+            AgentProcess.printError(
+                "holdfastd: the guard cannot save the last good configuration as \(copy.path): "
+                    + ((error as? any UserFacingError)?.why ?? "\(error)"))
+        }
+        return configuration
+    }
+
+    /// Checks the owner and permissions of a file, and of every directory and symbolic link on its
+    /// path.
+    ///
+    /// - Throws: `Refusal` if another user can change the file, or `ConfigurationFileFailure`.
+    static func checkOwnership(of path: String, acceptsAnyDirectoryOwner: Bool) throws {
         func names(_ path: String) -> [String] {
             path.utf8.split(separator: UInt8(ascii: "/")).reversed()
                 .map { String(decoding: $0, as: UTF8.self) }
         }
-        var remaining =
-            names(path) + (path.utf8.first == UInt8(ascii: "/") ? [] : names(Self.workingDirectory))
+        var remaining = names(ConfigurationFile.absolutePath(path))
         remaining.append(".")
         var (current, linkCount) = ("", 0)
         while let name = remaining.popLast() {
@@ -81,7 +123,7 @@ struct PrintPolicyCommand {
             guard lstat(next, &status) == 0 else {
                 throw ConfigurationFileFailure(path: path, errorNumber: errno)
             }
-            try self.check(status, at: next)
+            try Self.check(status, at: next, acceptsAnyDirectoryOwner)
             guard status.st_mode & S_IFMT == S_IFLNK else {
                 if name != "." { current = next }
                 continue
@@ -98,11 +140,13 @@ struct PrintPolicyCommand {
         }
     }
 
-    private func check(_ status: stat, at path: String) throws(Refusal) {
+    private static func check(
+        _ status: stat, at path: String, _ acceptsAnyDirectoryOwner: Bool
+    ) throws(Refusal) {
         let kind = status.st_mode & S_IFMT
         let isOwned =
             status.st_uid == 0 || status.st_uid == geteuid()
-            || kind == S_IFDIR && self.acceptsAnyDirectoryOwner
+            || kind == S_IFDIR && acceptsAnyDirectoryOwner
         // In a sticky directory, other users cannot replace an entry that root owns.
         let isProtected =
             status.st_mode & 0o022 == 0 || kind == S_IFLNK
@@ -113,12 +157,6 @@ struct PrintPolicyCommand {
                 why: "\(path) can be changed by users other than root",
                 next: "run: chown -h root \(path) && chmod go-w \(path)")
         }
-    }
-
-    private static var workingDirectory: String {
-        guard let text = getcwd(nil, 0) else { return "/" }
-        defer { free(text) }
-        return String(cString: text)
     }
 
     struct Refusal: UserFacingError {

@@ -91,6 +91,7 @@ final class LaunchPolicyCache {
         guard let agent = setup.options.unprivilegedAgentUser else { return nil }
         self.command =
             [setup.path(ofSibling: "holdfastd"), "--config=\(setup.options.configurationPath)"]
+            + ["--last-good=\(setup.options.lastGoodPath)"]
             + (setup.options.hasUserList ? ["--any-directory-owner"] : [])
             + ["--agent-user", "\(agent)", "--print-policy"]
         self.allowedUsers = allowedUsers

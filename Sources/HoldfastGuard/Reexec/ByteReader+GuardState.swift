@@ -63,6 +63,7 @@ extension ByteReader {
         }
         options.hasUserList = try self.bool()
         options.configurationPath = try self.text(limit: Limits.textBytes)
+        options.lastGoodPath = try self.text(limit: Limits.textBytes)
         return options
     }
 

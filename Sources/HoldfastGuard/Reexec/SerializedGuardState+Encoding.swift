@@ -138,6 +138,7 @@ extension ByteWriter {
         self.write(options.agentUser) { $0.write($1) }
         self.write(options.hasUserList)
         self.write(options.configurationPath)
+        self.write(options.lastGoodPath)
     }
 
     fileprivate mutating func write(_ strategy: SerializedGuardState.Strategy) {

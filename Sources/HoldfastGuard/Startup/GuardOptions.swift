@@ -16,6 +16,8 @@ package struct GuardOptions: Equatable, Sendable {
     package var hasUserList = false
     /// The unresolved value of `--config`.
     package var configurationPath = ""
+    /// The path of the guard's copy of the last valid configuration (G16).
+    package var lastGoodPath = ""
     /// The user ID that may connect as the agent, in addition to the guard's own user and root.
     package var agentUser: UInt32?
     /// The agent's user ID if it is neither the guard's user nor root, and otherwise `nil`.
@@ -47,7 +49,7 @@ package struct GuardOptions: Equatable, Sendable {
         usage: holdfast-guard --config FILE [--socket PATH] [--name NAME]
                               [--users any|ID,ID,...] [--agent USER]
                               [--contain cgroup|subreaper|group]
-                              [--exit-with-parent]
+                              [--last-good PATH] [--exit-with-parent]
 
         Run and supervise the jobs of one Holdfast host. If the agent,
         holdfastd, stops renewing the lease, the guard freezes or kills the
@@ -73,6 +75,10 @@ package struct GuardOptions: Equatable, Sendable {
                               'allow' from FILE. FILE must then be writable only
                               by root, and holdfastd must be in the same
                               directory as the guard.
+          --last-good PATH    With --agent: where to keep a copy of FILE, which
+                              is enforced while FILE is missing or invalid. It
+                              must be writable only by root.
+                              Default: FILE.guard-last-good.
           --contain CLASS     How to contain a job's process tree: cgroup,
                               subreaper or group.
                               Default: the first one that works on this host.
@@ -96,13 +102,14 @@ package struct GuardOptions: Equatable, Sendable {
           71  A system call failed.
           73  The socket cannot be created.
           75  Another guard is using the socket or the cgroup.
-          78  FILE was not found, or the guard was started as process 1.
+          78  FILE was not found and has no last good copy, or the guard was
+              started as process 1.
 
         """
 
     static let resumeOption = "--resume="
     private static let optionsWithValues = [
-        "--config", "--socket", "--name", "--users", "--agent", "--contain",
+        "--config", "--socket", "--name", "--users", "--agent", "--contain", "--last-good",
     ]
     private static let maxNameBytes = 64
     private static let maxUserCount = Limits.allowedUserCount
@@ -145,7 +152,6 @@ package struct GuardOptions: Equatable, Sendable {
         options.exitsWithParent = exitsWithParent
         options.agentUser = try values["--agent"].map(Self.user)
         options.hasUserList = values["--users"] != nil
-        options.configurationPath = values["--config"] ?? ""
         // The host configuration determines the allowed users (G16).
         if options.unprivilegedAgentUser != nil, !options.hasUserList {
             options.allowedUsers = .any
@@ -162,15 +168,31 @@ package struct GuardOptions: Equatable, Sendable {
         let containment = try Self.containment(values["--contain"])
         let users = try Self.users(values["--users"])
         let name = try Self.name(values["--name"])
-        guard let path = CurrentProcess.realPath(config) else {
+        let lastGood = values["--last-good"] ?? config + ".guard-last-good"
+        guard let path = Self.resolve(config, copies: [lastGood, config + ".last-good"]) else {
             throw GuardStartupError(
                 "cannot find \(config)", why: "the file does not exist or is not accessible",
                 next: "set --config to the host configuration that holdfastd uses", .configuration)
         }
         let directory = path.lastIndex(of: "/").map { slash in path[..<slash] } ?? ""
-        return GuardOptions(
+        var options = GuardOptions(
             containment: containment, socketPath: values["--socket"] ?? "\(directory)/guard.sock",
             name: name ?? Self.defaultName(forConfiguration: path), allowedUsers: users)
+        (options.configurationPath, options.lastGoodPath) = (config, lastGood)
+        return options
+    }
+
+    /// Returns the absolute path of the configuration file.
+    ///
+    /// The file may be missing if one of its last good `copies` exists.
+    private static func resolve(_ config: String, copies: [String]) -> String? {
+        if let path = CurrentProcess.realPath(config) { return path }
+        guard copies.contains(where: { copy in CurrentProcess.realPath(copy) != nil }) else {
+            return nil
+        }
+        let name = config.split(separator: "/").last ?? ""
+        let directory = CurrentProcess.realPath(config.dropLast(name.count) + ".")
+        return directory.map { found in "\(found)/\(name)" } ?? config
     }
 
     /// Returns the default guard name for the configuration file at an absolute path.

@@ -86,6 +86,8 @@ struct CompromisedAgentTests: GuardSuite {
         try self.withGuard(nil, Self.arguments) { harness, agent in
             let (directory, file) = (harness.directory, harness.directory + "/host.yaml")
             try agent.startSession()
+            let copy = file + ".guard-last-good"
+            try #require(waitUntil { access(copy, F_OK) == 0 })
             for path in [file, directory] {
                 for damage in [{ chown(path, 1, 0) }, { chmod(path, 0o775) }] {
                     try #require(damage() == 0)
@@ -96,7 +98,7 @@ struct CompromisedAgentTests: GuardSuite {
                         .waitUntilExit()
                 }
             }
-            try #require(rename(file, file + ".real") == 0)
+            try #require(unlink(copy) == 0 && rename(file, file + ".real") == 0)
             #expect(try Self.outcome(agent) == "refused")
             try #require(symlink("host.yaml.real", file) == 0 && lchown(file, 1, 1) == 0)
             #expect(try Self.outcome(agent) == "refused")
@@ -108,7 +110,7 @@ struct CompromisedAgentTests: GuardSuite {
         }
     }
 
-    @Test("G16: An invalid file keeps the last policy, and a denial or an untrusted file drops it")
+    @Test("G16: An invalid file keeps the last policy, unless its copy is missing or untrusted")
     func invalidConfigurationKeepsLastPolicy() throws {
         try self.withGuard(nil, Self.arguments) { harness, _ in
             func outcome(after text: String, user: UInt32 = Self.bin) throws -> String {
@@ -122,16 +124,21 @@ struct CompromisedAgentTests: GuardSuite {
             }
             let typo = "users: any\nallow: {rot: false}\n"
             #expect(try outcome(after: "users: any\n") == "launched")
+            #expect(try outcome(after: typo, user: 3) == "launched")
+            #expect(harness.log.contains("enforces the last good configuration"))
+            // A copy that the agent's user owns is ignored.
+            let copy = harness.directory + "/host.yaml.guard-last-good"
+            try #require(chown(copy, 1, 1) == 0)
             #expect(try outcome(after: typo) == "launched")
             #expect(harness.log.contains("keeping the last one"))
-            #expect(try outcome(after: typo, user: 3) == "refused")
+            #expect(try outcome(after: typo, user: 4) == "refused")
             #expect(harness.log.contains("no earlier policy"))
             #expect(try outcome(after: "users: [sys]\n") == "refused")
             #expect(try outcome(after: typo) == "refused")
             #expect(try outcome(after: "users: any\n") == "launched")
             try #require(chmod(harness.directory, 0o775) == 0)
             #expect(try outcome(after: typo, user: 3) == "refused")
-            try #require(chmod(harness.directory, 0o755) == 0)
+            try #require(chmod(harness.directory, 0o755) == 0 && unlink(copy) == 0)
             #expect(try outcome(after: typo) == "refused")
         }
     }

@@ -159,7 +159,10 @@ extension EndToEndTests {
                     for key in a b c; do holdfast kv put $key expendable; done
                     """, on: host, cluster)
                 _ = try host.stop()
-                try Self.run("echo >> holdfast.yaml; " + failure.damage, on: host, cluster)
+                // With its last good configuration, the agent would start in several of the cases.
+                try Self.run(
+                    "rm holdfast.yaml.last-good; echo >> holdfast.yaml; " + failure.damage,
+                    on: host, cluster)
                 try Self.expectStartupFailure(of: host, containing: failure.advice)
                 try Self.run(failure.repair, on: host, cluster)
                 try host.start()

@@ -1,0 +1,290 @@
+import Glibc
+import HoldfastAddresses
+import HoldfastCore
+import HoldfastLinux
+import HoldfastServer
+import HoldfastSpec
+import HoldfastTransport
+import NIOCore
+import SystemPackage
+
+/// Implements `holdfastd --check`, which validates a host configuration and tries its settings on
+/// this machine, without disturbing a running agent.
+struct CheckConfigurationCommand {
+    private let file: String
+    private let settings: HostConfiguration
+    /// The last good settings of this host, if they are known.
+    private let previous: HostConfiguration?
+    /// The user that the agent runs as, or `nil` if the file's directories do not exist here.
+    private let agentUser: uid_t?
+    private let isRunning: Bool
+    private var problems: [ConfigurationProblem] = []
+    private var notes: [String] = []
+
+    /// Checks a file.
+    ///
+    /// Root first switches to the agent's user, permanently.
+    ///
+    /// - Parameters:
+    ///   - file: The path of the configuration file.
+    ///   - lastGood: The agent's copy, or `nil` to look for it in the usual places.
+    /// - Returns: The lines to print, and whether the file is usable.
+    /// - Throws: The error of the agent's parser.
+    static func run(
+        _ file: String, lastGood: LastGoodConfiguration?
+    ) throws -> (lines: [String], isUsable: Bool) {
+        var check = try Self(file, lastGood)
+        check.checkAccounts()
+        check.checkDirectories()
+        check.checkAddresses()
+        check.checkPrograms()
+        check.checkCertificates()
+        if let previous = check.previous, check.isAgentUser {
+            let change = ConfigurationChange(
+                from: previous, to: check.settings, isRunning: check.isRunning)
+            check.problems += change.silentHazards + change.refusals
+        }
+        // A file for another machine is expected to name users and addresses that are not here.
+        let isLocal = check.agentUser != nil
+        let lines = check.problems.map {
+            "\(file): \(isLocal ? "" : "note: ")\($0.summary): \($0.why); \($0.next)"
+        }
+        return (check.notes.map { "\(file): note: \($0)" } + lines, !isLocal || lines.isEmpty)
+    }
+
+    private init(_ file: String, _ lastGood: LastGoodConfiguration?) throws {
+        func parse(_ bytes: [UInt8], _ file: String, _ name: HostName?) throws -> HostConfiguration
+        {
+            try HostConfiguration.parse(
+                bytes: bytes, file: file, machineName: LocalAddresses.hostName,
+                storedName: { _ in name })
+        }
+        let bytes = try ConfigurationFile.read(file)
+        // The host's name is not known yet, and only the paths are needed.
+        let paths = try parse(bytes, file, try? HostName("host"))
+        let isPackaged =
+            file.hasPrefix("/etc/holdfast/") || paths.dataDirectory == "/var/lib/holdfast"
+            || paths.socket == "/run/holdfast/holdfast.sock"
+        let copy = lastGood ?? (isPackaged ? .packaged : nil)
+        let copies = [copy, .beside(file)].compactMap(\.self)
+        let candidates =
+            copies.map(\.path) + [
+                paths.dataDirectory, paths.socket, ConfigurationFile.directory(of: paths.socket),
+            ]
+        let agentUser = candidates.lazy.compactMap(Self.owner).first
+        if let agentUser, agentUser != 0, geteuid() == 0 {
+            do {
+                try PrintPolicyCommand.checkOwnership(of: file, acceptsAnyDirectoryOwner: true)
+            } catch let refusal as PrintPolicyCommand.Refusal {
+                self.notes.append(
+                    "the guard starts no jobs with this file: \(refusal.why); \(refusal.next)")
+            }
+            try Self.become(agentUser)
+        }
+        // The agent can write its copy, so root reads it only after the switch.
+        let saved = copies.lazy.compactMap { $0.peek() }.first
+        let isAgentUser = agentUser == geteuid()
+        let name = saved?.host ?? (isAgentUser ? nil : paths.name)
+        self.file = file
+        self.agentUser = agentUser
+        self.previous = saved.flatMap { try? parse($0.bytes, file, name) }
+        self.isRunning = ConfigurationChange.isBound((self.previous ?? paths).socket)
+        self.settings = try parse(
+            bytes, file,
+            name ?? (self.isRunning ? paths.name : StoredHostName.find(in: paths.dataDirectory)))
+        if agentUser == nil {
+            self.notes.append(
+                "neither \(paths.dataDirectory) nor the directory of \(paths.socket) exists here; "
+                    + "check the file again on its own host")
+        } else if !isAgentUser {
+            self.notes.append(
+                "permissions and certificates were not checked; run the check as root")
+        } else if access(file, R_OK) != 0 {
+            self.notes.append(
+                "the agent's user, \(Self.userName), cannot read the file at this path; install it "
+                    + "with mode 644")
+        }
+    }
+
+    private var isAgentUser: Bool { self.agentUser == geteuid() }
+    private static var userName: String { UserAccount.name(of: geteuid()) ?? "\(geteuid())" }
+
+    private static func owner(of path: String) -> uid_t? {
+        var status = stat()
+        return stat(path, &status) == 0 ? status.st_uid : nil
+    }
+
+    private static func become(_ user: uid_t) throws {
+        guard let account = try? UserAccount.resolve(userID: user),
+            setgroups(account.groups.count, account.groups) == 0, setgid(account.groupID) == 0,
+            setuid(user) == 0
+        else {
+            throw DataDirectoryAdvice.Failure(
+                summary: "cannot switch to the agent's user, \(user)", why: Errno.last.description,
+                hints: ["run the check as that user"], exitStatus: .system)
+        }
+    }
+
+    private mutating func report(_ field: String, _ why: String, next: String) {
+        self.problems.append(ConfigurationProblem(field, why, next: next))
+    }
+
+    private mutating func checkAccounts() {
+        var users = self.settings.user.map { [("user", $0)] } ?? []
+        if case .only(let names) = self.settings.users {
+            users += names.filter { $0 != self.settings.user }.map { ("users", $0) }
+            if let user = self.settings.user,
+                let id = try? UserAccount.resolve(user: user, group: nil).userID,
+                !names.contains(where: {
+                    (try? UserAccount.resolve(user: $0, group: nil).userID) == id
+                })
+            {
+                self.notes.append(
+                    "the default user '\(user)' is not in 'users', so jobs that do not set 'user' "
+                        + "cannot start")
+            }
+        }
+        for (field, name) in users where !UserAccount.userExists(name) {
+            self.report(
+                field, "user '\(name)' does not exist", next: "create the user, or correct the name"
+            )
+        }
+        let access = self.settings.access
+        for (field, name) in [("group", access.group), ("operators", access.operators)] {
+            guard let name, UserAccount.groupID(of: name) == nil else { continue }
+            self.report(
+                "access.\(field)", "group '\(name)' does not exist",
+                next: "create the group, or correct the name")
+        }
+        if self.settings.hasOperators, self.settings.user == nil {
+            self.notes.append(
+                "this host has operators but no 'user', so jobs that do not set 'user' cannot start"
+            )
+        }
+    }
+
+    private mutating func checkDirectories() {
+        guard self.isAgentUser else { return }
+        // The agent creates a missing data or log directory, but not its parent.
+        let directories = [
+            ("data", self.settings.dataDirectory, true),
+            ("logs", self.settings.logsDirectory, true),
+            ("socket", ConfigurationFile.directory(of: self.settings.socket), false),
+        ]
+        for (field, path, isCreated) in directories {
+            let isMissing = access(path, F_OK) != 0 && errno == ENOENT
+            let needed = isMissing && isCreated ? ConfigurationFile.directory(of: path) : path
+            guard access(needed + "/.", W_OK | X_OK) != 0 else { continue }
+            let cause = Errno.last.fragment
+            self.report(
+                field,
+                "user \(Self.userName) cannot \(needed == path ? "write to" : "create") \(path): "
+                    + cause,
+                next: "correct the path, or run 'install -d -o \(Self.userName) \(path)'")
+        }
+    }
+
+    private mutating func checkAddresses() {
+        let listeners = [
+            ("listen", PeerListenAddressPlan(self.settings)?.listen), ("http", self.settings.http),
+            ("api.listen", self.settings.api?.listen),
+        ].compactMap { field, address in address.map { (field: field, address: $0) } }
+        for (index, (field, address)) in listeners.enumerated() {
+            if let other = listeners[..<index].first(where: {
+                $0.address.port == address.port
+                    && ($0.address == address || $0.address.isWildcard || address.isWildcard)
+            }) {
+                self.report(
+                    field, "'\(other.field)' also uses port \(address.port)",
+                    next: "choose another port")
+            } else {
+                self.checkBinding(field, address.host, port: address.port)
+            }
+        }
+        self.checkBinding("ports", self.settings.ports, port: 0)
+        if let address = self.settings.advertise, !address.isNumeric,
+            PeerDiscovery.lookUp(address.host, address.port).isEmpty
+        {
+            self.notes.append("'advertise' is \(address), which does not resolve on this machine")
+        }
+    }
+
+    /// Binds a socket without listening on it, so that no client can connect.
+    private mutating func checkBinding(_ field: String, _ host: String, port: UInt16) {
+        // A wildcard also works on a machine without IPv6.
+        let name = host == "::" ? "0.0.0.0" : host
+        guard let address = try? SocketAddress.makeAddressResolvingHost(name, port: Int(port))
+        else {
+            return self.report(field, "cannot resolve \(host)", next: "correct the name")
+        }
+        let descriptor = socket(address.protocol.rawValue, CInt(SOCK_STREAM.rawValue), 0)
+        defer { close(descriptor) }
+        var one: CInt = 1
+        setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, &one, socklen_t(MemoryLayout<CInt>.size))
+        let failure = address.withSockAddr {
+            bind(descriptor, $0, socklen_t($1)) == 0 ? nil : Errno.last
+        }
+        switch failure {
+        case nil: break
+        case .addressInUse?:
+            let owners = ListeningPorts.owners(of: Int(port))
+            let used = self.previous.map { [$0.listen, $0.http, $0.api?.listen].map { $0?.port } }
+            if self.isRunning, used?.contains(port) ?? owners.contains(self.agentUser ?? 0) {
+                return
+            }
+            let users = owners.sorted().map { "user " + (UserAccount.name(of: $0) ?? "\($0)") }
+            self.report(
+                field, "port \(port) is in use by \(users.first ?? "another process")",
+                next: "choose another port, or stop that process (see 'ss -tanp sport = :\(port)')")
+        case .permissionDenied?:
+            // The agent's unit may grant the capability, which this process does not inherit.
+            self.notes.append(
+                "'\(field)' uses port \(port), so the agent needs CAP_NET_BIND_SERVICE")
+        case let failure?:
+            self.report(
+                field,
+                failure == .addressNotAvailable || descriptor < 0
+                    ? "\(host) is not an address of this machine" : failure.fragment,
+                next: "use an address of this machine, or 0.0.0.0 for all of them")
+        }
+    }
+
+    private mutating func checkPrograms() {
+        for path in self.settings.allow.directories ?? []
+        where access(path, F_OK) != 0 && errno == ENOENT {
+            self.notes.append("\(path) in 'allow.directories' does not exist")
+        }
+        guard self.isAgentUser, case .exec(let command)? = self.settings.discover,
+            command[0].contains("/"), access(command[0], X_OK) != 0
+        else { return }
+        let cause = Errno.last.fragment
+        self.report(
+            "discover.exec", "user \(Self.userName) cannot execute \(command[0]): \(cause)",
+            next: "install the program, or correct the path")
+    }
+
+    private mutating func checkCertificates() {
+        guard self.isAgentUser, let api = self.settings.api else { return }
+        let files = [
+            ("certificate", api.certificate), ("key", api.key), ("client_ca", api.clientCA),
+        ]
+        var contents: [[UInt8]] = []
+        for (field, path) in files {
+            do {
+                contents.append(try BoundedFileReader.read(path))
+            } catch {
+                self.report(
+                    "api.\(field)", "user \(Self.userName) cannot read \(path): \(error.why)",
+                    next: error.next)
+            }
+        }
+        guard contents.count == files.count,
+            (try? TLSAPIListener(
+                certificate: contents[0], key: contents[1], clientCA: contents[2]
+            ) { _, _, _ in }) == nil
+        else { return }
+        self.report(
+            "api", "a certificate or the key is invalid, or they do not belong together",
+            next: "use PEM files, and a key without a passphrase")
+    }
+}

@@ -1,0 +1,127 @@
+import Glibc
+import HoldfastAddresses
+import HoldfastCore
+import HoldfastNode
+import HoldfastSpec
+import HoldfastStorage
+import HoldfastSystem
+import SystemPackage
+
+/// Finds the changes of a valid host configuration that would cost the host its jobs.
+struct ConfigurationChange {
+    private let old: HostConfiguration
+    private let new: HostConfiguration
+    /// Whether the old data directory belongs to a cluster.
+    private let isMember: Bool
+    private let hasPeers: Bool
+
+    /// Compares two configurations.
+    ///
+    /// A running agent locks its store. Its host is then assumed to belong to a cluster.
+    init(from old: HostConfiguration, to new: HostConfiguration, isRunning: Bool) {
+        (self.old, self.new) = (old, new)
+        if isRunning {
+            let book = AddressBook(text: HintFile.addresses.read(in: old.dataDirectory) ?? "")
+            (self.isMember, self.hasPeers) = (true, !book.peers.isEmpty)
+        } else {
+            let members = StoreSummary(directory: old.dataDirectory)?.members
+                .flatMap { try? Member.list(bytes: $0) }
+            let others = DataDirectoryAdvice.others(among: members ?? [], than: old.name.text)
+            (self.isMember, self.hasPeers) = (others != nil, others?.isEmpty == false)
+        }
+    }
+
+    /// The changes with which the agent would start, but lose its data, its peers or its guard.
+    var silentHazards: [ConfigurationProblem] {
+        var problems: [ConfigurationProblem] = []
+        let (old, new) = (self.old, self.new)
+        if self.isMember, new.dataDirectory != old.dataDirectory, !new.hasStore {
+            problems.append(
+                ConfigurationProblem(
+                    "data",
+                    "this host's data is in \(old.dataDirectory), not in "
+                        + new.dataDirectory,
+                    next: "set 'data: \(old.dataDirectory)', or run 'holdfast leave' before you "
+                        + "change it"))
+        }
+        if self.hasPeers, let listen = old.listen,
+            new.listen.map({ $0.isLoopback && !listen.isLoopback && new.advertise == nil }) ?? true
+        {
+            problems.append(
+                ConfigurationProblem(
+                    "listen", "the other hosts of the cluster could no longer reach this host",
+                    next: "set 'listen: \(listen)', or run 'holdfast leave' before you change it"))
+        }
+        if new.guardSocket != old.guardSocket, Self.isBound(old.guardSocket),
+            !Self.isBound(new.guardSocket)
+        {
+            problems.append(
+                ConfigurationProblem(
+                    "guard_socket",
+                    "the guard listens on \(old.guardSocket), not on \(new.guardSocket)",
+                    next: "set 'guard_socket: \(old.guardSocket)', or move the guard with its "
+                        + "option --socket"))
+        }
+        return problems
+    }
+
+    /// The changes with which the agent would refuse to start.
+    var refusals: [ConfigurationProblem] {
+        let (old, new) = (self.old, self.new)
+        guard self.isMember, new.dataDirectory == old.dataDirectory else { return [] }
+        var problems: [ConfigurationProblem] = []
+        if new.name != old.name {
+            problems.append(
+                ConfigurationProblem(
+                    "name", "a member of a cluster cannot be renamed",
+                    next: "set 'name: \(old.name)'"))
+        }
+        if new.lease.leaseDuration != old.lease.leaseDuration {
+            problems.append(
+                ConfigurationProblem(
+                    "lease.term", "the term is fixed when the cluster is created",
+                    next: "set 'term: \(DurationFormat.format(old.lease.leaseDuration))'"))
+        }
+        return problems
+    }
+
+    /// Returns whether a process has bound the Unix socket at `path`.
+    ///
+    /// It does not connect, because the guard would then disconnect its agent.
+    static func isBound(_ path: String) -> Bool {
+        var wanted = stat()
+        guard stat(path, &wanted) == 0, wanted.st_mode & S_IFMT == S_IFSOCK,
+            let table = try? FileDescriptor.withFile(
+                "/proc/net/unix", .readOnly, [],
+                {
+                    try $0.read(upTo: 64 << 20)
+                })
+        else { return false }
+        let name = path.utf8.split(separator: UInt8(ascii: "/")).last.map(Array.init) ?? []
+        return table.split(separator: UInt8(ascii: "\n")).contains { line in
+            let fields = line.split(separator: UInt8(ascii: " "), maxSplits: 7)
+            guard fields.count == 8, fields[7].suffix(name.count).elementsEqual(name) else {
+                return false
+            }
+            // A relative path depends on the working directory of its process.
+            guard fields[7].first == UInt8(ascii: "/") else { return true }
+            var found = stat()
+            return stat(String(decoding: fields[7], as: UTF8.self), &found) == 0
+                && (found.st_dev, found.st_ino) == (wanted.st_dev, wanted.st_ino)
+        }
+    }
+}
+
+/// A setting of the host configuration that is valid but cannot work on this machine.
+struct ConfigurationProblem: UserFacingError, Hashable {
+    let field: String
+    let why: String
+    let next: String
+
+    init(_ field: String, _ why: String, next: String) {
+        (self.field, self.why, self.next) = (field, why, next)
+    }
+
+    var summary: String { "cannot use '\(self.field)'" }
+    var exitStatus: ExitStatusCode { .configuration }
+}
