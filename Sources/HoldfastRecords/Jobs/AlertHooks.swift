@@ -247,7 +247,12 @@ extension JobSpec {
         other.successCodes = self.successCodes
         other.dependencies = self.dependencies
         other.reload = self.reload
-        other.restart.moveAfter = self.restart.moveAfter
+        other.start = self.start
+        // The other restart settings are read from the record when a run ends.
+        let condition = other.restart.condition
+        other.restart = self.restart
+        other.restart.condition = condition
+        if let timeout = self.port?.connectTimeout { other.port?.connectTimeout = timeout }
         return self == other
     }
 }
