@@ -49,7 +49,7 @@ struct HoldfastCommand: ParsableCommand {
                 name: "Job definition",
                 subcommands: [
                     CheckCommand.self, DiffCommand.self, ApplyCommand.self, UndoCommand.self,
-                    DeleteCommand.self, GetCommand.self, ImportCommand.self,
+                    RevisionsCommand.self, DeleteCommand.self, GetCommand.self, ImportCommand.self,
                 ]),
             CommandGroup(
                 name: "Execution",

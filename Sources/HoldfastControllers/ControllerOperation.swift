@@ -1,11 +1,12 @@
 package import HoldfastCore
+package import HoldfastJSON
 package import HoldfastNode
 import HoldfastRecords
 
 /// An operation that a client asks a controller to perform.
 package enum ControllerOperation: Sendable {
-    /// Saves a job definition that is about to be replaced or was just deleted.
-    case saveRevision(Key, JobRevision, isDeleted: Bool)
+    /// Saves a revision that is about to be replaced by `successor`, or deleted if that is `nil`.
+    case saveRevision(Key, JobRevision, successor: JSON?)
     /// Stores an invitation under its ID, unless the same invitation is already stored.
     case createInvitation(UInt64, InvitationRecord, validity: Duration)
     /// Records that a host joins with the invitation that has this ID.
@@ -43,7 +44,7 @@ package enum ControllerOperationResult: Equatable, Sendable {
     case numbers(ClosedRange<UInt64>)
     /// The definition was not saved, because too many jobs were deleted in the last minute.
     case rateLimited
-    /// The definition does not fit in an entry, so the job now has no revisions.
+    /// The definition does not fit in an entry, so only its number and status were saved.
     case revisionTooLarge
     /// Another invitation has the same ID.
     case invitationExists

@@ -134,6 +134,7 @@ package enum RequestedEntryChange: Hashable, Sendable {
 /// A user's change to a job.
 package enum RequestedJobChange: Hashable, Sendable {
     case declare(JobSpec)
+    case update(JobUpdate)
     case run(JobSpec)
     case remove
     case start

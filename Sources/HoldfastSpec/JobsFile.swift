@@ -3,12 +3,14 @@ package import HoldfastRecords
 
 /// A parsed and validated jobs file, with templates and defaults applied to every job.
 ///
-/// The files in `examples/` describe the format.
+/// The files in `examples/` describe the format. `merging` combines several files into one value.
 package struct JobsFile: Sendable {
     /// One job in a jobs file, with source positions for later diagnostics.
     package struct Definition: Sendable {
         package var key: Key
         package var spec: JobSpec
+        /// The name of the file that defines the job.
+        package var file: String
         /// The source position of the job's key.
         package var position: SourcePosition
         /// The source position of each field that is set in the job, its template or the defaults.
@@ -17,6 +19,7 @@ package struct JobsFile: Sendable {
         var hasDefaultTimeZone = false
     }
 
+    /// The name of the file, or a description of the merged files.
     package var file: String
     /// The jobs in source order.
     package var jobs: [Definition]
@@ -34,7 +37,7 @@ package struct JobsFile: Sendable {
             else { return nil }
             let position = job.fieldPositions[.schedule] ?? job.position
             return Diagnostic(
-                file: self.file, line: position.line, column: position.column,
+                file: job.file, line: position.line, column: position.column,
                 message: "\(quoted(job.key.text)) usually runs for "
                     + "\(DurationFormat.format(runDuration)), but its ticks are "
                     + "\(DurationFormat.format(gap)) apart, so the next tick "

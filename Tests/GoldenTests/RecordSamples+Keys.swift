@@ -8,6 +8,12 @@ extension RecordSamples {
         var samples = [
             self.keyRecord("empty") { _ in },
             self.keyRecord("starting") { $0.holder = self.holder(.starting) },
+            self.keyRecord("applied") {
+                $0.job = JobDefinition(
+                    spec: JobSpec(command: ["/bin/true"]), generation: 1, isWanted: true,
+                    isTransient: false)
+                $0.job?.revision = .init(number: 3, set: "h1:/jobs.yaml", appliedAt: self.time(1))
+            },
             self.keyRecord("running") {
                 $0.token = 1 << 40
                 $0.holder = self.holder(.running(processID: 4321))

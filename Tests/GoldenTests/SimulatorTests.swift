@@ -35,6 +35,7 @@ struct SimulatorTests {
                 [1],
                 [
                     \.taskRuns, \.alerts, \.recordedRuns, \.savedRevisions, \.invitedHosts,
+                    \.updatedJobs,
                     \.agreedNumbers,
                 ]
             )

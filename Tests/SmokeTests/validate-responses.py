@@ -134,7 +134,7 @@ def jobs():
     call("POST", "/v1/prerequisites", body={"jobs": [{"key": "a", "job": {"command": ["/no/such/program"]}}]})
     next(events)
     call("PUT", "/v1/jobs", body={"jobs": [{"key": "web", "job": {**web, "nice": 1}}]})
-    call("GET", "/v1/keys/{key}/previous", "web", until=lambda list: list["previous"])
+    call("GET", "/v1/keys/{key}/revisions", "web", until=lambda list: len(list["revisions"]) > 1)
     call("GET", "/v1/keys/{key}/runs", "web", until=lambda list: list["runs"])
     failing = {"command": ["/no/such/program"], "restart": "never", **pinned}
     call("POST", "/v1/keys/{key}/run", "a/b c", body=failing, wait=30)

@@ -70,9 +70,10 @@ extension HoldfastClient {
         try await self.call(EndpointRequest(.listRuns, key).with(.stale, stale))
     }
 
-    /// Lists the earlier definitions of a job, newest first.
+    /// Lists the current and the earlier revisions of a job, newest first.
     ///
-    /// - Throws: ``HoldfastError/Code/unavailable`` if there is no quorum.
+    /// - Throws: ``HoldfastError/Code/notFound`` if the job does not exist and has no revisions;
+    ///   ``HoldfastError/Code/unavailable`` if there is no quorum.
     public func revisions(of key: String) async throws(HoldfastError) -> JobRevisionList {
         try await self.call(EndpointRequest(.listRevisions, key))
     }

@@ -36,8 +36,8 @@ extension AnyEndpoint {
         response: .json(RunList.self))
 
     package static let listRevisions = Endpoint(
-        .get, "/v1/keys/{key}/previous", permission: .readSecrets,
-        summary: "List the previous definitions of a job, newest first.", parameters: [.key],
+        .get, "/v1/keys/{key}/revisions", permission: .readSecrets,
+        summary: "List the revisions of a job, newest first.", parameters: [.key],
         response: .json(JobRevisionList.self))
 
     package static let applyJobs = Endpoint(

@@ -11,15 +11,26 @@ public struct ApplyRequest: Codable, Sendable {
         public var key: String
         /// The definition of the job.
         public var job: JobDocument
+        /// The set to which the job belongs, 1 to 1,024 bytes without control characters.
+        ///
+        /// If it is absent, the job keeps its set. A change of the set does not restart the job.
+        public var set: String?
+        /// The revision that the job must have for the change to be made.
+        ///
+        /// 0 means that the job must not have been applied. The outcome is `failed` otherwise.
+        public var ifRevision: UInt64?
 
         /// Creates an element of a request.
-        public init(key: String, job: JobDocument) {
+        public init(key: String, job: JobDocument, set: String? = nil, ifRevision: UInt64? = nil) {
             self.key = key
             self.job = job
+            self.set = set
+            self.ifRevision = ifRevision
         }
 
         enum CodingKeys: String, TypoSuggestingCodingKey {
-            case key, job
+            case key, job, set
+            case ifRevision = "if_revision"
         }
     }
 
@@ -66,6 +77,14 @@ public struct ApplyResult: Codable, Hashable, Sendable {
         public var runs: Bool?
         /// A human-readable description of the job's state after the change.
         public var note: String?
+        /// The job's revision after the change.
+        public var revision: UInt64?
+        /// The set to which the job belonged, if the request moved it to another one.
+        public var previousSet: String?
+        /// Whether the job was reverted or deleted after its rollout had failed.
+        ///
+        /// It is set only by `holdfast apply --auto-revert`.
+        public var reverted: Bool?
 
         /// Whether the request created the job or changed its definition.
         public var isModified: Bool { self.outcome == .created || self.outcome == .changed }
@@ -74,6 +93,11 @@ public struct ApplyResult: Codable, Hashable, Sendable {
             self.key = key
             self.outcome = outcome
             self.error = error
+        }
+
+        enum CodingKeys: String, CodingKey {
+            case key, outcome, error, runs, note, revision, reverted
+            case previousSet = "previous_set"
         }
     }
 

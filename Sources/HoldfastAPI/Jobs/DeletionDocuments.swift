@@ -4,14 +4,20 @@ internal import HoldfastJSON
 public struct BulkJobDeletionRequest: Codable, Hashable, Sendable {
     /// The keys of the jobs to delete, 0 to 10,000 elements without duplicates.
     public var keys: [String]
+    /// The revision that each job must have to be deleted, in the order of `keys`.
+    ///
+    /// If it is absent, the jobs are deleted whatever their revisions are.
+    public var ifRevisions: [UInt64]?
 
     /// Creates a request that deletes the jobs with these keys.
-    public init(keys: [String]) {
+    public init(keys: [String], ifRevisions: [UInt64]? = nil) {
         self.keys = keys
+        self.ifRevisions = ifRevisions
     }
 
     enum CodingKeys: String, TypoSuggestingCodingKey {
         case keys
+        case ifRevisions = "if_revisions"
     }
 }
 

@@ -1,20 +1,56 @@
-/// The earlier definitions of a job.
+/// The revisions of a job.
 public struct JobRevisionList: Codable, Sendable {
-    /// The earlier definitions, newest first.
-    public var previous: [JobRevisionDocument]
+    /// The current revision and the earlier ones, newest first.
+    ///
+    /// No two of them have the same definition.
+    public var revisions: [JobRevisionDocument]
 
-    package init(previous: [JobRevisionDocument]) { self.previous = previous }
+    package init(revisions: [JobRevisionDocument]) { self.revisions = revisions }
 }
 
-/// An earlier definition of a job.
+/// A numbered definition of a job.
 public struct JobRevisionDocument: Codable, Sendable {
-    /// The time at which this definition was replaced, in RFC 3339 format with milliseconds.
-    public var until: String
-    /// The earlier definition.
-    public var job: JobDocument
+    /// How a revision ran.
+    public enum Status: String, Codable, Hashable, Sendable, CaseIterable {
+        /// The definition has run well at least once.
+        case good
+        /// The definition has failed, and has never run well.
+        case failed
+        /// The definition has not run, or not for long enough.
+        case untested
+    }
 
-    package init(until: String, job: JobDocument) {
-        self.until = until
+    /// The revision number, which increases with each change of the job's definition or set.
+    public var revision: UInt64
+    /// Whether the job has this definition now.
+    public var current: Bool
+    /// How the definition ran.
+    public var status: Status
+    /// The time at which the definition was applied, in RFC 3339 format with milliseconds.
+    public var applied: String
+    /// The file or the named set that declared the job.
+    public var set: String?
+    /// The definition.
+    ///
+    /// It is absent if it was too large to keep.
+    public var job: JobDocument?
+
+    package init(
+        revision: UInt64, current: Bool, status: Status, applied: String, set: String?,
+        job: JobDocument?
+    ) {
+        self.revision = revision
+        self.current = current
+        self.status = status
+        self.applied = applied
+        self.set = set
         self.job = job
     }
+}
+
+extension JobRevisionDocument.Status {
+    /// Decodes a status, and maps one that a later version added to ``untested``.
+    ///
+    /// - Throws: `DecodingError` if the value is not a string.
+    public init(from decoder: any Decoder) throws { self = try decoder.decodeCase(or: .untested) }
 }

@@ -79,6 +79,12 @@ public struct KeyDocument: Codable, Sendable {
     public var basis: Basis
     /// The definition of the job.
     public var job: JobDocument?
+    /// The number of the job's revision.
+    ///
+    /// It is absent if `holdfast run` or `holdfast queue add` created the job.
+    public var revision: UInt64?
+    /// The file or the named set that declared the job.
+    public var set: String?
     /// The state that the user has requested.
     public var desiredState: DesiredState
     /// The number of times the job has been restarted.
@@ -185,7 +191,7 @@ public struct KeyDocument: Codable, Sendable {
         case session
         case since
         case leaseRemainingSeconds = "lease_remaining_seconds"
-        case basis, job
+        case basis, job, revision, set
         case desiredState = "desired_state"
         case restarts, last
         case nextAttemptSeconds = "next_attempt_seconds"

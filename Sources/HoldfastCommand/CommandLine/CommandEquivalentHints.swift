@@ -30,6 +30,7 @@ enum CommandEquivalentHints {
         .init("preview changes", "diff FILE", "plan,dry-run"),
         .init("create or update jobs", "apply FILE", "create,deploy,submit,update,daemon-reload"),
         .init("roll back a job", "undo JOB", "rollback,roll-back,revert,rollout"),
+        .init("list the revisions of a job", "revisions JOB", "versions,releases"),
         .init("restore a backup", "init NAME --from FILE", "restore"),
         .init("create a backup", "backup FILE", "snapshot,dump,save"),
         .init("show the details of a job", "show JOB", "describe,inspect"),
@@ -114,6 +115,8 @@ enum CommandEquivalentHints {
         let long = option.hasPrefix("--") || option.count <= 2 ? option : "-" + option
         switch (command, long) {
         case ("apply", "--dry-run"): return Self.hint(forCommand: "plan")
+        case ("get", "--previous"):
+            return "use --revision N with a number from 'holdfast revisions JOB'"
         case ("kv get", "--prefix"), ("kv list", "--prefix"):
             return "to list the keys with a prefix, run 'holdfast kv list PREFIX'"
         case ("logs", "--previous"), ("logs", "-p"):

@@ -4,17 +4,21 @@ internal import HoldfastAPI
 internal import HoldfastCore
 internal import HoldfastSpec
 
-/// `holdfast apply`: creates or updates the jobs in a jobs file.
+/// `holdfast apply`: creates or updates the jobs in jobs files.
 struct ApplyCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "apply",
-        abstract: "Create or update the jobs in a jobs file.",
+        abstract: "Create or update the jobs in jobs files.",
         discussion: """
-            Unchanged jobs are not restarted. Jobs that are not in the file are kept, unless you \
-            use --prune. Run 'holdfast diff' first to preview the changes.
+            Unchanged jobs are not restarted. Run 'holdfast diff' first to preview the changes. \
+            Nothing is applied if a file has an error, if two files define the same job, or if a \
+            job has the name of a lock. More than 10,000 jobs are applied in batches.
 
-            Nothing is applied if the file has an error, or if a job has the name of a lock. A \
-            file with more than 10,000 jobs is applied in batches.
+            Each job remembers its set, which is the file that declared it unless you use --set. \
+            After a successful rollout, --prune deletes the jobs that belong to the given files \
+            but are no longer in any of them. For a directory, that includes the jobs of files \
+            that were removed from it. A queue with unfinished tasks is kept, and so is a job \
+            that another job depends on.
 
             The command waits until each changed job is ready, and then watches its new run for \
             --min-healthy-time. Scheduled jobs and queues are not watched. A job that cannot \
@@ -22,7 +26,8 @@ struct ApplyCommand: ParsableCommand {
 
             EXIT STATUS:
               0   All jobs were applied, and the changed jobs are running.
-              1   A job could not be applied, or did not start or stay running.
+              1   A job could not be applied, or did not start or stay running,
+                  even if it was reverted. Or a job could not be pruned.
               65  The jobs file is invalid or unreadable.
               69  There is no quorum, or the agent is unreachable.
               75  The outcome is unknown for some jobs. Apply the file again.
@@ -31,69 +36,87 @@ struct ApplyCommand: ParsableCommand {
               # Apply a jobs file and wait until its jobs are running.
               holdfast apply jobs.yaml
 
-              # Also delete every job that is not in the file, without a prompt.
-              holdfast apply jobs.yaml --prune --yes
+              # Apply a directory, and delete the jobs that were removed from it.
+              holdfast apply jobs/ --prune --yes
+
+              # Roll back the jobs that fail to start.
+              holdfast apply jobs.yaml --auto-revert
             """)
 
-    @Argument(
-        help: "The jobs file, or '-' for standard input.", completion: .file(extensions: ["yaml"]))
-    var file: String
-
-    @Flag(help: "List and delete all jobs that are not in the file.")
-    var prune = false
+    @OptionGroup var sources: JobSetOptions
 
     @Flag(name: .shortAndLong, help: "With --prune, do not ask for confirmation.")
     var yes = false
 
+    @Flag(help: "Roll back the changed jobs that fail, and delete the new jobs that fail.")
+    var autoRevert = false
+
     @OptionGroup var options: ApplyOptions
 
+    func validate() throws {
+        guard self.autoRevert, self.options.noWait else { return }
+        throw ValidationError("--auto-revert watches the rollout, so it cannot have --no-wait")
+    }
+
     func run() throws {
-        let bytes = try InputFile.read(self.file)
-        let jobs = try JobsFile.parse(bytes: bytes, file: InputFile.displayName(self.file))
+        let inputs = try self.sources.read()
+        let jobs = try inputs.parse()
         let client = try self.options.connection.client()
         try jobs.checkDependencies(client)
-        if self.prune { try jobs.checkDependencies { _ in .pruned } }
-        let pruned = self.prune ? try self.confirmedJobsToPrune(notIn: jobs, client) : []
+        let pruned = self.sources.prune ? try self.confirmedJobsToPrune(inputs, jobs, client) : []
         // The overlap notes are optional, so a failure to fetch them does not prevent the apply.
         Output.notes(jobs.localWarnings + ((try? jobs.overlapNotes(client)) ?? []))
         Output.warnOfDaemons(in: jobs)
         if !pruned.isEmpty {
             Output.error(
-                "holdfast: the listed jobs will be deleted after the file's jobs are running")
+                "holdfast: the listed jobs will be deleted after a successful rollout")
         }
         try self.options.apply(
             jobs.jobsInDependencyOrder.map {
-                .init(key: $0.key.text, job: JobDocument($0.spec, includesDefaults: false))
+                .init(
+                    key: $0.key.text, job: JobDocument($0.spec, includesDefaults: false),
+                    set: inputs.sets[$0.file])
             },
-            from: self.file,
-            client)
-        if !pruned.isEmpty {
-            let deletion = try client.wait { try await $0.deleteJobs(pruned) }
-            Output.error("holdfast: \(Formatting.count(deletion.deleted, "job")) deleted")
-        }
+            from: jobs.file, onFailure: self.autoRevert ? .revert : .adviseUndo, client)
+        if self.sources.prune { try Self.prune(pruned, inputs, jobs, client) }
     }
 
     // MARK: Pruning
 
-    /// Returns the jobs that are not in the jobs file, after the user has confirmed their deletion.
-    private func confirmedJobsToPrune(notIn jobs: JobsFile, _ client: HoldfastClient) throws
-        -> [String]
-    {
-        let keysInFile = Set(jobs.jobs.map { ByteEqualString($0.key.text) })
-        var others: [String] = []
-        try client.forEachPage(matching: nil) { keys in
-            // Jobs under reserved prefixes are created by Holdfast itself and never come from a
-            // jobs file.
-            others += keys.filter {
-                $0.desiredState != .absent && !keysInFile.contains(ByteEqualString($0.key))
-                    && !ReservedKeyPrefixes.contains($0.key)
-            }
-            .map(\.key)
-        }
+    /// Deletes the confirmed jobs that can still be pruned.
+    private static func prune(
+        _ confirmed: [JobRemovalPlan.Job], _ inputs: JobsFileInputs, _ jobs: JobsFile,
+        _ client: HoldfastClient
+    ) throws {
+        // A queue may have received tasks during the rollout, and a job may have a new dependent.
+        var plan = try JobRemovalPlan(
+            pruning: inputs, to: jobs, among: try client.keysWithDefinitions())
+        plan.printKeptJobs()
+        guard !confirmed.isEmpty else { return }
+        let kept = Set(plan.kept.map { ByteEqualString($0.key) })
+        plan.deleted = confirmed.filter { !kept.contains(ByteEqualString($0.key)) }
+        let result = try plan.execute(client)
+        Output.error("holdfast: \(Formatting.count(result.deleted, "job")) deleted")
+        guard let first = result.failures.first else { return }
+        let count = result.failures.count + result.notAttempted
+        throw CommandFailure(
+            summary: "cannot prune \(Formatting.count(count, "job"))",
+            why: "\(TerminalSanitizer.shellQuote(first.key)): \(first.error.cause)",
+            next: "run 'holdfast diff --prune' with the same files to see what remains",
+            exitStatus: ExitStatusCode(rawValue: first.error.exit) ?? .negative)
+    }
+
+    /// Returns the jobs to prune, after the user has confirmed their deletion.
+    private func confirmedJobsToPrune(
+        _ inputs: JobsFileInputs, _ jobs: JobsFile, _ client: HoldfastClient
+    ) throws -> [JobRemovalPlan.Job] {
+        let others = try JobRemovalPlan(
+            pruning: inputs, to: jobs, among: try client.keysWithDefinitions()
+        ).deleted
         guard !others.isEmpty else { return [] }
         let count = Formatting.count(others.count, "job")
-        Output.error("holdfast: \(count) not in \(InputFile.displayName(self.file)):")
-        for key in others { Output.error("  \(TerminalSanitizer.shellQuote(key))") }
+        Output.error("holdfast: \(count) no longer declared:")
+        for job in others { Output.error("  \(TerminalSanitizer.shellQuote(job.key))") }
         guard !self.yes else { return others }
         guard Output.isInteractive else {
             throw CommandFailure(

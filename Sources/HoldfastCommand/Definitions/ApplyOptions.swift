@@ -9,6 +9,11 @@ internal import HoldfastSpec
 /// The options and logic shared by `apply` and `undo`, which submit job definitions and wait for
 /// the jobs to run.
 struct ApplyOptions: ParsableArguments {
+    /// What happens to the jobs whose rollout fails.
+    enum FailureAction {
+        case report, adviseUndo, revert
+    }
+
     /// How often the states of the changed jobs are polled.
     private static let pollIntervalMicroseconds: useconds_t = 100_000
     /// The maximum number of messages about jobs that are slow to start.
@@ -41,16 +46,32 @@ struct ApplyOptions: ParsableArguments {
     /// - Parameters:
     ///   - jobs: The job definitions, in file order.
     ///   - source: A short description of their origin, for the progress message.
+    ///   - action: What to do about the jobs that fail.
     ///   - client: The client for the agent.
     /// - Throws: `CommandFailure` if a job was not applied or is not running, or `APIFailure` if
     ///   the first request fails.
     func apply(
-        _ jobs: [ApplyRequest.Job], from source: String, _ client: HoldfastClient
+        _ jobs: [ApplyRequest.Job], from source: String, onFailure action: FailureAction,
+        _ client: HoldfastClient
     ) throws {
+        var (result, hints) = try self.rollOut(jobs, from: source, onFailure: action, client)
+        if action == .revert { AutoRevert(options: self, client: client).run(&result, of: jobs) }
+        if self.json { try Output.json(result) }
+        try Self.checkResult(result, of: jobs, hints)
+        if !self.noWait { client.warnOfMissingPrerequisites(of: jobs) }
+    }
+
+    /// Applies job definitions, watches the changed jobs, and prints the table of outcomes.
+    ///
+    /// - Returns: The outcome of each job, and the hints for the jobs that failed, by name.
+    func rollOut(
+        _ jobs: [ApplyRequest.Job], from source: String, onFailure action: FailureAction,
+        _ client: HoldfastClient
+    ) throws -> (result: ApplyResult, hints: [String: String]) {
         let minHealthyTime = try self.minHealthyTime ?? Self.defaultMinHealthyTime()
         // Record the current fencing tokens, so that an earlier failure is not mistaken for a new
         // one.
-        let before = self.noWait ? nil : try? Self.fetchAllKeys(client)
+        let before = self.noWait ? nil : try Self.fetchAllKeys(client)
         var result = try TerminalWaitNotice.during("the cluster to apply \(source)") {
             try client.wait { try await $0.apply(jobs) }
         }
@@ -71,12 +92,10 @@ struct ApplyOptions: ParsableArguments {
                 Self.changedJobs(result, jobs, since: before), minHealthyTime: minHealthyTime,
                 timeout: self.timeout)
             TerminalWaitNotice.during(Self.waitText(minHealthyTime), after: 2) {
-                hints = self.wait(for: rollout, &result, of: jobs, &table, client)
+                hints = self.wait(for: rollout, &result, of: jobs, action, &table, client)
             }
         }
-        if self.json { try Output.json(result) }
-        try Self.checkResult(result, hints)
-        if !self.noWait { client.warnOfMissingPrerequisites(of: jobs) }
+        return (result, hints)
     }
 
     private static func waitText(_ minHealthyTime: Duration) -> String {
@@ -126,7 +145,7 @@ struct ApplyOptions: ParsableArguments {
     /// - Returns: The hints for the jobs that failed, by name.
     private func wait(
         for rollout: RolloutTracker, _ result: inout ApplyResult, of jobs: [ApplyRequest.Job],
-        _ table: inout Table, _ client: HoldfastClient
+        _ action: FailureAction, _ table: inout Table, _ client: HoldfastClient
     ) -> [String: String] {
         var (rollout, hints, reported) = (rollout, [String: String](), Set<String>())
         let rowIndices = Dictionary(
@@ -143,7 +162,12 @@ struct ApplyOptions: ParsableArguments {
                 let job = jobs.dropFirst(index).first?.job
                 result.results[index].note =
                     Formatting.explainExecFailure(outcome.text, job)
-                table.add(Self.cells(result.results[index]))
+                let row = result.results[index]
+                let advisesUndo =
+                    action == .adviseUndo && !self.json && row.runs == false
+                    && row.outcome == .changed
+                    && (try? client.revisionList(of: row.key))?.undoTarget != nil
+                table.add(Self.cells(row, advisesUndo: advisesUndo))
             }
             if !self.json { Output.lines(of: &table) }
             for key in rollout.pendingKeys.prefix(Self.maxProgressLines) {
@@ -194,20 +218,27 @@ struct ApplyOptions: ParsableArguments {
         return table
     }
 
-    private static func cells(_ row: ApplyResult.JobResult) -> [Table.Cell] {
-        let note = row.error ?? row.note ?? ""
-        let undo =
-            row.runs == false && row.outcome == .changed
-            ? "; roll back with 'holdfast undo \(TerminalSanitizer.shellQuote(row.key))'" : ""
+    private static func cells(_ row: ApplyResult.JobResult, advisesUndo: Bool = false)
+        -> [Table.Cell]
+    {
+        let notes = [
+            row.error ?? row.note, row.previousSet.map { "moved from set \($0)" },
+            advisesUndo
+                ? "roll back with 'holdfast undo \(TerminalSanitizer.shellQuote(row.key))'" : nil,
+        ]
         return [
             .init(TerminalSanitizer.shellQuote(row.key)),
             .init(row.outcome.rawValue, row.outcome.color),
-            .init(note + undo, row.runs == false ? .failure : nil),
+            .init(
+                notes.compactMap(\.self).joined(separator: "; "), row.runs == false ? .failure : nil
+            ),
         ]
     }
 
     /// Throws if any job was not applied or is not running.
-    private static func checkResult(_ result: ApplyResult, _ hints: [String: String])
+    private static func checkResult(
+        _ result: ApplyResult, of jobs: [ApplyRequest.Job], _ hints: [String: String]
+    )
         throws(CommandFailure)
     {
         let failed = result.results.count { $0.outcome == .failed }
@@ -216,6 +247,15 @@ struct ApplyOptions: ParsableArguments {
             let notRunning = result.results.filter { $0.runs == false }
             guard let first = notRunning.first else { return }
             let key = TerminalSanitizer.shellQuote(first.key)
+            let reverted = notRunning.count { $0.reverted == true }
+            guard reverted == 0 else {
+                throw CommandFailure(
+                    summary: "\(Formatting.count(notRunning.count, "job")) failed, and "
+                        + "\(reverted) \(reverted == 1 ? "was" : "were") reverted",
+                    why: "\(first.key) \(first.note ?? "")",
+                    next: "fix the jobs file or the program, and apply it again",
+                    exitStatus: .negative)
+            }
             throw CommandFailure(
                 summary: "\(Formatting.count(notRunning.count, "job")) "
                     + (notRunning.count == 1 ? "was applied but is" : "were applied but are")
@@ -230,7 +270,9 @@ struct ApplyOptions: ParsableArguments {
             summary: "some jobs may not have been applied",
             why: "\(failed) failed and \(unknown) with unknown outcome, "
                 + "out of \(result.results.count)",
-            next: "run the command again; jobs that were already applied are not affected",
+            next: jobs.contains { $0.ifRevision != nil }
+                ? "check the current revision with 'holdfast revisions' before you try again"
+                : "run the command again; jobs that were already applied are not affected",
             exitStatus: failed > 0 ? .negative : .temporary)
     }
 }

@@ -27,6 +27,9 @@ struct CheckCommand: ParsableCommand {
               # Validate a jobs file. No agent is needed.
               holdfast check jobs.yaml
 
+              # Validate all files of a directory, and check that they do not conflict.
+              holdfast check jobs/
+
               # Also require its users, directories and programs on this machine.
               holdfast check jobs.yaml --host
 
@@ -34,9 +37,8 @@ struct CheckCommand: ParsableCommand {
               holdfast check jobs.yaml --cluster
             """)
 
-    @Argument(
-        help: "The jobs file, or '-' for standard input.", completion: .file(extensions: ["yaml"]))
-    var file: String
+    @Argument(help: JobsFileInputs.argumentHelp, completion: .file(extensions: ["yaml", "yml"]))
+    var files: [String]
 
     @Flag(help: "Treat users, directories and programs missing here as errors.")
     var host = false
@@ -50,16 +52,24 @@ struct CheckCommand: ParsableCommand {
     @OptionGroup var connection: ConnectionOptions
 
     func run() throws {
-        let bytes = try InputFile.read(self.file)
-        if HostConfiguration.isHostConfiguration(bytes, file: self.file) {
-            guard HostConfigurationCheck.print(self.file, bytes) else {
-                throw ExitCode(ExitStatusCode.negative.rawValue)
+        var jobsFiles: [(name: String, bytes: [UInt8])] = []
+        var isValid = true
+        for (name, bytes) in try JobsFileInputs(self.files).files {
+            if HostConfiguration.isHostConfiguration(bytes, file: name) {
+                let path = name == InputFile.displayName("-") ? "-" : name
+                if !HostConfigurationCheck.print(path, bytes) { isValid = false }
+            } else {
+                jobsFiles.append((name, bytes))
             }
-            return
         }
+        if !jobsFiles.isEmpty { try self.checkJobs(in: jobsFiles) }
+        guard isValid else { throw ExitCode(ExitStatusCode.negative.rawValue) }
+    }
+
+    private func checkJobs(in files: [(name: String, bytes: [UInt8])]) throws {
         let jobs: JobsFile
         do {
-            jobs = try JobsFile.parse(bytes: bytes, file: InputFile.displayName(self.file))
+            jobs = try JobsFile.merging(files)
             if self.cluster { try jobs.checkDependencies(self.connection.client()) }
         } catch let error as InvalidConfigFileError {
             for problem in error.errors { Output.error(problem.description) }

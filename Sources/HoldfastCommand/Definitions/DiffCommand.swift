@@ -14,37 +14,41 @@ struct DiffCommand: ParsableCommand {
             that would restart are marked. The values of 'env' are hidden unless you use \
             --show-env.
 
+            With --prune, the jobs that 'apply --prune' would delete are listed too. A job that \
+            would only move to another set is listed, but does not count as a change.
+
             EXIT STATUS:
               0   Nothing would change.
-              2   At least one job would change.
+              2   At least one job would change or be deleted.
               65  The jobs file is invalid or unreadable.
               69  The agent is unreachable.
 
             EXAMPLES:
               # Compare a jobs file with the cluster.
               holdfast diff jobs.yaml
+
+              # Compare a directory, and list the jobs that were removed from it.
+              holdfast diff jobs/ --prune
             """)
 
     private static let hasChangesExitCode: Int32 = 2
 
-    @Argument(
-        help: "The jobs file, or '-' for standard input.", completion: .file(extensions: ["yaml"]))
-    var file: String
-
+    @OptionGroup var sources: JobSetOptions
     @OptionGroup var environment: ShowEnvOption
     @OptionGroup var connection: ConnectionOptions
 
     func run() throws {
-        let file = try JobsFile.parse(
-            bytes: try InputFile.read(self.file), file: InputFile.displayName(self.file))
-        var current: [ByteEqualString: KeyDocument] = [:]
-        try self.connection.client().forEachPage(matching: nil, withJobs: true) { keys in
-            for key in keys { current[ByteEqualString(key.key)] = key }
-        }
+        let inputs = try self.sources.read()
+        let file = try inputs.parse()
+        let keys = try self.connection.client().keysWithDefinitions()
+        let current = Dictionary(
+            keys.map { (ByteEqualString($0.key), $0) }, uniquingKeysWith: { $1 })
         try file.checkDependencies { key in
             current[ByteEqualString(key.text)]?.job.map { .init($0) } ?? .missing
         }
         Output.notes(file.localWarnings)
+        let plan =
+            self.sources.prune ? try JobRemovalPlan(pruning: inputs, to: file, among: keys) : nil
         var (changed, restarts) = (0, 0)
         for job in file.jobs {
             let document = current[ByteEqualString(job.key.text)]
@@ -52,6 +56,11 @@ struct DiffCommand: ParsableCommand {
             let old = try document?.job?.spec()
             let difference = JobDifference(
                 from: old, to: job.spec, hidesEnvironment: !self.environment.showEnv)
+            if let from = document?.set, let to = inputs.sets[job.file], from != to {
+                Output.error(
+                    TerminalSanitizer.sanitize(
+                        "holdfast: '\(job.key)' would move from set \(from) to set \(to)"))
+            }
             guard document?.job == nil || !difference.fields.isEmpty else { continue }
             changed += 1
             // A scheduled job finishes its current run under the old definition.
@@ -66,10 +75,20 @@ struct DiffCommand: ParsableCommand {
                 Output.line("  (the 'reload' command works after the job's next start)")
             }
         }
-        guard changed > 0 else { return Output.error("holdfast: nothing would change") }
-        Output.error(
-            "holdfast: \(Formatting.count(changed, "job")) would change"
-                + (restarts > 0 ? ", \(restarts) of them would restart" : ""))
+        let deleted = plan?.deleted ?? []
+        for job in deleted {
+            let name = TerminalSanitizer.shellQuote(job.key)
+            Output.line(TerminalStyle.standardOutput.colorize(name, .bold) + "  (deleted)")
+        }
+        plan?.printKeptJobs()
+        var summary: [String] = []
+        if changed > 0 { summary.append("\(Formatting.count(changed, "job")) would change") }
+        if restarts > 0 { summary.append("\(restarts) of them would restart") }
+        if !deleted.isEmpty {
+            summary.append("\(Formatting.count(deleted.count, "job")) would be deleted")
+        }
+        guard !summary.isEmpty else { return Output.error("holdfast: nothing would change") }
+        Output.error("holdfast: " + summary.joined(separator: ", "))
         throw ExitCode(Self.hasChangesExitCode)
     }
 

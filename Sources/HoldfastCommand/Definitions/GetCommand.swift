@@ -33,8 +33,8 @@ struct GetCommand: ParsableCommand {
               # Export all jobs in a form that 'apply' accepts.
               holdfast get --show-env
 
-              # Print the definition from before the last change.
-              holdfast get web --previous 1
+              # Print a revision that 'holdfast revisions web' lists.
+              holdfast get web --revision 3
             """)
 
     @Argument(help: "Job names. (default: all jobs)", completion: .keys, transform: Key.argument)
@@ -43,10 +43,8 @@ struct GetCommand: ParsableCommand {
     @Option(name: .shortAndLong, help: "The output format.")
     var output = Format.yaml
 
-    @Option(
-        help: .init(
-            "Print an earlier definition of one job. 1 is the most recent.", valueName: "number"))
-    var previous: Int?
+    @Option(help: .init("Print this revision of one job.", valueName: "number"))
+    var revision: UInt64?
 
     @Flag(help: "Read from this host's cache. Works without a quorum.")
     var stale = false
@@ -55,18 +53,18 @@ struct GetCommand: ParsableCommand {
     @OptionGroup var connection: ConnectionOptions
 
     func validate() throws {
-        guard self.previous != nil else { return }
+        guard self.revision != nil else { return }
         guard self.keys.count == 1, self.output == .yaml, !self.stale else {
             throw ValidationError(
-                "--previous requires exactly one job, and cannot be used with -o json or "
+                "--revision requires exactly one job, and cannot be used with -o json or "
                     + "--stale")
         }
     }
 
     func run() throws {
-        if let previous = self.previous, let key = self.keys.first {
-            let document = try self.connection.client().revision(of: key, previous)
-            return self.printYAML([(key, try document.job.spec(of: key))])
+        if let number = self.revision, let key = self.keys.first {
+            let list = try self.connection.client().revisionList(of: key.text)
+            return self.printYAML([(key, try list.revision(number, of: key).job.spec(of: key))])
         }
         let documents = try self.fetchDocuments(self.connection.client())
         if self.stale {

@@ -91,7 +91,8 @@ extension JobsFile {
         for item in shown {
             let job = item.jobs.first.flatMap { jobs[ByteEqualString($0)] }
             let position = job?.sourcePosition(of: JobField(rawValue: item.field) ?? .command)
-            let location = self.file + (position.map { ":\($0.line):\($0.column)" } ?? "")
+            let location =
+                (job?.file ?? self.file) + (position.map { ":\($0.line):\($0.column)" } ?? "")
             Output.error(TerminalSanitizer.sanitize("\(location): \(item.text)"))
             Output.error(TerminalSanitizer.sanitize("hint: \(item.hint)"))
         }

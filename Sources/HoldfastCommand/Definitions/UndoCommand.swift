@@ -3,69 +3,68 @@ internal import Holdfast
 internal import HoldfastAPI
 internal import HoldfastCore
 
-/// `holdfast undo`: rolls a job back to its previous definition.
+/// `holdfast undo`: rolls a job back to an earlier revision.
 struct UndoCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "undo",
-        abstract: "Roll back a job to its previous definition.",
+        abstract: "Roll back a job to the last revision that ran well.",
         discussion: """
-            This also restores a deleted job. A second 'undo' reverts the first. The last five \
-            definitions of a job are kept for 30 days. To print one, run 'holdfast get JOB \
-            --previous N'. The new run is awaited and watched as in 'holdfast apply'.
+            Revisions that failed are skipped. If no revision has run well yet, the last untested \
+            one is restored. This also restores a deleted job. Run 'holdfast revisions JOB' to see \
+            the choices.
 
-            A definition is not kept if its JSON exceeds 64 KiB. If more than 500 jobs are \
-            deleted in one minute, only the first 500 are certain to be kept.
+            The restored definition gets a new revision number, and is awaited and watched as in \
+            'holdfast apply'. Nothing is changed if another client changes the job at the same time.
 
             EXIT STATUS:
               0   The job was rolled back and is running.
               1   The job could not be rolled back or is not running.
-              4   No earlier definition is available.
+              4   No suitable revision is available.
               69  There is no quorum, or the agent is unreachable.
               75  The outcome is unknown.
 
             EXAMPLES:
-              # Roll back the last change to a job.
+              # Roll back to the last revision that ran well.
               holdfast undo web
+
+              # Roll back to revision 3.
+              holdfast undo web --to 3
             """)
 
     @Argument(help: "The job's name.", completion: .keys, transform: Key.argument)
     var key: Key
 
+    @Option(help: .init("Restore this revision, however it ran.", valueName: "revision"))
+    var to: UInt64?
+
     @OptionGroup var options: ApplyOptions
 
     func run() throws {
         let client = try self.options.connection.client()
-        let previous = try client.revision(of: self.key, 1)
+        let list = try client.revisionList(of: self.key.text)
+        guard let number = self.to ?? list.undoTarget?.revision else { throw self.noTarget(list) }
+        let (target, job) = try list.revision(number, of: self.key)
+        Output.error(list.announcement(of: target, key: self.key.text))
+        // A deleted job returns to its last set. Any other job stays in its set.
+        let set = list.current == nil ? list.revisions.first?.set : nil
         try self.options.apply(
-            [.init(key: self.key.text, job: previous.job)],
-            from: "the definition used until \(Formatting.localizingTimes(previous.until))", client)
+            [
+                .init(
+                    key: self.key.text, job: job, set: set, ifRevision: list.current?.revision ?? 0)
+            ],
+            from: "revision \(number)", onFailure: .report, client)
     }
-}
 
-extension HoldfastClient {
-    /// Returns an earlier definition of a job.
-    ///
-    /// - Parameters:
-    ///   - key: The name of the job.
-    ///   - number: How many revisions to go back. 1 is the definition before the current one.
-    /// - Returns: The definition, and the time until which it was in use.
-    /// - Throws: `CommandFailure` if no such revision is retained, or `APIFailure` if the request
-    ///   fails.
-    func revision(of key: Key, _ number: Int) throws -> JobRevisionDocument {
-        let all = try self.wait { try await $0.revisions(of: key.text) }.previous
-        guard all.indices.contains(number - 1) else {
-            throw CommandFailure(
-                summary: "cannot find an earlier definition of '\(key)'",
-                why: all.isEmpty
-                    ? "no 'apply' has changed the job in the last 30 days, or the definition "
-                        + "was not "
-                        + "kept (see 'holdfast undo --help')"
-                    : "only \(all.count) earlier "
-                        + "\(all.count == 1 ? "definition is" : "definitions are") kept",
-                next: "run 'holdfast get \(TerminalSanitizer.shellQuote(key.text))' to see the "
-                    + "current definition",
-                exitStatus: .unknownKey)
-        }
-        return all[number - 1]
+    private func noTarget(_ list: JobRevisionList) -> CommandFailure {
+        let key = TerminalSanitizer.shellQuote(self.key.text)
+        let hasEarlier = list.revisions.count > 1
+        return CommandFailure(
+            summary: "cannot roll back '\(self.key)'",
+            why: hasEarlier ? "no earlier revision ran well" : "the job has no earlier revision",
+            next: hasEarlier
+                ? "choose one from 'holdfast revisions \(key)', and run 'holdfast undo \(key) "
+                    + "--to REVISION'"
+                : "to remove the job, run 'holdfast delete \(key)'",
+            exitStatus: .unknownKey)
     }
 }

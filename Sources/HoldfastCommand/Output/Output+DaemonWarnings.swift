@@ -36,7 +36,7 @@ extension Output {
                 job.fieldPositions[field] ?? job.fieldPositions[.shell] ?? job.position
             Self.error(
                 TerminalSanitizer.sanitize(
-                    "\(file.file):\(position.line):\(position.column): warning: "
+                    "\(job.file):\(position.line):\(position.column): warning: "
                         + "job '\(job.key)': \(handoff.warning)"))
         }
         if found.count > shown.count {

@@ -1,34 +1,104 @@
+import HoldfastCore
 package import HoldfastJSON
 package import HoldfastRecords
 
-/// An earlier definition of a job, stored in the form in which the API returns it.
+/// A numbered definition of a job, with the evidence of how it ran.
 package struct JobRevision: Hashable, Sendable {
-    /// The time at which the definition was replaced, in RFC 3339 format.
-    package var until: String
-    package var job: JSON
+    /// How a revision ran.
+    package enum Status: String, Hashable, Sendable, CaseIterable {
+        case untested, failed, good
+    }
 
-    package init(until: String, job: JSON) {
-        self.until = until
+    /// The number of earlier revisions that are kept.
+    package static let limit = 10
+
+    package var number: UInt64
+    package var status: Status
+    /// The time at which the definition was applied, in RFC 3339 format.
+    package var applied: String
+    package var set: String?
+    /// The definition in the form in which the API returns it, or `nil` if it is too large to keep.
+    package var job: JSON?
+
+    package init(number: UInt64, status: Status, applied: String, set: String? = nil, job: JSON?) {
+        self.number = number
+        self.status = status
+        self.applied = applied
+        self.set = set
         self.job = job
     }
 
     /// Decodes the revisions in a job's internal entry, newest first.
     package static func list(in entry: EntryRecord?) -> [JobRevision] {
-        guard let value = entry?.value,
-            case .array(let items)? = (try? JSON(parsing: value))?["previous"]
-        else { return [] }
+        guard let value = entry?.value, case .array(let items)? = try? JSON(parsing: value) else {
+            return []
+        }
         return items.compactMap { item in
-            guard case .string(let until)? = item["until"], let job = item["job"] else {
-                return nil
+            func text(_ name: String) -> String? {
+                if case .string(let text)? = item[name] { text } else { nil }
             }
-            return JobRevision(until: until, job: job)
+            guard case .number(let digits)? = item["number"], let number = UInt64(digits),
+                let status = text("status").flatMap(Status.init), let applied = text("applied")
+            else { return nil }
+            return JobRevision(
+                number: number, status: status, applied: applied, set: text("set"), job: item["job"]
+            )
         }
     }
 
     static func bytes(of revisions: [JobRevision]) -> [UInt8] {
         let items = revisions.map {
-            JSON.object([.init("job", $0.job), .init("until", .string($0.until))])
+            JSON.object(omittingNil: [
+                "number": .integer($0.number), "status": .string($0.status.rawValue),
+                "applied": .string($0.applied), "set": $0.set.map(JSON.string), "job": $0.job,
+            ])
         }
-        return JSON.object([.init("previous", .array(items))]).serialized()
+        return JSON.array(items).serialized()
+    }
+
+    /// Returns whether this revision has the definition `job`, byte for byte.
+    func hasDefinition(_ job: JSON?) -> Bool {
+        job != nil && self.job == job && self.job?.serialized() == job?.serialized()
+    }
+}
+
+extension [JobRevision] {
+    /// Returns the list with `revision` added, newest first.
+    ///
+    /// Revisions with the same definition merge into the newer one. A definition that has run well
+    /// once stays good, because a later failure may have another cause.
+    package func merging(_ revision: JobRevision) -> [JobRevision] {
+        var (merged, others) = (revision, [JobRevision]())
+        for other in self {
+            guard other.hasDefinition(revision.job) else {
+                if other.number != revision.number { others.append(other) }
+                continue
+            }
+            let statuses = [merged.status, other.status]
+            if other.number > merged.number { merged = other }
+            merged.status = [.good, .failed].first(where: statuses.contains) ?? .untested
+        }
+        return (others + [merged]).sorted { $0.number > $1.number }
+    }
+
+    /// Removes the oldest revisions until the list fits in an entry, except the last good one.
+    ///
+    /// The revision with the definition `successor` is about to be restored. It does not count
+    /// toward `JobRevision.limit`, so a rollback displaces no other revision.
+    mutating func trim(successor: JSON?) {
+        let lastGood = self.first { $0.status == .good && $0.job != nil }?.number
+        let restored = self.first { $0.hasDefinition(successor) }?.number
+        let limit = JobRevision.limit + (restored == nil ? 0 : 1)
+        while self.count > limit || JobRevision.bytes(of: self).count > Limits.entryBytes {
+            let old = self.indices.dropFirst().filter { self[$0].number != lastGood }
+            if let index = old.last(where: { self[$0].number != restored }) ?? old.last {
+                self.remove(at: index)
+            } else if self[0].job != nil {
+                // The newest number is always kept, so that it is not used again.
+                self[0].job = nil
+            } else {
+                self.removeLast()
+            }
+        }
     }
 }

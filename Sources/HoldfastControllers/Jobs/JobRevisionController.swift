@@ -5,8 +5,8 @@ import HoldfastRecords
 /// Stores the previous definitions of each job in an internal entry, for `holdfast undo`.
 struct JobRevisionController: EntryCompareAndSwapController {
     static let bucket = BucketName.jobRevisions
-    private static let maxRevisions = 5
     private static let maxDeletionsPerMinute = 500
+    /// How long the revisions of a deleted job are kept.
     private static let retention = Duration.seconds(30 * 86_400)
 
     var pending = PendingCASOperation()
@@ -22,7 +22,7 @@ struct JobRevisionController: EntryCompareAndSwapController {
     )
         -> ControllerOperationResult?
     {
-        guard case .saveRevision(_, _, isDeleted: true) = work else { return nil }
+        guard case .saveRevision(_, _, successor: nil) = work else { return nil }
         var window = self.deletions ?? (now.clocks, 0)
         if now.clocks.voterElapsed(since: window.since) > .seconds(60) { window = (now.clocks, 0) }
         window.count += 1
@@ -36,22 +36,21 @@ struct JobRevisionController: EntryCompareAndSwapController {
         at now: WallTime
     ) -> PendingCASOperation.Plan {
         var (revisions, results) = (JobRevision.list(in: record), [ControllerOperationResult]())
-        for case .saveRevision(_, let newest, _) in batch {
-            // A deleted job that was restored has the same definition as its newest revision.
-            let job = newest.job.serialized()
-            let older = revisions.drop { $0.job.serialized() == job }
-            revisions = [newest] + older.prefix(Self.maxRevisions - 1)
-            // If the newest does not fit, none remains. Otherwise `undo` would restore an older one.
-            while JobRevision.bytes(of: revisions).count > Limits.entryBytes {
-                revisions.removeLast()
-            }
-            results.append(revisions.isEmpty ? .revisionTooLarge : .done)
+        var retention: Duration?
+        for case .saveRevision(_, var revision, let successor) in batch {
+            // A definition that can never fit must not displace the others.
+            if JobRevision.bytes(of: [revision]).count > Limits.entryBytes { revision.job = nil }
+            revisions = revisions.merging(revision)
+            revisions.trim(successor: successor)
+            let isLost = revisions.contains { $0.number == revision.number && $0.job == nil }
+            results.append(isLost ? .revisionTooLarge : .done)
+            retention = successor == nil ? Self.retention : nil
         }
         // mutant c14RevisionCompareAndSwap: .any
         let condition: EntryCondition = .unchanged(record)
         let put = EntryPut(
             value: JobRevision.bytes(of: revisions),
-            bindings: EntryLifetimeBindings(timeToLive: Self.retention),
+            bindings: EntryLifetimeBindings(timeToLive: retention),
             condition: condition, at: now)
         return PendingCASOperation.Plan(put: put, results: results)
     }

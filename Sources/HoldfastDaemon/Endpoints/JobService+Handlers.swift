@@ -76,7 +76,7 @@ extension JobService {
                 self.runs(request[.key], stale: request[.stale], for: $0, request.reply)
             }
         }
-        router.handle(.listRevisions) { self.previous($0[.key], $0.reply) }
+        router.handle(.listRevisions) { self.revisions($0[.key], $0.reply) }
         router.handle(.logParts) { request in
             try Self.authorizeLogs(request) { query, refusal in
                 request.streamLines { subscriber in
@@ -104,10 +104,10 @@ extension JobService {
             request.decode(inBackground: true) { body in
                 let jobs = try Self.jobs(in: body)
                 try accounts?.check(jobs)
-                return jobs
-            } then: { jobs in
+                return (jobs, try Self.options(in: body, for: jobs.map(\.0)))
+            } then: { jobs, options in
                 request.cancelOnDisconnect(
-                    self.apply(jobs, auditor: request.auditor, request.reply))
+                    self.apply(jobs, options: options, auditor: request.auditor, request.reply))
             }
         }
         router.handle(.runJob) { request in
@@ -140,11 +140,16 @@ extension JobService {
             $0.cancelOnDisconnect(self.delete($0[.key], waits: true, auditor: $0.auditor, $0.reply))
         }
         router.handle(.deleteJobs) { request in
-            request.decode(inBackground: true) {
-                try Self.keys($0.keys, in: "keys")
-            } then: { keys in
+            request.decode(inBackground: true) { body in
+                let keys = try Self.keys(body.keys, in: "keys")
+                guard body.ifRevisions?.count ?? keys.count == keys.count else {
+                    throw APIFailure.invalidBody("if_revisions", "each key needs one revision")
+                }
+                return (keys, Dictionary(uniqueKeysWithValues: zip(keys, body.ifRevisions ?? [])))
+            } then: { keys, revisions in
                 BulkJobDeletionOperation(keys, for: request, on: self.node.loop) {
-                    self.delete($0, waits: false, auditor: request.auditor, $1)
+                    self.delete(
+                        $0, ifRevision: revisions[$0], waits: false, auditor: request.auditor, $1)
                 }.start()
             }
         }
@@ -185,6 +190,19 @@ extension JobService {
                 key, try Self.job(body.jobs[index].job, of: key, fieldPath: "jobs[\(index)].job")
             )
         }
+    }
+
+    private static func options(in body: ApplyRequest, for keys: [Key]) throws(APIFailure)
+        -> [Key: JobUpdater.Options]
+    {
+        var options: [Key: JobUpdater.Options] = [:]
+        for (index, job) in body.jobs.enumerated() {
+            if let why = job.set.flatMap(JobRevisionInfo.validationError(forSet:)) {
+                throw .invalidBody("jobs[\(index)].set", why)
+            }
+            options[keys[index]] = .init(set: job.set, expectedRevision: job.ifRevision)
+        }
+        return options
     }
 
     /// Validates the keys in the array `list` of a request body, where each is at `field`.

@@ -28,14 +28,12 @@ final class JobService {
     let context: APIServiceContext
     private let waiters: KeyStateWaiters
     private let relay: LogRelay
-    private let revisions: JobRevisionConverter
     var node: APILoopNodeClient { self.context.node }
 
     init(_ context: APIServiceContext, _ waiters: KeyStateWaiters, _ relay: LogRelay) {
         self.context = context
         self.waiters = waiters
         self.relay = relay
-        self.revisions = JobRevisionConverter(context.node)
     }
 
     // MARK: Reads
@@ -193,7 +191,8 @@ final class JobService {
     /// Applies job definitions, and stops early if the request is canceled.
     @discardableResult
     func apply(
-        _ jobs: [(Key, JobSpec)], auditor: Auditor = .disabled,
+        _ jobs: [(Key, JobSpec)], options: [Key: JobUpdater.Options] = [:],
+        auditor: Auditor = .disabled,
         _ completion: @escaping ReplyHandler<ApplyResult>
     ) -> Cancellation {
         if let failure = self.context.validationFailure(for: jobs) {
@@ -201,16 +200,16 @@ final class JobService {
             return {}
         }
         return self.context.checkDependencies(of: jobs, onFailure: { completion(.failure($0)) }) {
-            self.declare(jobs, auditor, completion)
+            self.declare(jobs, options, auditor, completion)
         }
     }
 
     private func declare(
-        _ jobs: [(Key, JobSpec)], _ auditor: Auditor,
+        _ jobs: [(Key, JobSpec)], _ options: [Key: JobUpdater.Options], _ auditor: Auditor,
         _ completion: @escaping ReplyHandler<ApplyResult>
     ) -> Cancellation {
         let run = JobsFileApplyOperation(
-            jobs: jobs, node: self.node, revisions: self.revisions,
+            jobs: jobs, options: options, node: self.node,
             concurrency: Self.applyConcurrency,
             auditor: auditor
         ) { outcome in
@@ -228,13 +227,16 @@ final class JobService {
         return run.cancel
     }
 
-    func previous(_ key: Key, _ completion: @escaping ReplyHandler<JobRevisionList>) {
-        self.revisions.find(key) { response, found in
-            guard case .entry = response else {
-                let summary = "cannot read the previous definitions of '\(key)'"
+    func revisions(_ key: Key, _ completion: @escaping ReplyHandler<JobRevisionList>) {
+        JobUpdater(self.node).revisions(of: key) { response, found in
+            guard case .chosen(let record) = response else {
+                let summary = "cannot read the revisions of '\(key)'"
                 return completion(.failure(self.context.failure(summary, response)))
             }
-            completion(.success(JobRevisionList(previous: found)))
+            guard record?.job != nil || !found.isEmpty else {
+                return completion(.failure(self.context.unknownKey(key)))
+            }
+            completion(.success(JobRevisionList(revisions: found)))
         }
     }
 
@@ -342,26 +344,33 @@ final class JobService {
     }
 
     /// Deletes a job, and waits for its run to exit if `waits` is set.
+    ///
+    /// If `revision` is set, a job that has another revision is not deleted.
     @discardableResult
     func delete(
-        _ key: Key, waits: Bool, auditor: Auditor = .disabled,
+        _ key: Key, ifRevision revision: UInt64? = nil, waits: Bool, auditor: Auditor = .disabled,
         _ completion: @escaping ReplyHandler<KeyDocument>
     ) -> Cancellation {
         let completion = CancellableReply(completion)
-        let job = self.node.cache.keys[key]?.record.job
-        let grace = job?.spec.stop.grace ?? .seconds(10)
-        self.node.request(.change(key, .remove)) { response in
-            auditor.record("delete", of: key, response)
-            func settle(_ response: NodeResponse) {
+        func delete(over record: KeyRecord?) {
+            JobUpdater(self.node).update(
+                key, to: nil, .init(expectedRevision: revision), over: record
+            ) { response, job in
+                auditor.record("delete", of: key, response)
+                let grace = job?.spec.stop.grace ?? .seconds(10)
                 self.completeChange(
                     key, response, "delete",
                     wait: waits ? min(grace + .seconds(5), Self.deleteTimeout) : nil,
                     until: { $0.host == nil }, completion)
             }
-            guard response.isChosen, let job, !job.isTransient else { return settle(response) }
-            self.revisions.save(job.spec, of: key, isDeleted: true) {
-                // Use the cached record, because the run may have ended in the meantime.
-                settle(self.node.cache.keys[key].map { .chosen($0.record) } ?? response)
+        }
+        let cached = self.node.cache.keys[key]?.record
+        if revision == nil || revision == cached?.revisionNumber {
+            delete(over: cached)
+        } else {
+            self.node.request(.read(key)) { response in
+                if case .chosen(let record) = response { return delete(over: record) }
+                completion(.failure(self.context.failure("cannot delete '\(key)'", .noQuorum)))
             }
         }
         return completion.cancel
@@ -438,6 +447,14 @@ final class JobService {
                         status: 409, summary: "cannot \(verb) '\(key)'",
                         why: "this job is managed by a queue and runs its tasks",
                         next: "see 'holdfast queue --help'; nothing was changed", exit: .badData)))
+        case .refused(.conflict, let record):
+            completion(
+                .failure(
+                    APIFailure(
+                        status: 409, summary: "cannot \(verb) '\(key)'",
+                        why: JobUpdater.conflictText(record),
+                        next: "run 'holdfast revisions \(TerminalSanitizer.shellQuote(key.text))' "
+                            + "to see the change", exit: .negative)))
         case .refused(.unknownKey, let record) where record?.lock == nil:
             completion(.failure(.unknownKey(key)))
         case .refused(.locked, let record), .refused(.unknownKey, let record):

@@ -245,7 +245,7 @@ final class ScheduleService {
             APIFailure(
                 status: 409, summary: summary, why: "the job has no held tick",
                 next: "see 'holdfast history \(key)'", exit: .negative)
-        case .held, .declared, .locked, .otherPermits, .queueFull, .tooLarge:
+        case .held, .declared, .locked, .otherPermits, .queueFull, .tooLarge, .conflict:
             self.context.failure(summary, response)
         }
     }

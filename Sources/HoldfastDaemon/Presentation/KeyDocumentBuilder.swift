@@ -51,6 +51,9 @@ struct KeyDocumentBuilder {
             document.last?.message = Self.reason(step, number, of: record)
         }
         document.port = record.job?.spec.port?.name
+        (document.revision, document.set) = (
+            record.job?.revision?.number, record.job?.revision?.set
+        )
         if record.job?.spec.queue != nil
             || !record.isInUse && self.cache.tasks[key]?.isDone == false
         {

@@ -22,11 +22,13 @@ final class JobsFileApplyOperation {
 
     private let jobs: [(Key, JobSpec)]
     private let node: APILoopNodeClient
-    private let revisions: JobRevisionConverter
+    private let options: [Key: JobUpdater.Options]
     private let concurrency: Int
     private let auditor: Auditor
     private let finish: (Outcome) -> Void
     private var locked: [(index: Int, lock: LockState)] = []
+    /// The record of each job that the quorum read found, until the job is applied.
+    private var records: [Int: KeyRecord] = [:]
     private var hasReadFailed = false
     private var isCancelled = false
     private var noQuorumCount = 0
@@ -35,13 +37,13 @@ final class JobsFileApplyOperation {
     private var rows: [ApplyResult.JobResult?]
 
     init(
-        jobs: [(Key, JobSpec)], node: APILoopNodeClient, revisions: JobRevisionConverter,
+        jobs: [(Key, JobSpec)], options: [Key: JobUpdater.Options], node: APILoopNodeClient,
         concurrency: Int,
         auditor: Auditor, finish: @escaping (Outcome) -> Void
     ) {
         self.jobs = jobs
         self.node = node
-        self.revisions = revisions
+        self.options = options
         self.concurrency = concurrency
         self.auditor = auditor
         self.finish = finish
@@ -87,6 +89,7 @@ final class JobsFileApplyOperation {
         guard !self.hasReadFailed, !self.isCancelled else { return done() }
         self.node.request(.read(self.jobs[index].0)) { response in
             if case .chosen(let record) = response {
+                self.records[index] = record
                 if let lock = record?.lock { self.locked.append((index, lock)) }
             } else {
                 self.hasReadFailed = true
@@ -125,21 +128,12 @@ final class JobsFileApplyOperation {
                 error: "not attempted, because its dependency '\(other)' may not have been applied")
             return done()
         }
-        let old = self.node.cache.keys[key]?.record.job
-        guard let old, old.spec != spec, !old.isTransient else {
-            return self.declare(index, wasDeclared: old != nil, then: done)
-        }
-        self.revisions.save(old.spec, of: key) {
-            self.declare(index, wasDeclared: true, then: done)
-        }
-    }
-
-    private func declare(_ index: Int, wasDeclared: Bool, then done: @escaping () -> Void) {
-        let (key, spec) = self.jobs[index]
-        self.node.request(.change(key, .declare(spec))) { response in
-            self.auditor.record(
-                wasDeclared ? "apply (change)" : "apply (create)", of: key, response)
-            self.rows[index] = Self.row(key, response, wasDeclared: wasDeclared)
+        JobUpdater(self.node).update(
+            key, to: spec, self.options[key] ?? .init(),
+            over: self.records.removeValue(forKey: index), isActive: { !self.isCancelled }
+        ) { response, old in
+            self.auditor.record(old == nil ? "apply (create)" : "apply (change)", of: key, response)
+            self.rows[index] = Self.row(key, spec, response, replacing: old)
             if [.failed, .unknown].contains(self.rows[index]?.outcome) {
                 self.unappliedKeys.insert(key)
             }
@@ -156,12 +150,30 @@ final class JobsFileApplyOperation {
     }
 
     private static func row(
-        _ key: Key, _ response: NodeResponse, wasDeclared: Bool
+        _ key: Key, _ spec: JobSpec, _ response: NodeResponse, replacing old: JobDefinition?
     ) -> ApplyResult.JobResult {
+        var row = ApplyResult.JobResult(key: key.text, outcome: .unchanged)
         switch response {
-        case .chosen:
-            ApplyResult.JobResult(key: key.text, outcome: wasDeclared ? .changed : .created)
-        case .refused(.already, _): ApplyResult.JobResult(key: key.text, outcome: .unchanged)
+        case .chosen(let record):
+            if old?.spec != spec || old?.isTransient == true {
+                row.outcome = old == nil ? .created : .changed
+            }
+            // The record can include a later change that shared the ballot.
+            if let job = record?.job, job.spec == spec {
+                row.revision = job.revision?.number
+                if job.revision?.set != old?.revision?.set { row.previousSet = old?.revision?.set }
+            }
+        case .refused(.already, let record): row.revision = record?.job?.revision?.number
+        default: row = Self.failedRow(key, response)
+        }
+        return row
+    }
+
+    private static func failedRow(_ key: Key, _ response: NodeResponse) -> ApplyResult.JobResult {
+        switch response {
+        case .refused(.conflict, let record):
+            ApplyResult.JobResult(
+                key: key.text, outcome: .failed, error: JobUpdater.conflictText(record))
         case .refused(.locked, let record):
             ApplyResult.JobResult(
                 key: key.text, outcome: .failed,
@@ -172,7 +184,7 @@ final class JobsFileApplyOperation {
                 key: key.text, outcome: .failed, error: APIFailure.oversizedRecord)
         case .refused(let refusal, _):
             ApplyResult.JobResult(key: key.text, outcome: .failed, error: "refused: \(refusal)")
-        case .unknown, .entry, .keys, .synced, .membership, .backup:
+        case .unknown, .chosen, .entry, .keys, .synced, .membership, .backup:
             ApplyResult.JobResult(
                 key: key.text, outcome: .unknown,
                 error: "not confirmed by a quorum in time; the change may still take effect")

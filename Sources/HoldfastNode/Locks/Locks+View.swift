@@ -100,7 +100,8 @@ extension LockRefusal {
             case .declared, .running, .locked: .usedByJob
             case .otherPermits: .permitMismatch(record?.lock)
             case .queueFull, .tooLarge: .queueFull(record?.lock)
-            case .held, .already, .unknownKey, .notWanted, .notScheduled: .busy(record?.lock)
+            case .held, .already, .unknownKey, .notWanted, .notScheduled, .conflict:
+                .busy(record?.lock)
             }
     }
 

@@ -54,6 +54,10 @@ extension KeyRecord {
             return InvariantViolation(
                 unless: old.job?.isStoppedByUser == false,
                 "C23: only a user starts a job that a user has stopped")
+        case .update(let update, _, _):
+            return InvariantViolation(
+                unless: old.revisionNumber == update.expectedRevision,
+                "C25: an update replaces only the revision that it names")
         case .move, .requestMove:
             return InvariantViolation(
                 unless: self.isMovable, "C9: only a restartable service moves")

@@ -26,7 +26,9 @@ extension Node {
             if !self.isVoter { self.subscription.recordRead(key, self.outbox) }
             self.read(.key(key), for: .request(id), within: self.requestTimeout)
         case .change(let key, .declare(let spec)) where spec.schedule != nil:
-            self.declareScheduled(spec, key, id)
+            self.declareScheduled(.declare(spec), key, id)
+        case .change(let key, .update(let update)) where update.spec?.schedule != nil:
+            self.declareScheduled(.update(update), key, id)
         case .change(let key, let change): self.submit(change, of: key, for: id)
         case .readEntry(let entry, let timeout):
             // mutant p10ReadsBypassCache:
@@ -185,6 +187,7 @@ extension RequestedJobChange {
             spec.schedule == nil
                 ? .declare(spec, request: nonce)
                 : .schedule(.declare(spec, request: nonce, at: now))
+        case .update(let update): .update(update, request: nonce, at: now)
         case .run(let spec): .run(spec, request: nonce)
         case .remove: .remove(request: nonce)
         case .start: .start(request: nonce, at: now)

@@ -13,7 +13,7 @@ struct ClusterClock: Sendable {
     /// A user request that is deferred until this host knows the cluster time.
     struct DeferredRequest: Equatable, Sendable {
         enum Action: Equatable, Sendable {
-            case schedule(Key, JobSpec)
+            case schedule(Key, RequestedJobChange)
             case drain(HostName, for: Duration)
             case time
         }

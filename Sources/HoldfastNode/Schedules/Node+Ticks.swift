@@ -85,8 +85,8 @@ extension Node {
     /// Declares a scheduled job once the cluster time is known.
     ///
     /// Its ticks count from that time.
-    mutating func declareScheduled(_ spec: JobSpec, _ key: Key, _ id: RequestID) {
-        self.submitWhenTimeKnown(ClusterClock.DeferredRequest(id: id, action: .schedule(key, spec)))
+    mutating func declareScheduled(_ change: RequestedJobChange, _ key: Key, _ id: RequestID) {
+        self.submitWhenTimeKnown(.init(id: id, action: .schedule(key, change)))
     }
 
     /// Processes a request as soon as the cluster time is known.
@@ -101,7 +101,7 @@ extension Node {
         guard self.isClusterTimeKnown else { return }
         for request in self.clock.popRequests(&self.outbox) {
             switch request.action {
-            case .schedule(let key, let spec): self.submit(.declare(spec), of: key, for: request.id)
+            case .schedule(let key, let change): self.submit(change, of: key, for: request.id)
             case .time: self.outbox.add(.respond(request.id, .synced))
             case .drain(let host, let duration):
                 let until = self.wall.milliseconds + duration.wholeNanoseconds / 1_000_000

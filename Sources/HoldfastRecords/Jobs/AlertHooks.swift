@@ -252,7 +252,10 @@ extension JobSpec {
         let condition = other.restart.condition
         other.restart = self.restart
         other.restart.condition = condition
-        if let timeout = self.port?.connectTimeout { other.port?.connectTimeout = timeout }
+        if let port = self.port {
+            other.port?.connectTimeout = port.connectTimeout
+            other.port?.idleTimeout = port.idleTimeout
+        }
         return self == other
     }
 }

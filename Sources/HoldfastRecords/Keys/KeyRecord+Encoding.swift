@@ -87,6 +87,7 @@ extension ByteWriter {
         self.write(job.desiredState.rawValue)
         self.write(job.isTransient)
         self.write(job.visibleRunFloor)
+        self.write(job.revision) { $0.write($1) }
     }
 
     mutating func write(_ termination: RunOutcome.Termination) {
@@ -146,7 +147,8 @@ extension ByteReader {
         let desiredState = try self.tag(JobDefinition.DesiredState.self)
         var job = JobDefinition(
             encodedSpec: spec, generation: generation, isWanted: false,
-            isTransient: try self.bool(), visibleRunFloor: try self.counter())
+            isTransient: try self.bool(), visibleRunFloor: try self.counter(),
+            revision: try self.bool() ? try self.jobRevisionInfo() : nil)
         job.desiredState = desiredState
         return job
     }

@@ -127,13 +127,24 @@ package struct Holder: Hashable, Sendable {
 
 /// A job's specification and its desired state, as stored in the key's record.
 package struct JobDefinition: Hashable, Sendable {
+    /// The fields that are stored on the heap, to keep the definition small.
+    private struct Details: Hashable, Sendable {
+        var visibleRunFloor: Token = 0
+        var revision: JobRevisionInfo?
+    }
+
     var encodedSpec: EncodedJobSpec
+    /// The value of `details`, or `nil` if that is empty.
+    @Indirect private var storedDetails: Details?
+    private var details: Details {
+        get { self.storedDetails ?? Details() }
+        set { self.storedDetails = newValue == Details() ? nil : newValue }
+    }
     package var spec: JobSpec {
         _read { yield self.encodedSpec.spec }
         set { self.encodedSpec = EncodedJobSpec(newValue) }
     }
-    /// The revision of the definition, which increases with each changed specification and each
-    /// requested restart.
+    /// A counter that increases with each requested restart, and with each change that needs one.
     ///
     /// A run of an older generation is stopped and replaced.
     package var generation: UInt64
@@ -150,7 +161,12 @@ package struct JobDefinition: Hashable, Sendable {
     /// The job's user may not see the output of earlier runs.
     ///
     /// The value increases when the job's user changes, and when a deleted job is defined again.
-    package var visibleRunFloor: Token
+    package var visibleRunFloor: Token { self.storedDetails?.visibleRunFloor ?? 0 }
+    /// The job's revision and set, or `nil` if `holdfast run` or a queue created the job.
+    package var revision: JobRevisionInfo? {
+        get { self.storedDetails?.revision }
+        set { self.details.revision = newValue }
+    }
 
     package init(
         spec: JobSpec, generation: UInt64, isWanted: Bool, isTransient: Bool,
@@ -163,13 +179,13 @@ package struct JobDefinition: Hashable, Sendable {
 
     init(
         encodedSpec: EncodedJobSpec, generation: UInt64, isWanted: Bool, isTransient: Bool,
-        visibleRunFloor: Token
+        visibleRunFloor: Token, revision: JobRevisionInfo? = nil
     ) {
         self.encodedSpec = encodedSpec
         self.generation = generation
         self.desiredState = isWanted ? .started : .idle
         self.isTransient = isTransient
-        self.visibleRunFloor = visibleRunFloor
+        self.details = Details(visibleRunFloor: visibleRunFloor, revision: revision)
     }
 }
 

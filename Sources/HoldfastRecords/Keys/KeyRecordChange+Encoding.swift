@@ -4,6 +4,10 @@ extension ByteWriter {
     package mutating func write(_ change: KeyRecordChange) {
         switch change {
         case .declare(let spec, let request): self.writeHeader(1, spec, request)
+        case .update(let update, let request, let now):
+            self.writeHeader(30, request)
+            self.write(update)
+            self.write(now)
         case .run(let spec, let request): self.writeHeader(2, spec, request)
         case .remove(let request): self.writeHeader(3, request)
         case .start(let request, let now):
@@ -79,6 +83,7 @@ extension ByteReader {
         let nonce = try self.identifier()
         switch tag {
         case 1: return .declare(try self.jobSpec(), request: nonce)
+        case 30: return .update(try self.jobUpdate(), request: nonce, at: try self.wallTime())
         case 2: return .run(try self.jobSpec(), request: nonce)
         case 3: return .remove(request: nonce)
         case 4: return .start(request: nonce, at: try self.wallTime())

@@ -7,6 +7,8 @@ package enum KeyRecordChange: Hashable, Sendable {
     ///
     /// An identical specification changes nothing.
     case declare(JobSpec, request: Nonce)
+    /// Declares or removes a job, provided that it still has the expected revision (C25).
+    indirect case update(JobUpdate, request: Nonce, at: WallTime)
     /// Defines and starts a job for `holdfast run`.
     ///
     /// The change is rejected if the key is already running.
@@ -103,6 +105,8 @@ package enum KeyRecordChange: Hashable, Sendable {
         case queueFull = 23
         /// The new record would be too large to decode (P1).
         case tooLarge = 24
+        /// The job does not have the revision that the change expects (C25).
+        case conflict = 30
 
         /// Whether this refusal shows that the record is in the state that the change would
         /// produce.
@@ -111,7 +115,7 @@ package enum KeyRecordChange: Hashable, Sendable {
             case .already, .held, .notWanted, .running: true
             // A missing key may have been removed either by this change or before it.
             case .unknownKey, .notScheduled, .declared, .locked, .otherPermits, .queueFull,
-                .tooLarge:
+                .tooLarge, .conflict:
                 false
             }
         }
@@ -134,6 +138,9 @@ package enum KeyRecordChange: Hashable, Sendable {
         case .declare(let spec, let request):
             guard next.removeAbandonedLock(isClosed) else { return .keep(.locked) }
             return Self.declare(spec, request, isTransient: false, counter: counter, &next)
+        case .update(let update, let request, let now):
+            return update.apply(
+                to: next, request: request, at: now, counter: counter, isClosed: isClosed)
         case .run(let spec, let request):
             guard next.removeAbandonedLock(isClosed) else { return .keep(.locked) }
             if let task = spec.task { return next.assigning(task, spec, request, counter: counter) }
@@ -260,6 +267,7 @@ package enum KeyRecordChange: Hashable, Sendable {
     private var isForbiddenForSlot: Bool {
         switch self {
         case .declare, .remove, .start, .automatic, .restart, .schedule, .requestMove: true
+        case .update: true
         case .run(let spec, _): spec.task == nil
         case .stop, .claim, .claimWithoutDelay, .started, .free, .reap, .lock, .move: false
         }
@@ -273,6 +281,7 @@ package enum KeyRecordChange: Hashable, Sendable {
             .start(let request, _), .stop(let request), .restart(let request, _),
             .automatic(_, let request, _), .requestMove(_, let request):
             return record.lastRequest == request
+        case .update(_, let request, _): return record.lastRequest == request
         case .claim(_, let nonce, _), .claimWithoutDelay(_, let nonce, _):
             return record.holder?.nonce == nonce
         case .started(let nonce, let processID, _, let isReady, let text):
@@ -300,6 +309,7 @@ package enum KeyRecordChange: Hashable, Sendable {
         case .claim, .claimWithoutDelay, .started, .free, .reap, .lock, .move: true
         case .schedule(let change): change.request == nil
         case .declare, .run, .remove, .start, .automatic, .stop, .restart, .requestMove: false
+        case .update: false
         }
     }
 

@@ -20,6 +20,10 @@ package struct TaskIndex: Sendable {
     package private(set) var assigned = SortedMap<Key, QueuedTask>()
     package private(set) var doneCount = 0
     package private(set) var heldCount = 0
+    /// The latest time at which an attempt started that completed its task.
+    package private(set) var lastSuccessStart: WallTime?
+    /// The latest time at which an attempt started that failed its task permanently.
+    package private(set) var lastFailureStart: WallTime?
 
     package init() {}
 
@@ -44,6 +48,14 @@ package struct TaskIndex: Sendable {
     package mutating func update(_ id: Key, before: QueuedTask?, _ after: QueuedTask?) {
         if let before { self.adjust(id, before, -1) }
         if let after { self.adjust(id, after, 1) }
+        guard let after, let run = after.attempts.last?.outcome else { return }
+        let start = WallTime(
+            milliseconds: run.endedAt.milliseconds - run.duration.wholeNanoseconds / 1_000_000)
+        if after.phase == .done {
+            self.lastSuccessStart = max(start, self.lastSuccessStart ?? start)
+        } else if after.phase == .failed {
+            self.lastFailureStart = max(start, self.lastFailureStart ?? start)
+        }
     }
 
     private mutating func adjust(_ id: Key, _ task: QueuedTask, _ delta: Int) {

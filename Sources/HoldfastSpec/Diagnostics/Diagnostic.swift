@@ -18,7 +18,8 @@ package struct Diagnostic: Hashable, Comparable, Sendable, CustomStringConvertib
     }
 
     package static func < (left: Self, right: Self) -> Bool {
-        (left.line, left.column, left.message) < (right.line, right.column, right.message)
+        (left.file, left.line, left.column, left.message)
+            < (right.file, right.line, right.column, right.message)
     }
 
     /// The diagnostic in the form `file:line:column: message (did you mean …?)`.

@@ -2,7 +2,8 @@ internal import HoldfastCore
 
 /// Collects the errors in one file, so that they can all be reported together.
 struct DiagnosticCollector {
-    let file: String
+    /// The file in which the next errors are reported.
+    var file: String
     private var errors: [Diagnostic] = []
     private var omittedCount = 0
 
@@ -41,7 +42,7 @@ struct DiagnosticCollector {
         if self.omittedCount > 0, let last = result.last {
             result.append(
                 Diagnostic(
-                    file: self.file, line: last.line, column: last.column,
+                    file: last.file, line: last.line, column: last.column,
                     message: "\(self.omittedCount) more "
                         + "\(self.omittedCount == 1 ? "error is" : "errors are") not shown"))
         }

@@ -17,6 +17,7 @@ package enum HostPrerequisiteCheck {
         var diagnostics = DiagnosticCollector(file: file.file)
         var problems: [Prerequisite: String?] = [:]
         for job in file.jobs {
+            diagnostics.file = job.file
             for use in job.spec.prerequisites {
                 let problem = problems[use.prerequisite] ?? Self.problem(with: use.prerequisite)
                 problems[use.prerequisite] = .some(problem)

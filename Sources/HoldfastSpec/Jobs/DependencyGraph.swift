@@ -10,13 +10,16 @@ package import HoldfastRecords
 package struct DependencyGraph: Sendable {
     /// The facts about a job that determine whether others can depend on it.
     package struct Vertex: Sendable {
-        fileprivate var dependencies: [Key] = []
+        package fileprivate(set) var dependencies: [Key] = []
         /// Why no job can depend on this key, and what to do, or `nil` if jobs can.
         fileprivate var objection: (reason: String, remedy: String)?
 
         /// A key that is not a job.
         package static let missing = Self(
             objection: ("does not exist", "define that job, or remove it from 'depends_on'"))
+
+        /// A job that needs no further checks.
+        package static let leaf = Self(objection: nil)
 
         /// A job that is deleted after the others are applied.
         package static let pruned = Self(

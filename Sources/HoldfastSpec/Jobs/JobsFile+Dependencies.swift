@@ -9,6 +9,7 @@ extension JobsFile {
     /// A note for each dependency on a job that the file does not define.
     package var externalDependencyNotes: [Diagnostic] {
         let (external, keys) = (self.dependencyGraph.unresolvedKeys, self.jobs.map(\.key.text))
+        let files = self.jobs.first?.file == self.jobs.last?.file ? "this file" : "these files"
         return self.jobs.flatMap { job in
             job.spec.dependencies.filter(external.contains).map { other in
                 let nearest = SpellingSuggestion.nearest(
@@ -16,7 +17,7 @@ extension JobsFile {
                 return self.note(
                     on: .dependsOn, of: job,
                     "\(quoted(job.key.text)) depends on \(quoted(other.text)), which is not in "
-                        + "this file; 'apply' fails unless the cluster has that job",
+                        + "\(files); 'apply' fails unless the cluster has that job",
                     suggestion: nearest.map { quoted($0) })
             }
         }
@@ -43,6 +44,7 @@ extension JobsFile {
         let byKey = Dictionary(grouping: problems, by: \.key)
         for job in self.jobs {
             for problem in byKey[job.key] ?? [] {
+                diagnostics.file = job.file
                 diagnostics.report(
                     job.fieldPositions[.dependsOn] ?? job.position,
                     "\(problem.reason); \(problem.remedy)")
@@ -55,7 +57,7 @@ extension JobsFile {
     {
         let position = job.fieldPositions[field] ?? job.position
         return Diagnostic(
-            file: self.file, line: position.line, column: position.column, message: message,
+            file: job.file, line: position.line, column: position.column, message: message,
             suggestion: suggestion)
     }
 }

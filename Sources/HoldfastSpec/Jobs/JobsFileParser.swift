@@ -199,7 +199,7 @@ struct JobsFileParser {
         }
         self.jobs.append(
             JobsFile.Definition(
-                key: block.key, spec: spec, position: block.position,
+                key: block.key, spec: spec, file: diagnostics.file, position: block.position,
                 fieldPositions: job.fieldPositions,
                 hasDefaultTimeZone: job.schedule?.hasTimeZone == false))
     }

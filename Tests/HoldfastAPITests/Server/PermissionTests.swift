@@ -31,7 +31,7 @@ struct PermissionTests {
 
     /// Requests that show values, commands or environments.
     private static let secrets = [
-        "GET /v1/keys/k/previous", "GET /v1/kv/b/k", "GET /v1/kv/b/k?brief=0", "GET /v1/kv?watch",
+        "GET /v1/keys/k/revisions", "GET /v1/kv/b/k", "GET /v1/kv/b/k?brief=0", "GET /v1/kv?watch",
         "GET /v1/kv/b?watch", "GET /v1/kv/b/k?watch", "GET /v1/queues/q/tasks",
         "GET /v1/queues/q/tasks/t",
     ]

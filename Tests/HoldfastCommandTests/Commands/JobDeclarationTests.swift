@@ -48,7 +48,8 @@ struct JobDeclarationTests {
     func unknownDependencies() throws {
         let server = try TestServer()
         defer { server.stop() }
-        try Self.apply("db: {}\nqueues: {q: {}}", on: server)
+        let set = ["apply", "-", "--set", "s"]
+        #expect(try Self.run(set, "db: {}\nqueues: {q: {}}", on: server).status == 0)
         for (name, reason) in [("nope", "does not exist"), ("q", "is a queue")] {
             let result = try Self.run(["apply", "-"], "a: {depends_on: \(name)}", on: server)
             #expect(result.status == 65 && result.errorOutput.contains(reason), "\(result)")
@@ -57,8 +58,7 @@ struct JobDeclarationTests {
             }
             #expect(failure?.why == "'a' depends on '\(name)', which \(reason)")
         }
-        let prune = try Self.run(
-            ["apply", "-", "--prune", "-y"], "a: {depends_on: db}", on: server)
+        let prune = try Self.run(set + ["--prune", "-y"], "a: {depends_on: db}", on: server)
         #expect(prune.status == 65 && prune.errorOutput.contains("--prune would delete"))
         #expect(try Self.run(["get", "a"], on: server).status == 4)
         try Self.apply("a: {depends_on: db}", on: server)
@@ -90,7 +90,7 @@ struct JobDeclarationTests {
         let harmless = try Self.run(
             ["diff", "-"],
             "a: {description: x, depends_on: b, reload: [x], success_codes: 3, "
-                + "restart: {move_after: 1}}", on: server)
+                + "restart: {move_after: 1, delay: 3s}}", on: server)
         #expect(harmless.status == 2 && !harmless.output.contains("(restarts)"), "\(harmless)")
         #expect(harmless.output.contains("works after the job's next start"))
         let health = try Self.run(["diff", "-"], "a: {health: {tcp: 80}}", on: server)

@@ -226,22 +226,26 @@ struct JobLimitTests {
         #expect(try OpaquePeerMessage(bytes: frame.bytes) == frame)
     }
 
-    @Test("Undo does not offer an older revision in place of one that was too large to save")
+    @Test("A revision that is too large to save is reported, and displaces no other")
     func oversizedRevision() throws {
         let host = try SingleHostCluster()
         let key = try Key("job")
-        let counts: [Int] = try host.run { client, promise in
-            let revisions = JobRevisionConverter(client)
-            revisions.save(JobSpec(command: ["/bin/true"]), of: key) {
-                revisions.find(key) { _, before in
-                    let large = JobSpec(command: ["/bin/true", Self.text(Limits.entryBytes)])
-                    revisions.save(large, of: key) {
-                        revisions.find(key) { promise.succeed([before.count, $1.count]) }
+        let jobs = ["1", Self.text(Limits.entryBytes), "3"].map {
+            [(key, JobSpec(command: ["/bin/true", $0], start: .onDemand))]
+        }
+        let isKept: [Bool] = try host.run { client, promise in
+            let service = SingleHostCluster.services(of: client)
+            service.jobs.apply(jobs[0]) { _ in
+                service.jobs.apply(jobs[1]) { _ in
+                    service.jobs.apply(jobs[2]) { _ in
+                        JobUpdater(client).revisions(of: key) {
+                            promise.succeed($1.map { $0.job != nil })
+                        }
                     }
                 }
             }
         }
-        #expect(counts == [1, 0])
+        #expect(isKept == [true, false, true])
         let texts = try host.run { client, promise in
             promise.succeed(client.events.entries(above: 0).map(\.event.text))
         }

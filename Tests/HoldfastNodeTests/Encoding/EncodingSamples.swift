@@ -146,6 +146,10 @@ enum EncodingSamples {
 
     static let changes: [KeyRecordChange] =
         [
+            .update(
+                JobUpdate(plain, set: "h1:/jobs.yaml", replacing: 3, above: 2), request: nonce,
+                at: WallTime(milliseconds: 5)),
+            .update(JobUpdate(nil, replacing: 3), request: nonce, at: WallTime(milliseconds: 5)),
             .declare(full, request: nonce), .run(plain, request: nonce), .remove(request: nonce),
             .start(request: nonce, at: time), .stop(request: nonce),
             .restart(request: nonce, at: time),

@@ -606,6 +606,8 @@ package enum Mutant: UInt16, Hashable, Sendable, CaseIterable {
     case c14SequenceCompareAndSwap
     /// A host mistakes its earlier write to a sequence for the one that was just rejected.
     case c14OwnWriteOnly
+    /// A delayed rollback overwrites a newer revision of the job.
+    case c25RevisionIsCompared
     /// A job is restarted forever on a host on which it fails.
     case c15FailingJobMoves
     /// The restart limit abandons a job that has failed on only one host.

@@ -99,14 +99,13 @@ extension EndToEndTests {
                     "echo '{version: 1, jobs: {web: {shell: sleep 100\(number)\(more)}}}' | holdfast"
                 }
                 for number in 1...7 {
-                    try cluster.expectCommand(file(number) + " apply --no-wait -")
+                    try cluster.expectCommand(file(number) + " apply --no-wait --set web -")
                 }
-                try cluster.expectCommand("holdfast get web --previous 5", prints: "sleep 1002")
+                try cluster.expectCommand("holdfast get web --revision 2", prints: "sleep 1002")
                 try cluster.expectCommand(
-                    "holdfast get web --previous 6", status: 4,
-                    prints: "only 5 earlier definitions are kept")
+                    "holdfast get web --revision 8", status: 4, prints: "cannot find revision 8")
                 try cluster.expectCommand(
-                    "holdfast undo web && holdfast get web", prints: "sleep 1006")
+                    "holdfast undo web --to 6 && holdfast get web", prints: "sleep 1006")
                 try cluster.expectCommand(
                     file(8) + " diff -", status: 2, prints: "(restarts)", "+ shell: sleep 1008")
 
@@ -119,15 +118,51 @@ extension EndToEndTests {
                     watched + " apply - && holdfast whereis web", prints: "changed", location)
                 try cluster.expectCommand("holdfast show web", prints: "running", "on_failure")
 
-                let prune = Self.applyCommand("other: {shell: sleep 1000}") + " --prune"
+                let prune = Self.applyCommand("other: {shell: sleep 1000}") + " --set web --prune"
                 try cluster.expectCommand(
                     prune, status: 64, prints: "  web\n", "nothing was changed")
                 try cluster.expectCommand(prune + " --yes", prints: "1 job deleted")
                 try cluster.expectCommand(
                     "holdfast undo web && holdfast get web", prints: "sleep 1006", "on_failure")
                 #expect(
-                    try !cluster.expectCommand("holdfast undo web && holdfast get web").contains(
-                        "on_failure"))
+                    try !cluster.expectCommand("holdfast undo web --to 8 && holdfast get web")
+                        .contains("on_failure"))
+            }
+        }
+
+        @Test("undo and --auto-revert return to the good revision, but never replace a newer one")
+        func rollbacks() throws {
+            try Cluster.runFormed(.init(size: 1)) { cluster in
+                func apply(_ jobs: String, _ options: String = "") -> String {
+                    "echo '{version: 1, jobs: {\(jobs)}}' | holdfast apply - \(options)"
+                }
+                try cluster.expectCommand(
+                    apply("web: {shell: sleep 1001}", "--min-healthy-time 6s"))
+                for program in ["/no/1", "/no/2"] {
+                    try cluster.expectCommand(
+                        apply("web: {command: [\(program)]}"), status: 1,
+                        prints: "holdfast undo web")
+                }
+                try cluster.expectCommand("holdfast undo web", prints: "revision 1 of web (good)")
+                try cluster.expectCommand("holdfast undo web", status: 4, prints: "--to REVISION")
+
+                let broken =
+                    "web: {shell: sleep 1; exit 1}, new: {command: [/no/3]}, "
+                    + "once: {shell: exit 1, restart: never}, fine: {shell: sleep 1000}"
+                try cluster.expectCommand(
+                    apply(broken, "--auto-revert --min-healthy-time 3s"), status: 1,
+                    prints: "3 jobs failed, and 2 were reverted", "once was not reverted")
+                try cluster.expectCommand("holdfast get web fine once", prints: "sleep 1001")
+                try cluster.expectCommand("holdfast get new", status: 4)
+
+                // The first rollout fails only after a second one has replaced its job.
+                let slow = apply(
+                    "web: {shell: sleep 1002}", "--auto-revert --min-healthy-time 60s")
+                try cluster.expectCommand(
+                    "(\(slow)) 2>&1 & for i in $(seq 300); do holdfast get web | grep -q 1002 && "
+                        + "break; sleep 0.1; done; holdfast whereis web --wait 30s; sleep 1; "
+                        + apply("web: {shell: sleep 1003}") + "; wait; holdfast get web",
+                    prints: "web was not reverted: another client", "sleep 1003")
             }
         }
 

@@ -50,6 +50,7 @@ extension Simulation {
             self.checkRunHistory(of: key)
             self.checkRevisions(of: key)
         }
+        for key in self.controllers.deployedJobs { self.checkUpdates(of: key) }
         for host in self.hosts.indices {
             guard let id = self.controllers.agents[host]?.pending.keys.min() else { continue }
             self.checker.fail(.liveness, "\(self.names[host]) never replied to work \(id)")
@@ -128,24 +129,38 @@ extension Simulation {
         self.checker.fail(.runHistory, "\(key)#\(last.token) is missing from the history")
     }
 
-    /// Checks that a saved revision is displaced only by five newer ones (I23).
+    /// Checks that a saved revision is displaced only by newer ones, and the last good one only by
+    /// a newer good one (I23).
     private mutating func checkRevisions(of key: Key) {
-        var previous: [JobRevision] = []
-        var stored: Set<JobRevision> = []
-        var mayHaveOverflowed = false
-        for revisions in self.chosenRecords(in: .jobRevisions, key).map(JobRevision.list) {
-            let added = Array(revisions.prefix { !previous.contains($0) })
-            if revisions != Array((added + previous).prefix(5)) {
-                self.checker.fail(
-                    .revisions, "the revisions of \(key) change from \(previous) to \(revisions)")
-            }
-            mayHaveOverflowed = mayHaveOverflowed || added.count == 5
-            stored.formUnion(revisions)
-            previous = revisions
+        func accounts(_ list: [JobRevision], for revision: JobRevision) -> Bool {
+            let newer = list.filter { $0.number > revision.number }
+            // One place may be taken by an older revision, if that is the last good one.
+            return list.contains(revision)
+                || list.count == JobRevision.limit && newer.count >= JobRevision.limit - 1
+                    && (revision.status != .good || newer.contains { $0.status == .good })
         }
-        guard !mayHaveOverflowed,
-            let lost = self.controllers.revisions[key]?.first(where: { !stored.contains($0) })
-        else { return }
-        self.checker.fail(.revisions, "\(lost) of \(key) was reported as saved, but never stored")
+        let lists = self.chosenRecords(in: .jobRevisions, key).map(JobRevision.list)
+        for (old, new) in zip(lists, lists.dropFirst())
+        where !old.allSatisfy({ accounts(new, for: $0) }) {
+            self.checker.fail(.revisions, "the revisions of \(key) change from \(old) to \(new)")
+        }
+        for saved in self.controllers.revisions[key] ?? []
+        where !lists.contains(where: { accounts($0, for: saved) }) {
+            self.checker.fail(.revisions, "\(saved) of \(key) was reported as saved, but is lost")
+        }
+    }
+
+    /// Checks that each revision directly follows the one that its client meant to replace (I23).
+    private mutating func checkUpdates(of key: Key) {
+        for version in self.checker.registers[.key(key)]?.versions ?? [] {
+            guard let record = try? KeyRecord(bytes: version.value),
+                let expected = record.job?.spec.command.last.flatMap({ UInt64($0) })
+            else { continue }
+            self.statistics.updatedJobs += 1
+            guard record.revisionNumber != expected + 1 else { continue }
+            self.checker.fail(
+                .revisions,
+                "an update of revision \(expected) of \(key) replaced \(record.revisionNumber - 1)")
+        }
     }
 }

@@ -32,7 +32,7 @@ package struct Violation: Error, Hashable, Sendable, CustomStringConvertible {
         case alerts = "I21"
         /// The run history has only real runs, each once, and loses none.
         case runHistory = "I22"
-        /// A saved job revision is displaced only by newer ones.
+        /// A saved job revision is displaced only by newer ones, and no update overwrites one.
         case revisions = "I23"
         /// An invitation admits no more hosts than it allows.
         case invitationLimit = "I24"

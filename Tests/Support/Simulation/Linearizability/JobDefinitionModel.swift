@@ -192,6 +192,7 @@ extension JobDefinitionModel.Operation: CustomStringConvertible {
         case .read: "read"
         case .change(.declare(let spec)): "declare \(spec.command.joined(separator: " "))"
         case .change(.run(let spec)): "run \(spec.command.joined(separator: " "))"
+        case .change(.update(let update)): "update revision \(update.expectedRevision)"
         case .change(.remove): "remove"
         case .change(.start): "start"
         case .change(.stop): "stop"

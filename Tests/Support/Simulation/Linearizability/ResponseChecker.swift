@@ -52,6 +52,7 @@ struct ResponseChecker: Sendable {
             register = .key(target)
             switch change {
             case .declare(let declared), .run(let declared): spec = declared
+            case .update(let update): spec = update.spec
             case .remove, .start, .stop, .restart, .move, .schedule: break
             }
         }

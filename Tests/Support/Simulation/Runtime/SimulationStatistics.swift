@@ -97,6 +97,7 @@ package struct SimulationStatistics: Equatable, Sendable {
     /// The number of runs in the final run histories.
     package var recordedRuns = 0
     package var savedRevisions = 0
+    package var updatedJobs = 0
     /// The number of joins that an invitation allowed, including repeated ones.
     package var invitedHosts = 0
     /// The number of successful requests to agreed sequences.
@@ -167,6 +168,7 @@ package struct SimulationStatistics: Equatable, Sendable {
             ("poison task crashes", \.poisonTaskCrashes),
             ("tasks held", \.heldTasks), ("rival dispatches", \.rivalOperations),
             ("alerts", \.alerts), ("runs in histories", \.recordedRuns),
+            ("jobs updated", \.updatedJobs),
             ("revisions saved", \.savedRevisions), ("hosts invited", \.invitedHosts),
             ("agreed numbers", \.agreedNumbers),
             ("hooks and probes", \.hooksAndProbes), ("runner failures", \.runnerFailures),

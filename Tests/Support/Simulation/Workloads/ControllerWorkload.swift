@@ -27,6 +27,8 @@ struct ControllerWorkload: Sendable {
 
     /// The jobs that have alert hooks, a run history and revisions.
     let jobs = ["report", "backup"].compactMap { try? Key($0) }
+    /// The jobs that clients on all hosts update by compare-and-swap (C25).
+    let deployedJobs = ["release"].compactMap { try? Key($0) }
     let sequences = ["orders", "invoices"].compactMap { try? IDSequenceName($0) }
     var agents: [Int: Agent] = [:]
     /// The controller manager's ID for each request that a node has received.

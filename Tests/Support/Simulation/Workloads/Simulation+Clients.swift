@@ -91,6 +91,8 @@ extension Simulation {
         case .read(let key): "read \(key)"
         case .change(let key, .declare(let spec)): "declare \(key) as \(spec.command[1])"
         case .change(let key, .run(let spec)): "run \(key) as \(spec.command[1])"
+        case .change(let key, .update(let update)):
+            "\(update.spec == nil ? "delete" : "replace") \(key) at \(update.expectedRevision)"
         case .change(let key, .remove): "remove \(key)"
         case .change(let key, .start): "start \(key)"
         case .change(let key, .stop): "stop \(key)"

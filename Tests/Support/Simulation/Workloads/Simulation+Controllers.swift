@@ -25,6 +25,7 @@ extension Simulation {
             return
         }
         for _ in 0..<self.drawCount(2) { self.changeRandomJob() }
+        for _ in 0..<self.drawCount(1) { self.updateRandomJob() }
         for _ in 0..<self.drawCount(3) {
             // Several clients act at once, so that their writes conflict or share a batch.
             let kind = self.random.below(3)
@@ -49,14 +50,29 @@ extension Simulation {
         self.sendLater(.change(key, change), nil, on: self.random.below(self.hosts.count))
     }
 
+    /// Replaces or deletes the revision that a host has cached, which may be stale.
+    private mutating func updateRandomJob() {
+        let key = self.random.pick(self.controllers.deployedJobs)
+        let host = self.random.below(self.hosts.count)
+        let known = self.controllers.agents[host]?.cache.keys[key]?.record.revisionNumber ?? 0
+        self.uniqueCounter += 1
+        // The command tells the checker which revision the client meant to replace.
+        let spec = JobSpec(command: ["job", "\(self.uniqueCounter)", "\(known)"], start: .onDemand)
+        let update = JobUpdate(self.random.chance(0.1) ? nil : spec, replacing: known)
+        self.sendLater(.change(key, .update(update)), nil, on: host)
+    }
+
     private mutating func drawWork(_ kind: Int, on host: Int) -> ControllerOperation? {
         guard let now = self.clusterTime(on: host) else { return nil }
         switch kind {
         case 0:
-            let revision = JobRevision(until: "", job: .integer(self.controllers.lastWork))
+            let number = self.controllers.lastWork
+            let revision = JobRevision(
+                number: number, status: self.random.chance(0.1) ? .good : .failed, applied: "",
+                job: .integer(number))
             return .saveRevision(
                 self.random.pick(self.controllers.jobs), revision,
-                isDeleted: self.random.chance(0.2))
+                successor: self.random.chance(0.2) ? nil : JSON.string("next"))
         case 1 where self.random.chance(0.2):
             self.controllers.lastInvitation += 1
             let id = self.controllers.lastInvitation

@@ -1,0 +1,114 @@
+internal import Holdfast
+internal import HoldfastAPI
+internal import HoldfastCore
+internal import HoldfastRecords
+internal import HoldfastSpec
+
+/// Rolls back the changed jobs of a failed rollout, and deletes the new ones, for
+/// `apply --auto-revert`.
+///
+/// Each change names the revision that the rollout created, so a newer one is never replaced (C25).
+struct AutoRevert {
+    private static let changedText = "another client has changed the job"
+
+    let options: ApplyOptions
+    let client: HoldfastClient
+
+    /// Reverts the jobs that failed in `result`, and sets `reverted` for each of them.
+    func run(_ result: inout ApplyResult, of jobs: [ApplyRequest.Job]) {
+        var (restored, created) = ([ApplyRequest.Job](), [JobRemovalPlan.Job]())
+        for (row, job) in zip(result.results, jobs) where row.isModified && row.runs == false {
+            Self.attempt([row.key]) {
+                guard let revision = row.revision else { throw Obstacle(Self.changedText) }
+                try Self.requireRepeatable(job.job)
+                if row.outcome == .created {
+                    created.append(.init(key: row.key, revision: revision))
+                } else {
+                    restored.append(try self.restoration(of: row.key, from: revision))
+                }
+            }
+        }
+        var reverted: [String] = []
+        // A new job is deleted last, because the revisions that failed may depend on it.
+        Self.attempt(restored.map(\.key)) { reverted += try self.restore(restored) }
+        Self.attempt(created.map(\.key)) { reverted += try self.delete(created) }
+        let keys = Set(reverted.map(ByteEqualString.init))
+        for (index, row) in result.results.enumerated() where row.isModified && row.runs == false {
+            result.results[index].reverted = keys.contains(ByteEqualString(row.key))
+        }
+    }
+
+    /// A reason why a job is not reverted.
+    private struct Obstacle: Error {
+        let text: String
+
+        init(_ text: String) { self.text = text }
+    }
+
+    /// Runs a step for some jobs, and reports its failure for each of them.
+    private static func attempt(_ keys: [String], _ step: () throws -> Void) {
+        guard !keys.isEmpty else { return }
+        do {
+            try step()
+        } catch {
+            let why = (error as? Obstacle)?.text ?? (error as? any UserFacingError)?.why
+            for key in keys { Self.warn(key, why ?? "\(error)") }
+        }
+    }
+
+    private static func warn(_ key: String, _ reason: String) {
+        Output.error(
+            "warning: \(TerminalSanitizer.shellQuote(key)) was not reverted: "
+                + TerminalSanitizer.sanitize(reason))
+    }
+
+    /// Rejects a job that runs at most once, because restoring a migration would run it again.
+    private static func requireRepeatable(_ job: JobDocument) throws {
+        let spec = try job.spec()
+        guard spec.restart.condition == .never, spec.schedule == nil, spec.queue == nil else {
+            return
+        }
+        throw Obstacle("a job with 'restart: never' is never run again automatically")
+    }
+
+    private func restoration(of key: String, from revision: UInt64) throws -> ApplyRequest.Job {
+        let list = try self.client.revisionList(of: key)
+        guard list.current?.revision == revision else { throw Obstacle(Self.changedText) }
+        guard let target = list.revertTarget, let job = target.job else {
+            throw Obstacle("its earlier definition was not kept")
+        }
+        try Self.requireRepeatable(job)
+        Output.error(list.announcement(of: target, key: key))
+        return .init(key: key, job: job, ifRevision: revision)
+    }
+
+    /// Applies the earlier definitions, and returns the keys of the jobs that now have them.
+    private func restore(_ jobs: [ApplyRequest.Job]) throws -> [String] {
+        let rows = try self.options.rollOut(
+            jobs, from: "the earlier revisions", onFailure: .report, self.client
+        ).result.results
+        for row in rows {
+            if let error = row.error { Self.warn(row.key, error) }
+            guard row.runs == false else { continue }
+            Output.error(
+                "warning: \(TerminalSanitizer.shellQuote(row.key)) was reverted, but "
+                    + TerminalSanitizer.sanitize(row.note ?? "is not running"))
+        }
+        return rows.filter { $0.error == nil }.map(\.key)
+    }
+
+    /// Deletes the new jobs that nothing needs, and returns their keys.
+    private func delete(_ jobs: [JobRemovalPlan.Job]) throws -> [String] {
+        let plan = JobRemovalPlan(jobs, among: try self.client.keysWithDefinitions())
+        for (key, reason) in plan.kept { Self.warn(key, reason) }
+        let result = try plan.execute(self.client)
+        guard result.notAttempted == 0 else { throw Obstacle("there is no quorum") }
+        for failure in result.failures { Self.warn(failure.key, failure.error.cause) }
+        let failed = Set(result.failures.map { ByteEqualString($0.key) })
+        let deleted = plan.deleted.map(\.key).filter { !failed.contains(ByteEqualString($0)) }
+        for key in deleted {
+            Output.error("holdfast: deleted the new job \(TerminalSanitizer.shellQuote(key))")
+        }
+        return deleted
+    }
+}

@@ -1,0 +1,106 @@
+internal import Holdfast
+internal import HoldfastAPI
+internal import HoldfastCore
+internal import HoldfastRecords
+internal import HoldfastSpec
+
+/// The jobs that `--prune` or `--auto-revert` deletes, and those that it keeps because they are
+/// still needed.
+struct JobRemovalPlan {
+    /// A job, with the revision that it must still have when it is deleted (C25).
+    struct Job: Hashable {
+        @ByteEqual var key: String
+        var revision: UInt64
+    }
+
+    private static let batchSize = 500
+
+    var deleted: [Job] = []
+    private(set) var kept: [(key: String, reason: String)] = []
+
+    /// Plans the deletion of jobs.
+    ///
+    /// - Parameters:
+    ///   - candidates: The jobs to delete if nothing needs them.
+    ///   - keys: All keys of the cluster, with their definitions.
+    ///   - replaced: The jobs whose `depends_on` in the cluster is about to be replaced.
+    init(_ candidates: [Job], among keys: [KeyDocument], replaced: Set<ByteEqualString> = []) {
+        guard !candidates.isEmpty else { return }
+        var removable = Set(candidates.map { ByteEqualString($0.key) })
+        var reasons: [ByteEqualString: String] = [:]
+        let documents = Dictionary(
+            keys.map { (ByteEqualString($0.key), $0) }, uniquingKeysWith: { $1 })
+        for key in removable {
+            guard let tasks = documents[key]?.tasks else { continue }
+            let count = tasks.pending + tasks.running + tasks.held + tasks.failed
+            guard count > 0 else { continue }
+            reasons[key] = "the queue has \(Formatting.count(count, "unfinished task"))"
+            removable.remove(key)
+        }
+        var remaining = keys.filter {
+            !removable.contains(ByteEqualString($0.key))
+                && !replaced.contains(ByteEqualString($0.key))
+        }
+        while let dependent = remaining.popLast() {
+            for dependency in dependent.job.map({ DependencyGraph.Vertex($0).dependencies }) ?? [] {
+                guard let key = removable.remove(ByteEqualString(dependency.text)) else { continue }
+                reasons[key] = "'\(dependent.key)' depends on it"
+                if let document = documents[key] { remaining.append(document) }
+            }
+        }
+        self.deleted = candidates.filter { removable.contains(ByteEqualString($0.key)) }
+        self.kept = candidates.compactMap { job in
+            reasons[ByteEqualString(job.key)].map { (job.key, $0) }
+        }
+    }
+
+    /// Plans `--prune`, for `diff` and for `apply`.
+    ///
+    /// - Parameters:
+    ///   - inputs: The files, whose sets are pruned.
+    ///   - jobs: The jobs in those files.
+    ///   - keys: All keys of the cluster, with their definitions.
+    /// - Throws: `InvalidConfigFileError` if a job in the files depends on a job to be pruned.
+    init(pruning inputs: JobsFileInputs, to jobs: JobsFile, among keys: [KeyDocument]) throws {
+        let declared = Set(jobs.jobs.map { ByteEqualString($0.key.text) })
+        let candidates: [Job] = keys.compactMap { key in
+            guard let set = key.set, let revision = key.revision, inputs.covers(set),
+                !declared.contains(ByteEqualString(key.key))
+            else { return nil }
+            return Job(key: key.key, revision: revision)
+        }
+        self.init(candidates, among: keys, replaced: declared)
+        let pruned = Set(self.deleted.map { ByteEqualString($0.key) })
+        try jobs.checkDependencies { pruned.contains(ByteEqualString($0.text)) ? .pruned : .leaf }
+    }
+
+    /// Reports the jobs that are kept on standard error.
+    func printKeptJobs() {
+        for (key, reason) in self.kept {
+            Output.error(
+                "warning: \(TerminalSanitizer.shellQuote(key)) is not pruned: "
+                    + TerminalSanitizer.sanitize(reason))
+        }
+    }
+
+    /// Deletes the jobs, except those that another client has changed in the meantime.
+    func execute(_ client: HoldfastClient) throws(APIFailure) -> BulkJobDeletionResult {
+        var result = BulkJobDeletionResult()
+        for start in stride(from: 0, to: self.deleted.count, by: Self.batchSize) {
+            let batch = self.deleted[start...].prefix(Self.batchSize)
+            let request = BulkJobDeletionRequest(
+                keys: batch.map(\.key), ifRevisions: batch.map(\.revision))
+            result.add(try client.send(try EndpointRequest(.deleteJobs, body: request)))
+        }
+        return result
+    }
+}
+
+extension HoldfastClient {
+    /// Returns all jobs, queues and locks, with their definitions.
+    func keysWithDefinitions() throws -> [KeyDocument] {
+        var all: [KeyDocument] = []
+        try self.forEachPage(matching: nil, withJobs: true) { all += $0 }
+        return all
+    }
+}

@@ -1,0 +1,142 @@
+internal import ArgumentParser
+internal import FoundationEssentials
+internal import Glibc
+internal import HoldfastCore
+internal import HoldfastRecords
+internal import HoldfastSpec
+
+/// The jobs files that a command line names, with the set of each file.
+struct JobsFileInputs {
+    static let argumentHelp: ArgumentHelp = .init(
+        "Jobs files, directories with *.yaml and *.yml files, or '-' for standard input.",
+        valueName: "file")
+
+    /// The name and the contents of each file.
+    private(set) var files: [(name: String, bytes: [UInt8])] = []
+    /// The set of each file by its name.
+    ///
+    /// Standard input and pipes have none, unless the command line names a set.
+    private(set) var sets: [String: String] = [:]
+    /// The set prefixes of the directories, which also cover files that no longer exist.
+    private var directoryPrefixes: [String] = []
+    private var setNames: Set<String> = []
+
+    /// Reads the files, each once.
+    ///
+    /// - Parameters:
+    ///   - paths: The files and directories.
+    ///   - set: The set of all files, or `nil` to give each file its own.
+    /// - Throws: `CommandFailure` if a file cannot be read, or a directory has no jobs file.
+    init(_ paths: [String], set: String? = nil) throws(CommandFailure) {
+        var seen: Set<String> = []
+        for path in paths {
+            var names = [path]
+            if path != "-", Self.fileType(path) == S_IFDIR {
+                names = try Self.jobsFiles(in: path)
+                if set == nil, let prefix = JobSetIdentity.prefix(ofDirectory: path) {
+                    self.directoryPrefixes.append(prefix)
+                }
+            }
+            for name in names {
+                let identity = Self.identity(ofFile: name)
+                guard seen.insert(identity ?? name).inserted else { continue }
+                self.files.append((InputFile.displayName(name), try InputFile.read(name)))
+                self.sets[InputFile.displayName(name)] = set ?? identity
+            }
+        }
+        self.setNames = Set(self.sets.values)
+    }
+
+    /// Parses the files.
+    ///
+    /// - Throws: `InvalidConfigFileError` with the errors of all files.
+    func parse() throws(InvalidConfigFileError) -> JobsFile { try JobsFile.merging(self.files) }
+
+    /// Returns whether `--prune` applies to the jobs of `set`.
+    func covers(_ set: String) -> Bool {
+        self.setNames.contains(set)
+            || self.directoryPrefixes.contains { prefix in
+                let name = set.dropFirst(prefix.count)
+                return set.hasPrefix(prefix) && !name.contains("/") && Self.isJobsFile(name)
+            }
+    }
+
+    /// Checks that the sets have valid names, and that every file has a set if `prunes` is true.
+    func checkSets(prunes: Bool) throws(CommandFailure) {
+        for (name, _) in self.files {
+            let why: String?
+            if let set = self.sets[name] {
+                why = JobRevisionInfo.validationError(forSet: set)
+            } else {
+                why = prunes ? "--prune needs a set, and a stream has no path to name one" : nil
+            }
+            guard let why else { continue }
+            throw CommandFailure(
+                summary: "cannot determine the set of \(name)", why: why,
+                next: "name the set with --set NAME, and use that name in every 'apply' of "
+                    + "these jobs", exitStatus: .usage)
+        }
+    }
+
+    private static func fileType(_ path: String) -> mode_t? {
+        var status = stat()
+        return stat(path, &status) == 0 ? status.st_mode & S_IFMT : nil
+    }
+
+    private static func identity(ofFile path: String) -> String? {
+        guard path != "-", Self.fileType(path) == S_IFREG else { return nil }
+        // The file's own name is not resolved, so a symbolic link belongs to its directory.
+        let start = path.lastIndex(of: "/").map(path.index(after:)) ?? path.startIndex
+        return JobSetIdentity.prefix(ofDirectory: path[..<start] + ".").map { $0 + path[start...] }
+    }
+
+    private static func isJobsFile(_ name: some StringProtocol) -> Bool {
+        !name.hasPrefix(".") && (name.hasSuffix(".yaml") || name.hasSuffix(".yml"))
+    }
+
+    /// Returns the paths of the jobs files in a directory, sorted by name.
+    private static func jobsFiles(in directory: String) throws(CommandFailure) -> [String] {
+        guard let names = try? FileManager.default.contentsOfDirectory(atPath: directory) else {
+            throw CommandFailure(
+                summary: "cannot read \(directory)", why: "the directory cannot be listed",
+                next: "check the path and its permissions", exitStatus: .badData)
+        }
+        let prefix = directory.hasSuffix("/") ? directory : directory + "/"
+        let paths = names.filter { Self.isJobsFile($0) }.sorted().map { prefix + $0 }
+        // An empty checkout or an unmounted volume must not prune every job.
+        guard paths.isEmpty else { return paths }
+        throw CommandFailure(
+            summary: "cannot use \(directory)", why: "the directory has no *.yaml or *.yml file",
+            next: "check the path; subdirectories are not searched", exitStatus: .badData)
+    }
+}
+
+/// The arguments of `apply` and `diff` that select the files and the jobs to prune.
+struct JobSetOptions: ParsableArguments {
+    @Argument(help: JobsFileInputs.argumentHelp, completion: .file(extensions: ["yaml", "yml"]))
+    var files: [String]
+
+    @Flag(help: "Delete the jobs that these files declared earlier and no longer contain.")
+    var prune = false
+
+    @Option(
+        help: .init(
+            "Put the jobs in the set with this name. (default: one set for each file)",
+            valueName: "name"))
+    var set: String?
+
+    func validate() throws {
+        if let why = self.set.flatMap(JobRevisionInfo.validationError(forSet:)) {
+            throw ValidationError(why)
+        }
+    }
+
+    /// Reads the files.
+    ///
+    /// - Throws: `CommandFailure` if a file cannot be read, or lacks the set that it needs.
+    func read() throws(CommandFailure) -> JobsFileInputs {
+        let inputs = try JobsFileInputs(self.files, set: self.set)
+        try inputs.checkSets(prunes: self.prune)
+        return inputs
+    }
+}

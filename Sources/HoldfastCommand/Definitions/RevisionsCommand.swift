@@ -1,0 +1,83 @@
+internal import ArgumentParser
+internal import Holdfast
+internal import HoldfastAPI
+internal import HoldfastCore
+internal import HoldfastRecords
+internal import HoldfastSpec
+
+/// `holdfast revisions`: lists the definitions that a job has had, and how each one ran.
+struct RevisionsCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "revisions",
+        abstract: "List the revisions of a job, and how each one ran.",
+        discussion: """
+            A revision is 'good' if it has run well at least once, 'failed' if it has only \
+            failed, and 'untested' otherwise. CHANGES names the fields that differ from the row \
+            above. A definition that is applied again moves to the end and gets a new number.
+
+            Ten earlier revisions are kept, and the last good one is always among them. The \
+            revisions of a deleted job are kept for 30 days.
+
+            EXIT STATUS:
+              0   Success.
+              4   The job does not exist, or has no revisions.
+              69  There is no quorum, or the agent is unreachable.
+
+            EXAMPLES:
+              # List the revisions of a job.
+              holdfast revisions web
+
+              # Print the definition of one of them.
+              holdfast get web --revision 3
+            """)
+
+    @Argument(help: "The name of a job or queue.", completion: .keys, transform: Key.argument)
+    var key: Key
+
+    @Flag(help: "Print the revisions with their definitions as JSON, newest first.")
+    var json = false
+
+    @OptionGroup var environment: ShowEnvOption
+    @OptionGroup var connection: ConnectionOptions
+
+    func run() throws {
+        var list = try self.connection.client().revisionList(of: self.key.text)
+        guard !self.json else {
+            for index in list.revisions.indices where !self.environment.showEnv {
+                list.revisions[index].job = list.revisions[index].job?.hidingEnvironment()
+            }
+            return try Output.json(list)
+        }
+        var table = Table(["REVISION", "STATUS", "APPLIED", "CHANGES"])
+        var previous: JobSpec?
+        for revision in list.revisions.reversed() {
+            let spec = try? revision.job?.spec()
+            var changes = revision.job == nil ? "(too large to keep)" : ""
+            if let previous, let spec {
+                changes = JobDifference(from: previous, to: spec).fields.map(\.name)
+                    .joined(separator: ", ")
+            }
+            table.add([
+                .init("\(revision.revision)" + (revision.current ? " (current)" : "")),
+                .init(revision.status.rawValue, revision.status.color),
+                .init(Formatting.localizingTimes(revision.applied)), .init(changes),
+            ])
+            previous = spec
+        }
+        Output.lines(of: &table)
+        if let set = list.revisions.first?.set {
+            Output.line("set: \(TerminalSanitizer.sanitize(set))")
+        }
+        if list.current == nil { Output.error("holdfast: the job was deleted") }
+    }
+}
+
+extension JobRevisionDocument.Status {
+    fileprivate var color: TerminalStyle.Color {
+        switch self {
+        case .good: .success
+        case .failed: .failure
+        case .untested: .dim
+        }
+    }
+}

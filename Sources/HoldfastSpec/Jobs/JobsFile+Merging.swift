@@ -1,0 +1,72 @@
+internal import HoldfastCore
+internal import HoldfastRecords
+
+extension JobsFile {
+    /// Parses several jobs files, and combines their jobs in the order of the files.
+    ///
+    /// Defaults and templates apply only within their own file.
+    ///
+    /// - Parameter files: The name to use in diagnostics, and the contents, of each file.
+    /// - Returns: The jobs of all files.
+    /// - Throws: `InvalidConfigFileError` with the errors of all files. If each file is valid, it
+    ///   has the conflicts between them instead.
+    package static func merging(_ files: [(name: String, bytes: [UInt8])])
+        throws(InvalidConfigFileError) -> Self
+    {
+        if files.count == 1 { return try Self.parse(bytes: files[0].bytes, file: files[0].name) }
+        var merged = Self(file: "\(files.count) files", jobs: [], warnings: [])
+        var errors: [Diagnostic] = []
+        for file in files {
+            do {
+                let part = try Self.parse(bytes: file.bytes, file: file.name)
+                merged.jobs += part.jobs
+                merged.warnings += part.warnings
+            } catch {
+                errors += error.errors
+            }
+        }
+        if errors.isEmpty { errors = merged.conflicts }
+        guard let first = errors.first else { return merged }
+        throw InvalidConfigFileError(file: first.file, errors: errors, exitStatus: .badData)
+    }
+
+    /// The errors that involve jobs of different files.
+    private var conflicts: [Diagnostic] {
+        var diagnostics = DiagnosticCollector(file: self.file)
+        var keys: [Key: Definition] = [:]
+        var ports: [ByteEqualString: Definition] = [:]
+        var sequences: [IDSequenceName: Definition] = [:]
+        for job in self.jobs {
+            diagnostics.file = job.file
+            if let first = keys[job.key] {
+                diagnostics.report(
+                    job.position, "\(quoted(job.key.text)) is already defined at \(first.location)")
+                continue
+            }
+            keys[job.key] = job
+            for name in job.spec.port?.reservedNames ?? [] {
+                guard let other = ports.updateValue(job, forKey: ByteEqualString(name)) else {
+                    continue
+                }
+                diagnostics.report(
+                    job.fieldPositions[.port] ?? job.fieldPositions[.socket] ?? job.position,
+                    "\(name) is already used by the job \(quoted(other.key.text)) at "
+                        + other.location)
+            }
+            guard let number = job.spec.number else { continue }
+            let first = sequences[number.sequence] ?? job
+            sequences[number.sequence] = first
+            guard first.spec.number?.isAgreed != number.isAgreed else { continue }
+            diagnostics.report(
+                job.fieldPositions[.number] ?? job.position,
+                "the job \(quoted(first.key.text)) at \(first.location) uses the sequence "
+                    + "'\(number.sequence)' with another 'agreed' setting")
+        }
+        if diagnostics.count == 0 { self.report(self.dependencyGraph.problems, to: &diagnostics) }
+        return diagnostics.sortedErrors()
+    }
+}
+
+extension JobsFile.Definition {
+    fileprivate var location: String { "\(self.file):\(self.position.line)" }
+}
