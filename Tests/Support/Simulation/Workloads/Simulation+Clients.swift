@@ -95,6 +95,7 @@ extension Simulation {
             "\(update.spec == nil ? "delete" : "replace") \(key) at \(update.expectedRevision)"
         case .change(let key, .remove): "remove \(key)"
         case .change(let key, .start): "start \(key)"
+        case .change(let key, .automatic(let change)): "\(change) of \(key)"
         case .change(let key, .stop): "stop \(key)"
         case .change(let key, .restart): "restart \(key)"
         case .change(let key, .move(let host)): "move \(key) to \(host)"
