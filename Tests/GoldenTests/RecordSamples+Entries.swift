@@ -71,15 +71,21 @@ extension RecordSamples {
 
     /// Returns samples of the values that the agent stores as JSON.
     func jsonValues() throws -> [EncodedSample] {
+        var reported = ReportedTaskFailures()
+        reported.add([.init(slot: 2, turn: 7)])
         let alert = AlertState(
             kind: 1, token: 5, host: "h1", reason: "exited 3", at: self.time(0).milliseconds,
-            count: 2, isOver: true, unsent: "timeout", relapses: 3)
+            count: 2, isOver: true, unsent: "timeout", relapses: 3,
+            tasks: .init(slot: 2, count: 3, others: ["task 'b' failed"]), reportedTasks: reported,
+            taskCause: "failed")
         // The setters of this type are private.
         let numbers = try JSON.decode(
             AgreedSequenceRecord.self,
             from: Array(#"{"last":9,"owners":{"h1":{"given":4,"own":2,"write":7}}}"#.utf8))
         return [
             EncodedSample("alarm", try JSON.encode(alert)),
+            EncodedSample("silence", try JSON.encode(AlertSilence(until: self.time(1), note: "n"))),
+            EncodedSample("host-problems", try JSON.encode([HostProblem(.diskFull, "full")])),
             EncodedSample("agreed-numbers", numbers.value),
         ]
     }

@@ -114,6 +114,7 @@ extension RecordSamples {
                     onFailure: ["/bin/page"], onRecovery: ["/bin/clear"],
                     expectedEvery: .seconds(3600))
             },
+            self.job("cluster-alerts") { $0.alertHooks.clusterDelay = .seconds(120) },
             self.job("journal") { $0.logs.target = .journal },
             self.job("number-restart") {
                 $0.number = HostSequenceNumberSetting(of: sequence, isAgreed: true)
@@ -247,7 +248,7 @@ extension RecordSamples {
                     run: UnfinishedTick(tick: self.time(7)), result: self.tickRunResult(.lost))
                 $0.pause = SchedulePause(
                     since: self.time(8), until: self.time(9), note: "maintenance")
-                $0.trimmedThrough = self.time(1)
+                ($0.trimmedThrough, $0.resumedAt) = (self.time(1), self.time(2))
             },
             self.schedule("tick-outcomes") { $0.outcomes = self.tickOutcomes },
             // Long lists use a packed encoding.

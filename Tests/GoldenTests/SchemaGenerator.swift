@@ -97,9 +97,15 @@ struct SchemaGenerator {
         var fields = [
             JobField(
                 path: ["queue"], types: ["mapping"],
-                description: "Makes the job a queue, which runs the tasks that are added to it.")
+                description: "Makes the job a queue, which runs the tasks that are added to it."),
+            JobField(
+                path: ["cluster_alerts"], types: ["mapping"],
+                description: "Makes the hooks of the key `.cluster` report cluster problems."),
         ]
-        for (title, prefix) in [("Job fields", [String]()), ("Queue fields", ["queue"])] {
+        for (title, prefix) in [
+            ("Job fields", [String]()), ("Queue fields", ["queue"]),
+            ("Cluster alert fields", ["cluster_alerts"]),
+        ] {
             let section = try #require(sections.first { $0.hasPrefix(title) })
             for line in section.split(separator: "\n") where line.hasPrefix("- `") {
                 let match = try #require(line.firstMatch(of: /`(.+?)` \((.+?)\):\s/), "\(line)")

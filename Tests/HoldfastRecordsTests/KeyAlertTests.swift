@@ -99,4 +99,28 @@ struct KeyAlertTests {
         #expect(alertKind(.seconds(999), []) == .overdue)
         #expect(alertKind(.seconds(1001), []) == nil)
     }
+
+    @Test("The end of a pause still counts after the ticks of the pause are decided")
+    func overdueAfterPause() {
+        let paused = Self.scheduled([]) {
+            $0.job?.spec.alertHooks.expectedEvery = .seconds(100)
+            $0.schedule?.pause = SchedulePause(
+                since: Fixture.time(0), until: Fixture.time(950_000), note: "")
+        }
+        let plan = DueTickDecisionPlan(
+            generation: paused.job?.generation ?? 0, after: Fixture.time(0), missed: [],
+            due: [Fixture.time(960_000)])
+        let change = KeyRecordChange.schedule(
+            .decideTicks(
+                plan, session: SessionID(host: Fixture.host("a"), epoch: 1),
+                nonce: Nonce(high: 1, low: 1), at: Fixture.time(960_000)))
+        guard
+            case .write(let record) = change.apply(to: paused, counter: 9, isClosed: { _ in false })
+        else {
+            Issue.record("the tick was not decided")
+            return
+        }
+        #expect(record.schedule?.pause == nil && record.overdueAlert(at: Self.now) == nil)
+        #expect(record.overdueAlert(at: Fixture.time(1_051_000)) != nil)
+    }
 }

@@ -170,6 +170,19 @@ def queues():
     call("DELETE", tasks + "/{task}", "mail", "t")
 
 
+def alerts():
+    job = {"command": ["/bin/false"], "restart": "never", "on_failure": ["/bin/false"]}
+    cluster = {"cluster_alerts": {"after": "1h"}, "on_failure": ["/bin/true"]}
+    call("PUT", "/v1/jobs", body={"jobs": [{"key": "noisy", "job": job}, {"key": ".cluster", "job": cluster}]})
+    call("PUT", "/v1/keys/{key}/silence", ".cluster", for_=60, note="maintenance")
+    call("GET", "/v1/keys/{key}/silence", ".cluster")
+    listed = call("GET", "/v1/alerts", until=lambda listed: listed["undelivered"])
+    call("DELETE", "/v1/keys/{key}/silence", ".cluster")
+    call("POST", "/v1/keys/{key}/test-alert", ".cluster", wait=30)
+    for key in ["noisy", ".cluster", listed["undelivered"][0]["key"]]:
+        call("DELETE", "/v1/keys/{key}", key)
+
+
 def locks():
     lock = "/v1/locks/{key}"
     holders = [subprocess.Popen(["sleep", "180"], stdout=subprocess.DEVNULL) for _ in range(4)]
@@ -255,6 +268,6 @@ def recovery():
     call("POST", "/v1/cluster/restore", at=h2, name="restored")
 
 
-for step in [membership, jobs, schedules, queues, locks, entries, sequences, hosts, other_reads,
-             recovery]:
+for step in [membership, jobs, schedules, queues, alerts, locks, entries, sequences, hosts,
+             other_reads, recovery]:
     step()

@@ -20,7 +20,7 @@ struct PermissionTests {
         "GET /v1/keys/k/history", "GET /v1/kv", "GET /v1/kv/b", "GET /v1/kv/b/k?brief",
         "GET /v1/sequences", "GET /v1/sequences/s", "GET /v1/sequences/s/map?number=1",
         "GET /v1/queues", "GET /v1/cluster/voters", "GET /v1/cluster/balance",
-        "GET /v1/cluster/recover?lost=h2",
+        "GET /v1/cluster/recover?lost=h2", "GET /v1/alerts", "GET /v1/keys/k/silence",
     ]
 
     /// Requests that hold a lock for a local process.
@@ -46,6 +46,7 @@ struct PermissionTests {
         #"POST /v1/prerequisites {"jobs":[]}"#,
         "POST /v1/keys/k/run-now", "POST /v1/keys/k/pause", "POST /v1/keys/k/resume",
         "POST /v1/keys/k/acknowledge", "DELETE /v1/keys/k", #"POST /v1/delete {"keys":["k"]}"#,
+        "PUT /v1/keys/k/silence?for=1", "DELETE /v1/keys/k/silence", "POST /v1/keys/k/test-alert",
         "POST /v1/locks/l/clear", "POST /v1/locks/l/break?token=1",
         #"PUT /v1/kv/b/k {"text":"a"}"#, "DELETE /v1/kv/b/k", "POST /v1/sequences/s/next",
         "POST /v1/sequences/s/mine", "POST /v1/sequences/s/resume?after=1",

@@ -258,6 +258,24 @@ struct JobLimitTests {
         #expect(ClusterCache.noMatchingHostReason == KeyDocument.noMatchingHostReason)
     }
 
+    @Test("The name of a failed task cannot change the user of the alert command")
+    func taskNameInAlert() throws {
+        var spec = JobSpec(command: QueuePolicy.placeholderCommand, user: "ops")
+        (spec.queue, spec.alertHooks.onFailure) = (QueuePolicy(), ["/page"])
+        func user(task: String, cause: String) throws -> String? {
+            let alert = KeyAlert(.failed, token: 1, host: nil, "task '\(task)' failed: \(cause)")
+            var state = AlertState(kind: 2, token: 1, reason: alert.text, at: 0, count: 1)
+            let id = TaskFailure.ID(slot: 1, turn: 1)
+            state.report([
+                .init(id: id, task: try Key(task), alert: alert, seenAt: .init(milliseconds: 0))
+            ])
+            let update = AlertPolicy.Update(key: try Key("q"), spec: spec, state: state)
+            return AlertHookJobBuilder.job(.init(id: "", updates: [update]), id: "", [:]).user
+        }
+        #expect(try user(task: "unknown user 'x'", cause: "exited with status 1") == "ops")
+        #expect(try user(task: "a", cause: "failed to start: unknown user 'ops'") == nil)
+    }
+
     // MARK: Helpers
 
     private static func record(of spec: JobSpec) -> KeyRecord {

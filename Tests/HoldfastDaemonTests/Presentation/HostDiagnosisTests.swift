@@ -1,9 +1,12 @@
 import Foundation
 import HoldfastAPI
+import HoldfastControllers
 import HoldfastCore
-import HoldfastDaemon
 import HoldfastNode
+import HoldfastRecords
 import Testing
+
+@testable import HoldfastDaemon
 
 @Suite("Host diagnosis")
 struct HostDiagnosisTests {
@@ -36,6 +39,17 @@ struct HostDiagnosisTests {
             directory: "/data", freeBytes: UInt64(freeMiB) << 20, totalBytes: 10 << 30,
             hasFreeInodes: hasFreeInodes)
         #expect(diagnosis.problems.count == problems && diagnosis.warnings.count == warnings)
+    }
+
+    @Test("Cluster alerts cover low disk space, and a slow write for a minute")
+    func alertProblems() throws {
+        var diagnosis = try self.diagnosis()
+        diagnosis.diskSpace = .init(
+            directory: "/data", freeBytes: 100 << 20, totalBytes: 10 << 30, hasFreeInodes: true)
+        diagnosis.slowCommit = .init(duration: .seconds(2), age: .seconds(59), isLatest: false)
+        #expect(diagnosis.alertProblems.map(\.kind) == [.diskFull, .diskSlow])
+        (diagnosis.diskSpace, diagnosis.slowCommit?.age) = (nil, .seconds(60))
+        #expect(diagnosis.alertProblems.isEmpty)
     }
 
     @Test("The crash history keeps reasons across restarts until an orderly exit")

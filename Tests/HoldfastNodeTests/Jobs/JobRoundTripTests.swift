@@ -80,7 +80,8 @@ struct JobRoundTripTests {
     @Test("The generator uses every job field and crosses the size limit")
     func generatorCoversFieldsAndSizeLimit() throws {
         var generator = JobGenerator(seed: 1)
-        var missing = Set(JobField.allCases)
+        // A cluster has only one `cluster_alerts` section, which has its own round trip test.
+        var missing = Set(JobField.allCases).subtracting([.clusterAlerts])
         var storableResults: Set<Bool> = []
         for _ in 0..<200 where !missing.isEmpty || storableResults.count < 2 {
             let spec = generator.job()

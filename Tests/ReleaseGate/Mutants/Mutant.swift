@@ -606,6 +606,10 @@ package enum Mutant: UInt16, Hashable, Sendable, CaseIterable {
     case c14SequenceCompareAndSwap
     /// A host mistakes its earlier write to a sequence for the one that was just rejected.
     case c14OwnWriteOnly
+    /// A queue that has reported one failed task reports no other until its reminder is due.
+    case c24EachTaskIsReported
+    /// Each alert of a queue reports its earlier failed tasks again.
+    case c24TaskIsReportedOnce
     /// A delayed rollback overwrites a newer revision of the job.
     case c25RevisionIsCompared
     /// A job is restarted forever on a host on which it fails.

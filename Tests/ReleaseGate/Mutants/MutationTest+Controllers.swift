@@ -18,5 +18,7 @@ extension MutationTest {
         Self.randomized(
             .controllers, .c14SequenceCompareAndSwap, violates: [.uniqueNumbers]),
         Self.randomized(.controllers, .c14OwnWriteOnly, violates: [.uniqueNumbers]),
+        Self.randomized(.controllers, .c24EachTaskIsReported, violates: [.alerts]),
+        Self.randomized(.controllers, .c24TaskIsReportedOnce, violates: [.alerts]),
     ]
 }

@@ -59,5 +59,50 @@ extension EndToEndTests {
                 }
             }
         }
+
+        @Test(
+            "Alerts can be tested and silenced, and each failed task and a lost host send one",
+            .timeLimit(.minutes(5)))
+        func tasksSilencesAndHosts() throws {
+            try Cluster.runFormed { cluster in
+                let mail = cluster.scratch.path + "/mail"
+                let hook = "'{ echo $HOLDFAST_ALERT_SUBJECT; cat; } | tee -a \(mail)'"
+                try cluster.expectCommand(
+                    """
+                    holdfast apply - <<'END'
+                    version: 1
+                    defaults: {on_failure: \(hook), on_recovery: \(hook)}
+                    cluster_alerts: {after: 1s}
+                    queues: {pay: {}, broken: {on_failure: 'echo no route; exit 7'}}
+                    END
+                    """, prints: "reports cluster problems")
+                try cluster.expectCommand("holdfast show .cluster", prints: "after: 1s")
+                try cluster.expectCommand(
+                    "holdfast alert test pay", prints: "[TEST] FAILED: pay", "succeeded on h")
+                try cluster.expectCommand(
+                    "holdfast alert test broken", status: 1, prints: "no route", "exited 7")
+
+                try cluster.expectCommand("holdfast silence 'p*' --for 1h --note upgrade")
+                try cluster.expectCommand("holdfast show pay", prints: "silenced", "upgrade")
+                for queue in ["pay", "broken"] {
+                    try cluster.expectCommand("holdfast queue add \(queue) --key first -- false")
+                }
+                try cluster.retryUntilSuccess("holdfast status | grep alert-undelivered")
+                try cluster.expectCommand(
+                    "holdfast alert list", status: 1, prints: "silenced", "FAILED: broken")
+                try cluster.expectCommand("! grep first mail && holdfast unsilence pay")
+                try cluster.retryUntilSuccess("grep \"task 'first'\" mail")
+                try cluster.expectCommand("holdfast queue add pay --key second -- false")
+                try cluster.retryUntilSuccess("grep \"task 'second'\" mail", within: 90)
+
+                cluster.hosts[2].kill()
+                try cluster.retryUntilSuccess("grep 'host h3 is down' mail", within: 90)
+                try cluster.hosts[2].start()
+                try cluster.retryUntilSuccess("grep 'host-down/h3: recovered' mail", within: 90)
+                for text in ["task 'first'", "task 'second'", "host h3 is down"] {
+                    try cluster.expectCommand("[ $(grep -c \"\(text)\" mail) = 1 ]")
+                }
+            }
+        }
     }
 }

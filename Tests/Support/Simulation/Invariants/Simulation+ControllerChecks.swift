@@ -50,6 +50,10 @@ extension Simulation {
             self.checkRunHistory(of: key)
             self.checkRevisions(of: key)
         }
+        for queue in self.workload.queues { self.checkTaskAlerts(of: queue.key) }
+        for problem in [ClusterAlerts.Problem.hostDown, .noFailureTolerated] {
+            for host in self.names { self.checkAlertSequence(of: problem.key(of: host)) }
+        }
         for key in self.controllers.deployedJobs { self.checkUpdates(of: key) }
         for host in self.hosts.indices {
             guard let id = self.controllers.agents[host]?.pending.keys.min() else { continue }
@@ -63,11 +67,14 @@ extension Simulation {
         return (versions ?? []).compactMap { try? EntryRecord(bytes: $0.value) }
     }
 
-    /// Checks that failures and recoveries alternate, that each is sent, and that the last is current
-    /// (I21).
-    private mutating func checkAlerts(of key: Key) {
+    /// Checks that each alert is sent, and that only new tasks interrupt the alternation of
+    /// failures and recoveries (I21).
+    ///
+    /// - Returns: The chosen states, oldest first.
+    @discardableResult
+    private mutating func checkAlertSequence(of key: Key) -> [AlertState] {
         let records = self.chosenRecords(in: .alerts, key)
-        func state(_ record: EntryRecord?) -> AlertState? { record?.decodeValue(AlertState.self) }
+        func state(_ record: EntryRecord) -> AlertState? { record.decodeValue(AlertState.self) }
         for (before, after) in zip(records, records.dropFirst())
         where after.version == before.version + 1 {
             guard let old = state(before), let new = state(after) else { continue }
@@ -76,11 +83,41 @@ extension Simulation {
                 if new.at != old.at || hook.flatMap(self.chosen) == nil {
                     self.checker.fail(.alerts, "alert \(id) of \(key) was never sent")
                 }
-            } else if old.isOver == new.isOver {
+            } else if old.isOver == new.isOver, new.tasks == nil {
                 self.checker.fail(.alerts, "\(key) repeats an alert: \(old), then \(new)")
             }
         }
-        let (now, last) = (self.clusterTime, state(records.last))
+        return records.compactMap(state)
+    }
+
+    /// Checks that no failure of a task is reported twice, and that none remains unreported (I21).
+    private mutating func checkTaskAlerts(of queue: Key) {
+        let states = self.checkAlertSequence(of: queue)
+        // The text of a failure names the task and the token of its run.
+        var messages: [String: Int64] = [:]
+        for state in states {
+            guard let batch = state.tasks else { continue }
+            for text in ["\(state.reason) (run \(state.token) on \(state.host ?? ""))"]
+                + batch.others
+            where messages.updateValue(state.at, forKey: text) ?? state.at != state.at {
+                self.checker.fail(.alerts, "\(queue) repeats an alert: \(text)")
+            }
+        }
+        for name in self.workload.names where name.queue == queue {
+            guard let entry = self.chosenEntry(name.entry), let alert = entry.task?.alert(name.id),
+                let host = alert.host
+            else { continue }
+            let since = max(entry.modifiedAt.milliseconds, states.last?.at ?? 0)
+            guard self.clusterTime.milliseconds - since > Self.alertDelayMilliseconds,
+                messages["\(alert.text) (run \(alert.token) on \(host))"] == nil
+            else { continue }
+            self.checker.fail(.alerts, "\(queue) has no alert for its failure: \(alert.text)")
+        }
+    }
+
+    /// Checks the sequence of a job's alerts, and that the last one is current (I21).
+    private mutating func checkAlerts(of key: Key) {
+        let (now, last) = (self.clusterTime, self.checkAlertSequence(of: key).last)
         guard let record = self.chosen(key), record.job != nil else { return }
         let ageMilliseconds = last.map { now.milliseconds - $0.at } ?? .max
         guard ageMilliseconds > Self.alertDelayMilliseconds else { return }

@@ -1,6 +1,7 @@
 import HoldfastControllers
 import HoldfastCore
 import HoldfastNode
+import HoldfastRecords
 
 /// The state of the agents' controllers and of their simulated clients (C14).
 struct ControllerWorkload: Sendable {
@@ -45,6 +46,11 @@ struct ControllerWorkload: Sendable {
     var numbers: [IDSequenceName: [(range: ClosedRange<UInt64>, owner: Int?)]] = [:]
     /// The revisions that were reported as saved.
     var revisions: [Key: [JobRevision]] = [:]
+
+    /// Returns the hooks of a key, which are distinct so that its alerts delay no others.
+    static func hooks(of key: Key) -> AlertHooks {
+        AlertHooks(onFailure: ["page", key.text], onRecovery: ["resolve", key.text])
+    }
 
     /// Returns the number of hosts that may join with an invitation.
     static func maxUses(of invitation: UInt64) -> Int { 1 + Int(invitation % 3) }

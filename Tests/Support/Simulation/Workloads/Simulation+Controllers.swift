@@ -37,14 +37,19 @@ extension Simulation {
     }
 
     private mutating func changeRandomJob() {
+        if self.chosen(ClusterAlerts.key)?.job == nil {
+            var spec = JobSpec(command: QueuePolicy.placeholderCommand)
+            spec.alertHooks = ControllerWorkload.hooks(of: ClusterAlerts.key)
+            spec.alertHooks.clusterDelay = .zero
+            let host = self.random.below(self.hosts.count)
+            self.sendLater(.change(ClusterAlerts.key, .declare(spec)), nil, on: host)
+        }
         let key = self.random.pick(self.controllers.jobs)
         var change: RequestedJobChange = self.random.chance(0.02) ? .remove : .start
         if self.chosen(key)?.job == nil {
             var spec = JobSpec(command: ["job", key.text])
             spec.restart = RestartPolicy(condition: .never)
-            // Different commands keep the alerts of the jobs from delaying each other.
-            spec.alertHooks = AlertHooks(
-                onFailure: ["page", key.text], onRecovery: ["resolve", key.text])
+            spec.alertHooks = ControllerWorkload.hooks(of: key)
             change = .declare(spec)
         }
         self.sendLater(.change(key, change), nil, on: self.random.below(self.hosts.count))

@@ -64,8 +64,11 @@ extension Simulation {
 
     private mutating func start(_ queue: SimulatedQueue, on host: Int) {
         let isDeclared = self.chosen(queue.key)?.job != nil
-        self.send(
-            .change(queue.key, isDeclared ? .start : .declare(queue.spec)), for: .other, on: host)
+        var spec = queue.spec
+        if self.settings.hasControllers {
+            spec.alertHooks = ControllerWorkload.hooks(of: queue.key)
+        }
+        self.send(.change(queue.key, isDeclared ? .start : .declare(spec)), for: .other, on: host)
     }
 
     /// Routes the response to a request of the queue workload to its sender.
