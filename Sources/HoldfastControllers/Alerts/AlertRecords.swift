@@ -22,11 +22,11 @@ package struct AlertSilence: Codable, Hashable, Sendable {
 /// A problem that only the affected host can detect, and therefore reports to the voters.
 package struct HostProblem: Codable, Hashable, Sendable {
     package var kind: ClusterAlerts.Problem
-    /// A description of the problem and of its remedy.
+    /// A description of the problem and of its remedy, of at most 1,000 characters.
     package var text: String
 
     package init(_ kind: ClusterAlerts.Problem, _ text: String) {
-        (self.kind, self.text) = (kind, text)
+        (self.kind, self.text) = (kind, String(text.unicodeScalars.prefix(1000)))
     }
 }
 

@@ -124,6 +124,7 @@ package struct HostDiagnosis {
         let texts: [(String?, ClusterAlerts.Problem)] = [
             (text(self.fullDisk) ?? self.lowDiskWarning, .diskFull),
             (text(self.stalledDisk) ?? slowWrite, .diskSlow),
+            (text(self.invalidConfiguration), .invalidConfiguration),
         ]
         return texts.compactMap { text, kind in text.map { HostProblem(kind, $0) } }
     }
