@@ -185,9 +185,15 @@ let package = Package(
                 "HoldfastAPI", "HoldfastListeners", nioCore, nioPosix, nioHTTP, "HoldfastSystem",
                 system,
             ]),
+        // The C file embeds the files, so SwiftPM must not treat them as resources.
+        .target(name: "CHoldfastDashboard", exclude: ["Files"]),
+        module(
+            "HoldfastDashboard",
+            ["HoldfastCore", "HoldfastCalendar", "HoldfastAPI", "CHoldfastDashboard"]),
         module(
             "HoldfastDaemon",
             [
+                "HoldfastDashboard",
                 "HoldfastCore", "HoldfastControllers", "HoldfastAddresses", "HoldfastPaxos",
                 "HoldfastSessions",
                 "HoldfastCalendar",
@@ -359,6 +365,7 @@ let package = Package(
         tests(
             "HoldfastListenersTests",
             ["HoldfastCore", "HoldfastAddresses", "HoldfastListeners", nioCore, nioPosix]),
+        tests("HoldfastDashboardTests", ["HoldfastCore", "HoldfastAPI", "HoldfastDashboard"]),
         tests("HoldfastTrustTests", ["HoldfastCore", "HoldfastAddresses", "HoldfastTrust"]),
         module(
             "HoldfastAPISupport",

@@ -553,7 +553,10 @@ package final class APILoopState {
                 configuration.name.text, LocalAddresses.hostName, address.host,
                 configuration.advertise?.host,
             ]
-            return (address, StatusPage(names: names.compactMap { $0 }, router: dashboard))
+            let site = StatusPage(
+                names: names.compactMap { $0 }, router: dashboard,
+                visibility: configuration.access.http)
+            return (address, site)
         }
         self.server = APIServer(
             path: configuration.socket,
@@ -569,6 +572,7 @@ package final class APILoopState {
                     "count": "\(report.count)",
                 ])
         }
+        self.server.dashboard = dashboard
         self.server.onAudit = { audit.append($1, by: $0) }
         self.server.auditsValues = configuration.auditsValues
 

@@ -23,6 +23,8 @@ package final class APIServer {
     package var isIdle: Bool { self.quotas.isUnused && self.connections.isEmpty }
 
     package let router: Router
+    /// The pages of the dashboard, which clients of the API find under `/ui/`.
+    package var dashboard: Router?
     let scheduler: FairRequestScheduler
     let loop: any EventLoop
     let userNames: UserNameCache
@@ -199,6 +201,14 @@ package final class APIServer {
     }
 
     // MARK: - Connections
+
+    /// Routes a request from a client of the API.
+    func route(_ method: String, _ target: String) throws(APIFailure) -> RoutedRequest {
+        guard let dashboard, target.utf8.starts(with: "/ui/".utf8) else {
+            return try self.router.match(method: method, target: target)
+        }
+        return try dashboard.matchPage(method: method, target: Substring(target.utf8.dropFirst(3)))
+    }
 
     private func admit(_ channel: any Channel) throws {
         try PassedDescriptorDefense.protectReads(of: channel)

@@ -26,7 +26,7 @@ package struct HostConfiguration: Equatable, Sendable {
     package var listen: PeerAddress?
     /// The address that this host advertises to peers, or `nil` to derive it from `listen`.
     package var advertise: PeerAddress?
-    /// The address of the unauthenticated, read-only status page, or `nil` to disable it.
+    /// The address of the unauthenticated, read-only dashboard and metrics, or `nil` for none.
     package var http: PeerAddress?
     /// The IP address at which this host listens on the ports of jobs.
     package var ports = "127.0.0.1"
@@ -138,6 +138,8 @@ package struct HostConfiguration: Equatable, Sendable {
         }
 
         package var others: Visibility
+        /// What the dashboard shows on the unauthenticated `http` address.
+        package var http = Visibility.state
         /// The group whose members have the same API permissions as root.
         ///
         /// If `nil`, `defaultGroup` is used if it exists.

@@ -6,7 +6,8 @@ import Glibc
 ///
 /// DIRECTORY must be empty, have a short path, and be on the disk to measure. PART is one of
 /// `peers`, `footprint`, `guard`, `runner`, `changes`, `child`, `host`, `crowd`, `sizes`,
-/// `schedules`, `sequences`, `votes`, `failures` and `forgetting`. By default all parts run.
+/// `schedules`, `sequences`, `votes`, `dashboard`, `failures` and `forgetting`. By default all
+/// parts run.
 ///
 /// The results are printed to standard output as a table. The exit status is 0 if every target was
 /// met, 1 if a target was missed, and 70 if a measurement failed.
@@ -17,7 +18,7 @@ enum Benchmark {
     private static let parts = [
         "sizes", "guard", "runner", "peers", "footprint", "changes", "child", "crowd", "host",
         "schedules",
-        "sequences", "votes", "failures", "forgetting",
+        "sequences", "votes", "dashboard", "failures", "forgetting",
     ]
     private static let shortLeaseSeconds = 2.0
     private static let defaultLeaseSeconds = 6.0
@@ -105,6 +106,7 @@ enum Benchmark {
             ("peers", PeerComparison.measure),
             ("footprint", FootprintBenchmark.measureValues),
             ("footprint", FootprintBenchmark.measureSchedules),
+            ("dashboard", DashboardBenchmark.measure),
             ("failures", MassFailureBenchmark.measure),
             ("forgetting", TombstoneGCBenchmark.measure),
         ]

@@ -20,44 +20,6 @@ struct DashboardSnapshotTests {
                 summary: "it & they"), keys: keys, hostMetrics: metrics)
     }
 
-    private static func key(_ name: String, failed: Bool) -> KeyDocument {
-        var key = KeyDocument(key: name, state: .finished, basis: .cached, desiredState: .running)
-        key.last = RunDocument(
-            token: 1, host: "<i>", exitReason: .exited, code: 3, at: "2026-07-01T12:00:00.000Z")
-        key.last?.failed = failed
-        return key
-    }
-
-    @Test("User-controlled text is HTML-escaped on the status page")
-    func htmlEscaping() {
-        let malicious = "<script>alert('1')</script>\" onload=\"x"
-        let page = Self.snapshot([Self.key(malicious, failed: true)]).html
-        #expect(
-            !page.contains("<script") && !page.contains("<i>") && !page.contains("\" onload=\""))
-        #expect(
-            page.contains("&lt;script&gt;alert(&#39;1&#39;)&lt;/script&gt;&quot; onload=&quot;x"))
-        #expect(page.contains("a &lt; b") && page.contains("it &amp; they"))
-        #expect(page.contains("exited with status 3 on &lt;i&gt;"))
-    }
-
-    @Test("A page that shows only some keys says so and still reports the other failures")
-    func truncatedKeyList() {
-        let keys = Array(
-            repeating: Self.key("a", failed: false), count: DashboardSnapshot.maxLoadedKeys)
-        let page = Self.snapshot(keys).html
-        #expect(page.contains("only the first 10000 keys") && page.contains("<p class=\"bad\">"))
-        #expect(!Self.snapshot(Array(keys.dropLast())).html.contains("only the first"))
-    }
-
-    @Test("The page title shows the most serious problem")
-    func titleShowsProblem() {
-        let failed = [Self.key("a", failed: true), Self.key("b", failed: false)]
-        #expect(Self.snapshot(failed).html.contains("<title>1 failed: prod</title>"))
-        #expect(
-            Self.snapshot(hasQuorum: false, failed).html.contains("<title>no quorum: prod</title>"))
-        #expect(Self.snapshot().html.contains("<title>prod</title>"))
-    }
-
     @Test("Each metric has one HELP line, and label values are escaped")
     func metricsFormat() {
         var snapshot = Self.snapshot()

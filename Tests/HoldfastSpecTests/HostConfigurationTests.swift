@@ -109,6 +109,10 @@ struct HostConfigurationTests {
         let open = try HostConfiguration.parse(
             text: Self.minimalFile + "access: {others: everything, group: ops}\n", file: "f")
         #expect(open.access == .init(others: .everything, group: "ops"))
+        #expect(open.access.http == .state)
+        let closed = try HostConfiguration.parse(
+            text: Self.minimalFile + "access: {http: nothing}\n", file: "f")
+        #expect(closed.access.http == .nothing && closed.access.others == .state)
     }
 
     @Test("Omitted lease settings are derived from 'term'")

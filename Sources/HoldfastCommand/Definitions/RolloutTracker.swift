@@ -108,7 +108,7 @@ package struct RolloutTracker {
     private static func failed(_ key: String, _ run: RunDocument) -> Outcome {
         let text =
             run.failedBeforeReady
-            ? "failed to start on \(run.host)\(Formatting.details(run))"
+            ? "failed to start on \(run.host)\(RunFormat.details(run))"
             : "did not stay running: \(Formatting.outcome(run))"
         return Outcome(key: key, isSuccess: false, text: text, hint: run.hint(for: key))
     }

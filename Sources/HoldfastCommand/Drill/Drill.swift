@@ -358,7 +358,7 @@ final class Drill {
             : "see 'holdfast logs \(self.quotedKey) --run \(run.token)'"
         step.host = run.host
         step.fail(
-            Formatting.explainExecFailure(Formatting.outcomeWithoutHost(run), self.plan.job),
+            Formatting.explainExecFailure(RunFormat.outcome(run), self.plan.job),
             hint: hint)
     }
 

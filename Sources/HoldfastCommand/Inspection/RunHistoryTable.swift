@@ -36,7 +36,7 @@ struct RunHistoryTable: Sendable {
         }
         var lastLines: [Token: String] = [:]
         for run in [key?.last].compactMap(\.self) + (list?.runs ?? []) {
-            (runs[run.token], lastLines[run.token]) = (Row(run), Formatting.lastLine(run))
+            (runs[run.token], lastLines[run.token]) = (Row(run), RunFormat.lastLine(run))
         }
         // If the job has no schedule, any recorded ticks belong to an earlier definition.
         let ticks = key?.job != nil && key?.timeZone == nil ? nil : history?.ticks
@@ -87,7 +87,7 @@ struct RunHistoryTable: Sendable {
             rightAligned: ["LATE", "DURATION", "TOKEN", "CPU", "MEM"])
         for row in shown {
             var usage = hasCPU ? [row.cpuSeconds.map(Formatting.preciseDuration) ?? ""] : []
-            if hasMemory { usage.append(row.peakMemoryBytes.map(Formatting.size) ?? "") }
+            if hasMemory { usage.append(row.peakMemoryBytes.map(RunFormat.size) ?? "") }
             let late = hasTicks ? [row.latenessSeconds.map(Formatting.preciseDuration) ?? ""] : []
             let texts =
                 [self.formatter.format(row.started, isAligned: true)] + late
@@ -116,7 +116,7 @@ extension RunHistoryTable.Row {
             ended: ended, host: run.host, token: run.token,
             outcome: (hasFailed && run.exitReason != .failedToStart && !run.wasEndedBySupervisor
                 ? "failed: " : "")
-                + Formatting.outcomeWithoutHost(run),
+                + RunFormat.outcome(run),
             color: hasFailed || run.exitReason == .lost
                 ? .failure : run.killedAfterGrace == true ? .warning : nil,
             cpuSeconds: run.cpuSeconds, peakMemoryBytes: run.peakMemoryBytes)

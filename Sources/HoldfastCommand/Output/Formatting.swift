@@ -10,49 +10,7 @@ package enum Formatting {
     /// Describes how and where a run ended, such as `exited 1 on h2`.
     package static func outcome(_ run: RunDocument) -> String {
         let location = run.exitReason == .lost ? run.host : "on \(run.host)"
-        return "\(Self.outcomeKind(run)) \(location)\(Self.details(run))"
-    }
-
-    /// Describes how a run ended, without naming its host.
-    static func outcomeWithoutHost(_ run: RunDocument) -> String {
-        Self.outcomeKind(run) + Self.details(run)
-    }
-
-    private static func outcomeKind(_ run: RunDocument) -> String {
-        // The exit status of these runs is only the response to Holdfast's own stop signal.
-        if run.wasEndedBySupervisor { return "failed" }
-        return switch run.exitReason {
-        case .exited: "exited \(run.code ?? 0)"
-        case .signaled: "killed by \(Self.signal(run.signal))"
-        case .coreDumped: "killed by \(Self.signal(run.signal)), core dumped"
-        case .stopped: "stopped"
-        case .failedToStart: "failed to start"
-        case .lost: "lost with its host"
-        case .neverStarted: "never started"
-        case .unknown: "ended"
-        }
-    }
-
-    /// Returns the explanation of a run's end, with a leading separator, or an empty string.
-    static func details(_ run: RunDocument) -> String {
-        (run.message.map { ": \($0)" } ?? "") + Self.lastLine(run)
-            + OrphanProcessPolicy.text(stopped: run.leftovers ?? 0)
-    }
-
-    /// Quotes the output of the probe or hook that failed a run, with a leading separator.
-    static func lastLine(_ run: RunDocument) -> String {
-        run.lastLine.map { ": \"\($0)\"" } ?? ""
-    }
-
-    /// Formats a size in at most five characters, such as `980K` or `12.5M`.
-    ///
-    /// Units are powers of 1024, as in a jobs file.
-    package static func size(_ bytes: UInt64) -> String {
-        var (value, units) = (Double(bytes) / 1024, "KMGTPE"[...])
-        while value >= 999.5 { (value, units) = (value / 1024, units.dropFirst()) }
-        let tenths = Int((value * 10).rounded())
-        let number = tenths < 1000 ? "\(tenths / 10).\(tenths % 10)" : "\(Int(value.rounded()))"
-        return number + units.prefix(1)
+        return "\(RunFormat.kind(run)) \(location)\(RunFormat.details(run))"
     }
 
     /// Describes an event, prefixed with the name of its job or lock if it has one.
@@ -121,10 +79,6 @@ package enum Formatting {
         var time = timespec()
         clock_gettime(CLOCK_REALTIME, &time)
         return WallTime(milliseconds: Int64(time.tv_sec) * 1000 + Int64(time.tv_nsec) / 1_000_000)
-    }
-
-    private static func signal(_ number: Int32?) -> String {
-        number.map { "signal \(SignalName.text($0))" } ?? "a signal"
     }
 
     /// Extends a message about a failed exec with the name of the job's program and any problem

@@ -7,11 +7,6 @@ extension RunDocument {
             || self.cause == .notReady
     }
 
-    /// Whether the run failed a check, so that its exit status does not explain its end.
-    var wasEndedBySupervisor: Bool {
-        [.notReady, .unhealthy, .preStartFailed, .daemonDied].contains(self.cause)
-    }
-
     /// The next step for a run that Holdfast or the kernel ended, or `nil` if none is known.
     func hint(for key: String) -> String? {
         let logs = "'holdfast logs \(TerminalSanitizer.shellQuote(key)) --run \(self.token)'"

@@ -90,7 +90,7 @@ final class AlertService {
             reported: open.map { Timestamp.format(WallTime(milliseconds: $0.at)) })
     }
 
-    private static func describe(_ silence: AlertSilence?, of key: Key, at time: WallTime)
+    static func describe(_ silence: AlertSilence?, of key: Key, at time: WallTime)
         -> SilenceDocument
     {
         guard let silence, silence.end > time else { return SilenceDocument(key: key.text) }

@@ -3,12 +3,10 @@ import HoldfastCore
 import HoldfastServer
 import NIOCore
 
-/// Serves the status page, the metrics and the health checks from a cached snapshot of the cluster.
+/// Serves the metrics and the health checks from a cached snapshot of the cluster.
 ///
 /// Confined to the API loop.
 final class Dashboard {
-    private static let page = Endpoint(
-        .get, "/", permission: .read, summary: "Get the status page.", response: .text)
     private static let metrics = Endpoint(
         .get, "/metrics", permission: .read, summary: "Get the Prometheus metrics.",
         response: .text)
@@ -39,14 +37,10 @@ final class Dashboard {
 
     init(_ services: APIServices) { self.services = services }
 
-    /// Returns the router for the resources of the status page.
+    /// Returns the router for the metrics, the health checks and the pages of the dashboard.
     func makeRouter() -> Router {
-        let router = Router([Self.page, Self.metrics, .health, .readiness])
-        router.handle(Self.page) { request in
-            self.withSnapshot(for: request) {
-                request.respond($0.page, type: "text/html; charset=utf-8")
-            }
-        }
+        let router = Router([Self.metrics, .health, .readiness] + DashboardPages.endpoints)
+        DashboardPages(self.services).register(with: router)
         router.handle(Self.metrics) { request in
             self.withSnapshot(for: request) {
                 request.respond($0.metrics, type: "text/plain; version=0.0.4; charset=utf-8")
@@ -83,7 +77,7 @@ final class Dashboard {
             self.isRefreshing = false
             self.cache = overview.map { ($0, self.loop.now + Self.minCacheTime) }
             for reply in exchange(&self.waiting, with: [:]).values { reply(overview) }
-            // The first responses render the page and metrics, so the measured build time includes
+            // The first responses render the metrics, so the measured build time includes
             // rendering.
             let now = self.loop.now
             let end = now + max(Self.minCacheTime, (now - start) * Self.cacheTimeFactor)
@@ -134,12 +128,11 @@ final class Dashboard {
     }
 }
 
-/// A cluster snapshot with its rendered HTML page and metrics.
+/// A cluster snapshot with its rendered metrics.
 ///
-/// Each is rendered at most once, on first use.
+/// They are rendered at most once, on first use.
 private final class CachedDashboard {
     let status: StatusDocument
-    private(set) lazy var page = Array(self.snapshot.html.utf8)
     private(set) lazy var metrics = Array(self.snapshot.prometheusText.utf8)
     private let snapshot: DashboardSnapshot
 

@@ -76,6 +76,12 @@ final class QueueService {
         }
     }
 
+    /// Returns a task from this host's cache, or `nil` if the cache does not have it.
+    func cachedTask(_ id: Key, in queue: Key) -> TaskDocument? {
+        guard let name = QueuedTaskID(id, in: queue) else { return nil }
+        return self.node.cache.entries[name.entry]?.record.task.map { self.describe(name, $0) }
+    }
+
     /// Returns the state of a task, which is `pending` until its slot has reached a staged turn.
     ///
     /// The slot may start a staged task at any moment (C22). Dropping the task then stops it.

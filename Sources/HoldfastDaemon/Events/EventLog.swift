@@ -40,7 +40,7 @@ package final class EventLog {
         func isSelected(by query: EventQuery) -> Bool {
             switch self {
             case .events: !query.isAuditOnly
-            case .audit: true
+            case .audit: query.includesAudit
             case .auditData: query.includesData
             }
         }
@@ -99,16 +99,30 @@ package final class EventLog {
         }
     }
 
+    /// The index that the next event will have.
+    var nextIndex: UInt64 { self.lastIndex + 1 }
+
+    /// Returns the newest events in memory that match `query`, oldest first.
+    func recent(_ query: EventQuery) -> [EventDocument] {
+        var found: [EventDocument] = []
+        for entry in self.entries.reversed() {
+            guard found.count < query.count else { break }
+            guard query.key == nil || entry.event.key == query.key,
+                entry.at >= query.from ?? entry.at, entry.index < query.before ?? .max,
+                Category(entry.event.kind).isSelected(by: query)
+            else { continue }
+            found.append(entry.document)
+        }
+        return found.reversed()
+    }
+
     /// Finds the events that match `query`.
     ///
     /// Recent events come from memory, which works even on a full disk, and older ones from the
     /// archives.
     func find(_ query: EventQuery, _ completion: @escaping (EventList) -> Void) {
         let (index, before) = (self.lastIndex, query.before ?? .max)
-        let recent = self.entries.filter {
-            (query.key == nil || $0.event.key == query.key) && $0.at >= query.from ?? $0.at
-                && $0.index < before && Category($0.event.kind).isSelected(by: query)
-        }.suffix(query.count).map(\.document)
+        let recent = self.recent(query)
         var remaining = query
         remaining.count -= recent.count
         guard remaining.count > 0 else {

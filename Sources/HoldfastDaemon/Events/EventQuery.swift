@@ -14,6 +14,8 @@ package struct EventQuery: Hashable, Sendable {
     package var before: UInt64?
     /// Whether to return only audit records.
     package var isAuditOnly = false
+    /// Whether the audit records of jobs and hosts are included.
+    package var includesAudit = true
     /// Whether the audit records of tasks and values are included.
     package var includesData = true
 

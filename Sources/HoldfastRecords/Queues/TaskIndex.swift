@@ -42,6 +42,11 @@ package struct TaskIndex: Sendable {
     package var isDone: Bool { self.isIdle && self.failedOrHeld.isEmpty }
     package var isEmpty: Bool { self.isDone && self.doneCount == 0 }
 
+    /// Returns the IDs of up to `limit` failed or held tasks, newest first.
+    package func failedOrHeldIDs(limit: Int) -> [Key] {
+        self.failedOrHeld.keys(after: nil, limit: limit).map(\.id)
+    }
+
     /// Updates the index after a task has changed.
     ///
     /// `nil` means that the task did not exist or was deleted.

@@ -38,6 +38,9 @@ package struct RedactionPolicy: Equatable {
 extension APIRequest {
     /// Calls `body` with the client's redaction policy, unless the client has disconnected by then.
     package func withRedactionPolicy(_ body: @escaping (RedactionPolicy) -> Void) {
+        if let visibility = self.anonymousVisibility {
+            return body(RedactionPolicy(seesSecrets: visibility == .everything))
+        }
         let userID = self.peer.remote == nil ? self.peer.userID : nil
         guard !self.access.maySeeSecrets(self.peer) else {
             return body(RedactionPolicy(seesSecrets: true, userID: userID))

@@ -225,8 +225,7 @@ final class APIConnection {
 
     private func routeAndAuthorize(_ head: RequestHead) throws(APIFailure) -> RoutedRequest {
         if let page = self.page { return try page.match(head) }
-        let request = try self.server.router.match(
-            method: self.isHead ? "GET" : head.method, target: head.target)
+        let request = try self.server.route(self.isHead ? "GET" : head.method, head.target)
         do throws(APIFailure) {
             try self.server.access.check(request.endpoint.permission, for: self.peer)
         } catch {
@@ -372,6 +371,11 @@ final class APIConnection {
     /// Releases the quota of an abandoned request, after the handler has finished with it.
     func releaseAbandoned() { self.abandoned.take()?.release() }
 
+    /// The query of the current request, if it is for a page and has no response yet.
+    var pageQuery: [String: String]? {
+        if case .responding(let request) = self.phase { request.pageQuery } else { nil }
+    }
+
     /// Returns whether the request is still waiting for its response or is streaming it.
     func isActive(_ requestID: UInt64) -> Bool {
         guard requestID == self.currentRequestID else { return false }
@@ -475,7 +479,7 @@ final class APIConnection {
     }
 
     /// Runs `work` in the user's time slice, unless the request has ended by then.
-    private func schedule(_ requestID: UInt64, _ work: @escaping () -> Void) {
+    func schedule(_ requestID: UInt64, _ work: @escaping () -> Void) {
         self.server.scheduler.enqueue(for: self.peer.userID) {
             if self.isActive(requestID) { work() }
         }
@@ -572,7 +576,7 @@ final class APIConnection {
                 return self.fail(error)
             }
         }
-        var fields = self.page == nil ? [] : StatusPage.headers
+        var fields = self.page == nil && self.pageQuery == nil ? [] : DashboardHeaders.all
         if let allow { fields.append(("allow", allow)) }
         // A response to HEAD has the `Content-Length` of the GET response but no body.
         self.output.appendHead(

@@ -22,7 +22,7 @@ extension APIFailure {
     }
 
     /// Returns `error` if it is an API error, and otherwise an internal server error.
-    static func wrapping(_ error: any Error) -> APIFailure {
+    package static func wrapping(_ error: any Error) -> APIFailure {
         error as? APIFailure
             ?? APIFailure(
                 status: 500, summary: "cannot encode the response", why: "\(error)",
@@ -36,7 +36,7 @@ extension APIFailure {
     static let browserRequest = APIFailure(
         status: 403, summary: "permission denied",
         why: "the API does not accept requests from browsers",
-        next: "use the holdfast command or curl; the status page is at the 'http' "
+        next: "use the holdfast command or curl; the dashboard is at the 'http' "
             + "address in the host configuration",
         exit: .notPermitted)
 }

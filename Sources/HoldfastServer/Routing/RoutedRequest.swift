@@ -4,6 +4,8 @@ package import HoldfastAPI
 package struct RoutedRequest {
     let route: Router.Route
     package let arguments: Arguments
+    /// The query parameters of a request for a page, or `nil` for a request to the API.
+    var pageQuery: [String: String]?
 
     var endpoint: AnyEndpoint { self.arguments.endpoint }
 

@@ -130,6 +130,35 @@ package final class Router {
         throw Self.methodNotAllowed(allowed.map(\.method.rawValue), method, target)
     }
 
+    /// Routes a browser's request for a page, whose handler interprets the query.
+    ///
+    /// The query has the encoding of an HTML form, in which `+` is a space.
+    ///
+    /// - Throws: ``APIFailure`` with status 404 for an unknown path, 405 for a method other than
+    ///   GET and HEAD, or 400 for a malformed query.
+    func matchPage(method: String, target: Substring) throws(APIFailure) -> RoutedRequest {
+        guard method == "GET" || method == "HEAD" else {
+            var failure = APIFailure.badRequest(
+                "cannot serve this request", why: "the dashboard is read-only at this address",
+                next: "use GET or HEAD, or run 'holdfast ui' to make changes", status: 405)
+            failure.allow = "GET, HEAD"
+            throw failure
+        }
+        let path = target.utf8.prefix { $0 != UInt8(ascii: "?") }
+        guard let route = self.routes.first(where: { $0.endpoint.path.utf8.elementsEqual(path) })
+        else {
+            throw .badRequest(
+                "cannot serve this request", why: "there is no such path",
+                next: "use /, /metrics, /healthz or /readyz", status: 404)
+        }
+        let query = target.utf8.dropFirst(path.count + 1).map {
+            $0 == UInt8(ascii: "+") ? UInt8(ascii: " ") : $0
+        }
+        return RoutedRequest(
+            route: route, arguments: try Arguments(for: route.endpoint, path: [], query: [:]),
+            pageQuery: try Self.parseQuery(query[...]))
+    }
+
     private static func parseQuery(_ text: ArraySlice<UInt8>) throws(APIFailure) -> [String: String]
     {
         func string(_ bytes: ArraySlice<UInt8>) -> String { String(decoding: bytes, as: UTF8.self) }

@@ -1,6 +1,7 @@
 internal import HoldfastAPI
 internal import HoldfastAddresses
 internal import HoldfastCore
+package import HoldfastSpec
 
 /// A read-only site, which ``APIServer`` serves without authentication.
 ///
@@ -19,16 +20,8 @@ package final class StatusPage {
         return client
     }()
 
-    /// The HTTP headers that are added to every response of the status page.
-    static let headers = [
-        ("cache-control", "no-store"),
-        (
-            "content-security-policy",
-            "default-src 'none'; style-src 'unsafe-inline'; frame-ancestors 'none'"
-        ),
-        ("x-content-type-options", "nosniff"),
-    ]
-
+    /// What the dashboard shows to the clients of this site.
+    let visibility: HostConfiguration.AccessControl.Visibility
     /// The host names that are accepted in the `Host` header, in lowercase.
     private let allowedHostNames: Set<String>
     private let router: Router
@@ -38,9 +31,13 @@ package final class StatusPage {
     /// - Parameters:
     ///   - names: The host names of this machine. A request may use one of them, its first label,
     ///     `localhost` or an IP address.
-    ///   - router: The resources of the site, which have no parameters. Their permissions are not
-    ///     checked.
-    package init(names: [String], router: Router) {
+    ///   - router: The resources of the site, whose permissions are not checked.
+    ///   - visibility: What the dashboard shows to the clients.
+    package init(
+        names: [String], router: Router,
+        visibility: HostConfiguration.AccessControl.Visibility = .state
+    ) {
+        self.visibility = visibility
         let names = names.filter { IPLiteral($0) == nil }.map { $0.lowercased() }
         self.allowedHostNames = Set(
             names + names.map { String($0.prefix { $0 != "." }) } + ["localhost"])
@@ -57,28 +54,12 @@ package final class StatusPage {
     /// - Throws: ``APIFailure`` with status 405 for an unsupported method, 421 for an unknown host
     ///   name, or 404 for an unknown path.
     func match(_ head: RequestHead) throws(APIFailure) -> RoutedRequest {
-        guard head.method == "GET" || head.method == "HEAD" else {
-            var failure = APIFailure.badRequest(
-                "cannot serve this request", why: "the status page is read-only",
-                next: "use GET or HEAD", status: 405)
-            failure.allow = "GET, HEAD"
-            throw failure
-        }
         guard head.hosts.allSatisfy(self.isAllowedHost) else {
             throw .badRequest(
                 "cannot serve this request", why: "the Host header does not name this host",
                 next: "use an IP address, localhost, or the name of this host", status: 421)
         }
-        let path = head.target.prefix { $0 != "?" }
-        guard let route = self.router.routes.first(where: { $0.endpoint.path == path }) else {
-            let paths = self.router.routes.map(\.endpoint.path)
-            throw .badRequest(
-                "cannot serve this request", why: "there is no such path",
-                next: "use \(paths.dropLast().joined(separator: ", ")) or \(paths.last ?? "")",
-                status: 404)
-        }
-        return RoutedRequest(
-            route: route, arguments: try Arguments(for: route.endpoint, path: [], query: [:]))
+        return try self.router.matchPage(method: head.method, target: head.target[...])
     }
 
     /// Returns whether a `Host` header names this machine.

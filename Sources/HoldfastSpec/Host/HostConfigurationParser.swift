@@ -390,14 +390,15 @@ struct HostConfigurationParser {
         var access = HostConfiguration.AccessControl()
         let table = YAMLFieldTable(
             self.table["access"] ?? .mapping([]), of: "access",
-            known: ["others", "group", "operators", "locks"],
+            known: ["others", "http", "group", "operators", "locks"],
             &diagnostics)
+        let words = HostConfiguration.AccessControl.Visibility.allCases.map { ($0.rawValue, $0) }
         if let node = table["others"] {
-            let words = HostConfiguration.AccessControl.Visibility.allCases.map {
-                ($0.rawValue, $0)
-            }
             access.others =
                 diagnostics.parseChoice(node, of: "others", among: words) ?? access.others
+        }
+        if let node = table["http"] {
+            access.http = diagnostics.parseChoice(node, of: "http", among: words) ?? access.http
         }
         if let group = table["group"].flatMap({ diagnostics.parseString($0, of: "group") }) {
             diagnostics.checkAccount(group, of: "group")

@@ -22,6 +22,11 @@ extension JobsFile {
         return YAMLWriter.write(.mapping(root))
     }
 
+    /// Serializes the fields of one job or queue, as they appear under its name in a jobs file.
+    package static func serializeFields(of spec: JobSpec) -> String {
+        YAMLWriter.write(spec.yaml(includeDefaults: false).flattening(.queue))
+    }
+
     /// Returns whether a jobs file treats `key` as a template.
     ///
     /// That is the case if the key's only `@` is its last character.

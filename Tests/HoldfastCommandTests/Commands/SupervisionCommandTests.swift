@@ -117,7 +117,7 @@ struct SupervisionCommandTests {
     func sizes() {
         let sizes: [UInt64] = [0, 1536, 102_350, 1_023_487, 1_023_488, 13_107_200, 5 << 30, .max]
         #expect(
-            sizes.map(Formatting.size)
+            sizes.map(RunFormat.size)
                 == ["0.0K", "1.5K", "100K", "999K", "1.0M", "12.5M", "5.0G", "16.0E"])
     }
 }

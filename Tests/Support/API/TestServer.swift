@@ -3,7 +3,7 @@ package import HoldfastAPI
 internal import HoldfastCore
 package import HoldfastDaemon
 package import HoldfastServer
-internal import HoldfastSpec
+package import HoldfastSpec
 internal import NIOCore
 internal import NIOPosix
 internal import Synchronization
@@ -165,9 +165,11 @@ package final class TestServer: Sendable {
     /// Starts serving the status page on a second Unix socket.
     ///
     /// - Returns: The path of that socket.
-    package func serveStatusPage(names: [String] = []) throws -> String {
+    package func serveStatusPage(
+        names: [String] = [], visibility: HostConfiguration.AccessControl.Visibility = .state
+    ) throws -> String {
         try self.listen { state in
-            let page = StatusPage(names: names, router: state.api.dashboard)
+            let page = StatusPage(names: names, router: state.api.dashboard, visibility: visibility)
             return { try state.server.admit($0, to: page) }
         }
     }

@@ -1,0 +1,248 @@
+package import HoldfastAPI
+package import HoldfastCore
+
+extension DashboardPage {
+    /// Everything that the page of a job shows.
+    package struct JobDetails: Sendable {
+        package var job: KeyDocument
+        /// The runs that have ended, oldest first.
+        package var runs: [RunDocument] = []
+        package var events: [EventDocument] = []
+        /// The silence of the job's alerts, if one is in effect.
+        package var silence: SilenceDocument?
+        package var timer: ScheduledJobDocument?
+        package var nextTicks: [UpcomingTickList.Tick] = []
+        /// The retained ticks, oldest first.
+        package var pastTicks: [ScheduleTickDocument] = []
+        /// The definition in the syntax of a jobs file, if the client may see it.
+        package var definition: String?
+        package var output = OutputExcerpt.text([])
+        /// The sentence that replaces a definition or tasks that the client may not see.
+        package var denial = ""
+
+        package init(job: KeyDocument) { self.job = job }
+    }
+
+    /// The number of runs in the table of a job's page, unless the client asks for all.
+    private static let listedRunCount = 10
+
+    /// Returns the list of jobs that match the parameters `q`, `state`, `type` and `host`.
+    package func jobs(_ describe: (Key) -> KeyDocument?) -> Response {
+        let matches = JobSummary.filter(self.cluster.jobs, by: self.url)
+        let states = (self.url["state"] ?? "").split(separator: ",")
+            .compactMap { KeyDocument.State(rawValue: String($0)) }
+        let selected =
+            self.url["state"] == nil ? matches : matches.filter { states.contains($0.state) }
+        let window = ListWindow(total: selected.count, self.url)
+        let rows = selected[window.range].compactMap { describe($0.key) }.map(self.jobRow)
+        let types = [JobSummary.Kind.service, .schedule, .queue].map(\.rawValue)
+        let hosts = self.cluster.hosts.hosts.filter { $0.state != .removed }.map(\.host)
+        return self.render(
+            "jobs", title: "Jobs", section: "jobs",
+            [
+                "rows": rows, "hasRows": !rows.isEmpty, "pager": window.pager(self.url),
+                "isFiltered": !self.cluster.jobs.isEmpty, "stateFilter": self.url["state"],
+                "chips": self.chips(matches, selected: states),
+                "menus": [
+                    self.menu("type", "All types", types), self.menu("host", "All hosts", hosts),
+                ],
+            ])
+    }
+
+    private func chips(_ jobs: [JobSummary], selected: [KeyDocument.State]) -> [TemplateFields] {
+        func chip(_ state: KeyDocument.State?, _ count: Int) -> TemplateFields {
+            [
+                "label": state?.rawValue ?? "all", "count": count,
+                "tone": state.map { StateTone($0) } ?? .idle,
+                "link": self.url.with("page", nil).with("state", state?.rawValue).description,
+                "isCurrent": state.map { selected.contains($0) } ?? (self.url["state"] == nil),
+            ]
+        }
+        let first: [KeyDocument.State] = [.failed, .running, .scheduled]
+        let order = first + KeyDocument.State.allCases.filter { !first.contains($0) }
+        return [chip(nil, jobs.count)]
+            + order.compactMap { state in
+                let count = jobs.count { $0.state == state }
+                return count > 0 || selected == [state] ? chip(state, count) : nil
+            }
+    }
+
+    private func menu(_ name: String, _ all: String, _ values: [String]) -> TemplateFields {
+        let options = values.map { value -> TemplateFields in
+            ["value": value, "isSelected": self.url[name] == value]
+        }
+        return ["name": name, "all": all, "options": options]
+    }
+
+    private func jobRow(_ job: KeyDocument) -> TemplateFields {
+        let last = job.last.map { run -> TemplateFields in
+            [
+                "tone": StateTone(run), "result": RunFormat.outcome(run),
+                "time": self.relative(run.at),
+            ]
+        }
+        let uptime = job.since.flatMap(self.seconds).map { "up \(Self.age($0))" }
+        return Self.badge(job) + [
+            "key": job.key, "link": Self.link(to: job), "description": job.description,
+            "type": Self.kind(of: job).rawValue, "host": job.host, "last": last,
+            "details": Self.explanation(job) ?? job.statusText ?? uptime,
+        ]
+    }
+
+    /// Returns the page of a service or a scheduled job.
+    package func job(_ details: JobDetails) -> Response {
+        let job = details.job
+        var runs = details.runs.compactMap { DisplayedRun($0) }
+        // The history is written shortly after a run has ended.
+        for run in [
+            job.last.flatMap { DisplayedRun($0) }, DisplayedRun(currentOf: job, now: self.now),
+        ] {
+            if let run, run.token > runs.last?.token ?? 0 { runs.append(run) }
+        }
+        let listed = self.url["runs"] == "all" ? runs : runs.suffix(Self.listedRunCount)
+        let selected = self.url["run"].flatMap { UInt64($0) }
+        let output = details.output.fields(
+            title: selected.map { "Output of run \($0)" } ?? "Output",
+            isLive: selected == nil || selected == job.token,
+            source: DashboardURL("output", ["key": job.key]).with("run", self.url["run"]),
+            latest: selected == nil ? nil : self.url.with("run", nil))
+        let fields: TemplateFields = [
+            "key": job.key, "type": Self.kind(of: job).rawValue, "description": job.description,
+            "buttons": self.buttons(for: job, timer: details.timer),
+            "messages": self.messages(job) + self.messages(details.silence),
+            "facts": self.facts(details),
+            "charts": self.charts(runs), "runs": self.rows(listed) { _ in true },
+            "runCount": runs.count,
+            "allRunsLink": listed.count < runs.count ? "\(self.url.with("runs", "all"))" : "",
+            "events": self.rows(details.events, showsKeys: false),
+            "definition": details.definition, "definitionNote": details.denial,
+        ]
+        return self.render(
+            "job", title: job.key, section: "jobs", refreshSeconds: 2,
+            Self.badge(job) + output + Self.ticks(details) + fields)
+    }
+
+    private func messages(_ job: KeyDocument) -> [TemplateFields] {
+        // The facts already show the next tick of a healthy schedule.
+        guard let text = Self.explanation(job), job.hasFailed || !text.hasPrefix("next tick in")
+        else { return [] }
+        let run = job.hasFailed && job.last?.failed == true ? job.last?.token : nil
+        return [
+            [
+                "tone": job.hasFailed ? StateTone.bad : StateTone(job.state), "text": text,
+                "link": run.map { self.url.with("run", "\($0)").description },
+            ]
+        ]
+    }
+
+    func messages(_ silence: SilenceDocument?) -> [TemplateFields] {
+        guard let end = silence?.until.flatMap(Timestamp.parse) else { return [] }
+        let note = silence?.note.map { ": \($0)" } ?? "."
+        let text = "Alerts are silenced until \(self.text(end)) UTC\(note)"
+        return [["tone": StateTone.idle, "text": text, "link": ""]]
+    }
+
+    private func facts(_ details: JobDetails) -> [TemplateFields] {
+        let job = details.job
+        let last = job.last.map { run in
+            RunFormat.kind(run)
+                + (self.seconds(since: run.at).map { ", \(Self.age($0)) ago" } ?? "")
+        }
+        return Self.facts([
+            ("Host", job.host), ("Process", job.pid.map { "\($0)" }),
+            ("Up for", job.since.flatMap(self.seconds).map(Self.age)),
+            ("Status", job.statusText), ("Schedule", details.timer?.schedule),
+            ("Next run", details.timer?.remainingSeconds.map { "in \(Self.age($0))" }),
+            ("Next attempt", job.nextAttemptSeconds.map { "in \(Self.age($0))" }),
+            ("Last run", last ?? (job.host == nil ? "none" : nil)),
+            ("Restarts", details.timer == nil ? "\(job.restarts)" : nil), ("Port", job.port),
+            ("Revision", job.revision.map { "\($0)" }), ("Set", job.set),
+            ("Waiting for", job.waitingFor?.joined(separator: ", ")),
+        ])
+    }
+
+    private static func ticks(_ details: JobDetails) -> TemplateFields {
+        let next = details.nextTicks.map { tick -> TemplateFields in
+            [
+                "tick": tick.runs ?? tick.tick, "note": tick.note,
+                "remaining": "in \(Self.age(tick.remainingSeconds))",
+            ]
+        }
+        let omitted = details.pastTicks.filter {
+            [.skipped, .missed, .unknown].contains($0.outcome)
+        }
+        .suffix(5).reversed().map { tick -> TemplateFields in
+            [
+                "tick": tick.tick + (tick.count > 1 ? " and \(tick.count - 1) more" : ""),
+                "text": tick.text,
+            ]
+        }
+        return [
+            "ticks": next, "hasTicks": !next.isEmpty, "timeZone": details.timer?.timeZone,
+            "omittedTicks": omitted, "hasOmittedTicks": !omitted.isEmpty,
+        ]
+    }
+
+    /// Returns the actions that apply to a job in its state, most useful first.
+    func buttons(for job: KeyDocument, timer: ScheduledJobDocument?) -> [TemplateFields] {
+        guard job.desiredState != .absent else { return [] }
+        guard job.desiredState == .running else {
+            return self.button("start", "Start", for: job.key)
+        }
+        let stop = self.button("stop", "Stop", for: job.key, question: "Stop \(job.key)?")
+        guard Self.kind(of: job) == .schedule else {
+            let question = "Restart \(job.key)?"
+            return self.button("restart", "Restart", for: job.key, question: question) + stop
+        }
+        let isPaused = timer?.state == .paused
+        return (job.host == nil ? self.button("run-now", "Run now", for: job.key) : [])
+            + self.button(
+                isPaused ? "resume" : "pause", isPaused ? "Resume" : "Pause", for: job.key)
+            + stop
+    }
+
+    /// Returns the list of scheduled jobs that match the parameter `q`.
+    package func schedules(
+        _ describe: (Key) -> KeyDocument?, timer: (KeyDocument) -> ScheduledJobDocument?
+    ) -> Response {
+        let matches = JobSummary.filter(self.cluster.jobs, by: self.url.with("type", "schedule"))
+        let window = ListWindow(total: matches.count, self.url)
+        let rows = matches[window.range].compactMap { summary -> TemplateFields? in
+            guard let job = describe(summary.key), let timer = timer(job) else { return nil }
+            let last = timer.outcome.map { outcome -> TemplateFields in
+                [
+                    "tone": StateTone(outcome), "result": timer.result,
+                    "time": self.relative(timer.last),
+                ]
+            }
+            let isPaused = timer.state == .paused && !job.hasFailed
+            let buttons = self.buttons(for: job, timer: timer)
+            return (isPaused ? StateTone.warn.badge("paused") : Self.badge(job)) + [
+                "key": job.key, "note": timer.note ?? job.description, "schedule": timer.schedule,
+                "next": self.relative(timer.next), "last": last,
+                "typical": timer.typicalDurationSeconds.map(Self.duration),
+                // A job is stopped from its own page.
+                "buttons": buttons.count > 1 ? Array(buttons.dropLast()) : buttons,
+            ]
+        }
+        return self.render(
+            "schedules", title: "Schedules", section: "schedules",
+            ["rows": rows, "hasRows": !rows.isEmpty, "pager": window.pager(self.url)])
+    }
+
+    static func badge(_ job: KeyDocument) -> TemplateFields {
+        let state = job.hasFailed ? .failed : job.state
+        return StateTone(state).badge(state.rawValue)
+    }
+
+    /// Returns why a job is in its state.
+    static func explanation(_ job: KeyDocument) -> String? { job.reason }
+
+    static func link(to job: KeyDocument) -> String {
+        DashboardURL(job.tasks == nil ? "job" : "queue", ["key": job.key]).description
+    }
+
+    private static func kind(of job: KeyDocument) -> JobSummary.Kind {
+        job.tasks != nil ? .queue : job.timeZone != nil ? .schedule : .service
+    }
+}

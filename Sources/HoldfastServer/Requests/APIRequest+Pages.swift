@@ -1,0 +1,17 @@
+package import HoldfastSpec
+
+/// Requests for the pages of the dashboard.
+extension APIRequest {
+    /// The query parameters, which are available until the response is sent.
+    package var query: [String: String] { self.isActive ? self.connection.pageQuery ?? [:] : [:] }
+
+    /// What a client of the unauthenticated `http` address may see, or `nil` for any other client.
+    package var anonymousVisibility: HostConfiguration.AccessControl.Visibility? {
+        self.connection.page?.visibility
+    }
+
+    /// Runs `work` in the time slice of the client's user, unless the request has ended by then.
+    package func whenScheduled(_ work: @escaping () -> Void) {
+        self.connection.schedule(self.id, work)
+    }
+}
