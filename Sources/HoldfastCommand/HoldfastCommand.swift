@@ -86,5 +86,6 @@ struct HoldfastCommand: ParsableCommand {
         "history", "why", "audit", "kv", "kv get", "kv list", "kv owner", "kv watch",
         "seq", "seq info", "seq map", "seq watch", "queue", "queue ls", "queue show",
         "alert", "alert list",
+        "queue wait",
     ]
 }

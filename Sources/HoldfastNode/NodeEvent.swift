@@ -143,6 +143,8 @@ package enum RequestedJobChange: Hashable, Sendable {
     case automatic(AutomaticJobChange)
     case move(to: HostName)
     case schedule(RequestedScheduleChange)
+    /// Pauses a queue, or resumes it if the pause is `nil`.
+    case pauseQueue(SchedulePause?)
 }
 
 /// A user's action on a scheduled job.

@@ -47,6 +47,12 @@ extension RecordSamples {
         return tasks.map { EncodedSample($0, $1, $1.bytes, QueuedTask.init(bytes:)) }
     }
 
+    func permitLogs() -> [EncodedSample] {
+        var log = PermitLog()
+        log.take(3, RateLimit(count: 100, period: .seconds(60)), at: self.time(0))
+        return [EncodedSample("permit-log", log, log.bytes, PermitLog.init(bytes:))]
+    }
+
     func runHistories() throws -> [EncodedSample] {
         var runs = RunHistoryRecord()
         runs.add([self.runOutcome(token: 5), self.runOutcome(.lost, token: 6)])
@@ -87,6 +93,7 @@ extension RecordSamples {
             EncodedSample("silence", try JSON.encode(AlertSilence(until: self.time(1), note: "n"))),
             EncodedSample("host-problems", try JSON.encode([HostProblem(.diskFull, "full")])),
             EncodedSample("agreed-numbers", numbers.value),
+            EncodedSample("agreed-bounds", AgreedSequenceRecord(start: 5, maximum: 9).value),
         ]
     }
 }

@@ -44,6 +44,9 @@ extension RecordSamples {
                 $0.lastOutcome?.details.isExitCodeOverridden = true
             },
             self.keyRecord("moving") { $0.destination = self.otherHost },
+            self.keyRecord("paused-queue") {
+                $0.queuePause = SchedulePause(since: self.time(0), until: self.time(60), note: "n")
+            },
             self.keyRecord("failed-on-a-host") {
                 $0.definitionToken = 4
                 $0.hostFailures = JobFailuresByHost([
@@ -90,6 +93,7 @@ extension RecordSamples {
         let sequence = try IDSequenceName("workers")
         var queue = QueuePolicy()
         (queue.concurrency, queue.retries) = (4, 5)
+        queue.rateLimit = RateLimit(count: 100, period: .seconds(60))
         (queue.timeout, queue.delivery) = (.seconds(60), .atMostOnce)
         return [
             self.job("minimal") { _ in },

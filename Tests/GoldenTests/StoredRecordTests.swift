@@ -11,7 +11,8 @@ struct StoredRecordTests {
         let files: [String: [EncodedSample]] = [
             "key": try samples.keys(), "job": try samples.jobs(),
             "schedule": try samples.schedules(), "entry": try samples.entries(),
-            "task": try samples.tasks(), "past-runs": try samples.runHistories(),
+            "task": try samples.tasks() + samples.permitLogs(),
+            "past-runs": try samples.runHistories(),
             "invitation": try samples.invitations(), "note": try samples.jsonValues(),
             "session": try samples.sessions(), "host": try samples.hosts(),
             "configuration": try samples.configurations(), "members": samples.members(),

@@ -88,6 +88,7 @@ struct QueueDispatcherTests {
             case .write(let task, let token, _):
                 if self.entries[step.task.entry]?.token == token { self.write(task, step.task) }
             case .run(let key, let spec): self.change(key, .run(spec, request: self.nonce))
+            case .reserve: Issue.record("a queue without a rate limit takes no permits")
             case .read:
                 self.hosts[host].dispatcher.handleReadResult(
                     self.entries[step.task.entry], for: step)

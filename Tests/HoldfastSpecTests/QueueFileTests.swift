@@ -12,7 +12,7 @@ struct QueueFileTests {
             version: 1
             defaults: {user: media, restart: never, shell: id}
             queues:
-              media: {concurrency: 4, retries: 5, backoff: {delay: 2s, max_delay: 1m}, timeout: 1h, retention: 2d, delivery: at most once, lost_retries: 7, lost_backoff: 3s}
+              media: {concurrency: 4, retries: 5, backoff: {delay: 2s, max_delay: 1m}, timeout: 1h, retention: 2d, delivery: at most once, lost_retries: 7, lost_backoff: 3s, rate_limit: 100/m}
             """
         let job = try #require(JobsFile.parse(text: text, file: "f").jobs.first)
         var policy = QueuePolicy()
@@ -23,6 +23,7 @@ struct QueueFileTests {
             .seconds(3600), .seconds(172_800), .atMostOnce
         )
         (policy.lostRetries, policy.lostDelay) = (7, .seconds(3))
+        policy.rateLimit = RateLimit(count: 100, period: .seconds(60))
         #expect(job.spec.queue == policy && job.spec.user == "media")
         #expect(try JobDocument(job.spec).spec() == job.spec)
         #expect(
@@ -44,6 +45,8 @@ struct QueueFileTests {
         arguments: [
             ("q: {concurency: 1}", "'concurrency'"), ("q: {concurrency: 0}", "256"),
             ("q: {shell: id}", "a queue cannot have 'shell'"), ("a/b: {}", "cannot contain '/'"),
+            ("q: {rate_limit: 10}", "COUNT/PERIOD"), ("q: {rate_limit: 0/1s}", "COUNT/PERIOD"),
+            ("q: {rate_limit: 1/10ms}", "from 1s"), ("q: {rate_limit: 1/}", "COUNT/PERIOD"),
             ("web: {}", "a job with the same name"),
         ])
     func invalidQueues(queue: String, expectedMessage: String) {

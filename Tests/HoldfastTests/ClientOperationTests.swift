@@ -49,12 +49,17 @@ struct ClientOperationTests {
         try await Self.withClient { _, holdfast async throws in
             var request = TaskRequest(command: ["/bin/true"])
             (request.key, request.delay) = ("pay", 3600)
+            #expect(await Self.code { try await holdfast.addTask(request, to: "q") } == .notFound)
+            request.create = true
             #expect(try await holdfast.addTask(request, to: "q").created == true)
             #expect(try await holdfast.addTask(request, to: "q").created == false)
             #expect(try await holdfast.queues().queues.map(\.queue) == ["q"])
             #expect(try await holdfast.tasks(in: "q").tasks.map(\.id) == ["pay"])
             #expect(try await holdfast.tasks(in: "q", states: [.failed]).tasks.isEmpty)
             #expect(try await holdfast.task("pay", in: "q").state == .pending)
+            #expect(try await holdfast.pauseQueue("q", for: .seconds(60)).pausedUntil != nil)
+            #expect(try await holdfast.queue("q", wait: .milliseconds(10)).paused == true)
+            #expect(try await holdfast.resumeQueue("q").paused == nil)
             #expect(
                 await Self.code { try await holdfast.retryTask("pay", in: "q", ifIn: [.held]) }
                     == .conflict)

@@ -162,7 +162,11 @@ def schedules():
 
 def queues():
     tasks = "/v1/queues/{queue}/tasks"
-    call("POST", tasks, "mail", body={"command": ["/bin/false"], "key": "t", "priority": 1, "delay": 600})
+    call("POST", tasks, "mail", body={"command": ["/bin/false"], "key": "t", "priority": 1, "delay": 600,
+                                      "create": True, "again": True})
+    call("POST", "/v1/queues/{queue}/pause", "mail", for_=60, note="maintenance")
+    call("GET", "/v1/queues/{queue}", "mail", wait=0.1)
+    call("POST", "/v1/queues/{queue}/resume", "mail")
     call("POST", tasks + "/{task}/retry", "mail", "t")
     call("GET", tasks + "/{task}", "mail", "t", until=lambda task: task["state"] == "failed")
     call("GET", tasks, "mail")
@@ -232,6 +236,8 @@ def sequences():
     call("GET", sequence + "/changes", "free")
     call("POST", sequence + "/acknowledge", "free", through=0)
     call("GET", sequence, "free")
+    call("PUT", sequence, "bounded", start=5, max=9)
+    call("DELETE", sequence, "bounded")
     call("GET", "/v1/sequences")
 
 

@@ -9,6 +9,44 @@ extension HoldfastClient {
         try await self.call(EndpointRequest(.listQueues))
     }
 
+    /// Returns the task counts and the state of a queue.
+    ///
+    /// With `wait`, the call returns as soon as no task is pending or running, or after that
+    /// duration, which can be up to one hour. Check `isIdle` in the result.
+    ///
+    /// - Throws: ``HoldfastError/Code/notFound`` if the queue does not exist;
+    ///   ``HoldfastError/Code/unavailable`` if there is no quorum.
+    public func queue(_ queue: String, wait: Duration? = nil) async throws(HoldfastError)
+        -> QueueDocument
+    {
+        try await self.call(EndpointRequest(.getQueue, queue).with(.wait, wait))
+    }
+
+    /// Keeps the tasks of a queue from starting.
+    ///
+    /// Running tasks continue, and tasks can still be added. The pause lasts for `duration`, or
+    /// until ``resumeQueue(_:)`` if it is `nil`. Other users see `note` as the reason.
+    ///
+    /// - Throws: ``HoldfastError/Code/notFound`` if the queue does not exist;
+    ///   ``HoldfastError/Code/unavailable`` if there is no quorum.
+    @discardableResult
+    public func pauseQueue(_ queue: String, for duration: Duration? = nil, note: String = "")
+        async throws(HoldfastError) -> QueueDocument
+    {
+        try await self.call(
+            EndpointRequest(.pauseQueue, queue).with(.pauseDuration, duration).with(
+                .note, note.isEmpty ? nil : note))
+    }
+
+    /// Resumes a paused queue.
+    ///
+    /// - Throws: ``HoldfastError/Code/notFound`` if the queue does not exist;
+    ///   ``HoldfastError/Code/unavailable`` if there is no quorum.
+    @discardableResult
+    public func resumeQueue(_ queue: String) async throws(HoldfastError) -> QueueDocument {
+        try await self.call(EndpointRequest(.resumeQueue, queue))
+    }
+
     /// Returns one page of the tasks of a queue, sorted by ID.
     ///
     /// An empty `states` selects all states. To get the next page, pass the page's `next` as
@@ -26,10 +64,12 @@ extension HoldfastClient {
 
     /// Adds a task to a queue, and returns after a quorum has stored it.
     ///
-    /// The queue is created if it does not exist. Set `key` in the request to make a retry safe,
-    /// because a queue never has two tasks with the same ID.
+    /// Set `key` in the request to make a retry safe, because a queue never has two tasks with the
+    /// same ID. Set `again` to replace a task that is done or has failed.
     ///
-    /// - Throws: ``HoldfastError/Code/invalidRequest`` if the task is invalid;
+    /// - Throws: ``HoldfastError/Code/notFound`` if the queue does not exist and `create` is not
+    ///   set; ``HoldfastError/Code/conflict`` if the task with this key has failed or is held;
+    ///   ``HoldfastError/Code/invalidRequest`` if the task is invalid;
     ///   ``HoldfastError/Code/unavailable`` if there is no quorum.
     @discardableResult
     public func addTask(_ task: TaskRequest, to queue: String) async throws(HoldfastError)
@@ -40,10 +80,15 @@ extension HoldfastClient {
 
     /// Reads a task from a quorum.
     ///
+    /// With `wait`, the call returns as soon as the task is no longer pending or running, or after
+    /// that duration, which can be up to one hour. Check `state.isFinal` in the result.
+    ///
     /// - Throws: ``HoldfastError/Code/notFound`` if the task does not exist;
     ///   ``HoldfastError/Code/unavailable`` if there is no quorum.
-    public func task(_ id: String, in queue: String) async throws(HoldfastError) -> TaskDocument {
-        try await self.call(EndpointRequest(.getTask, queue, id))
+    public func task(_ id: String, in queue: String, wait: Duration? = nil)
+        async throws(HoldfastError) -> TaskDocument
+    {
+        try await self.call(EndpointRequest(.getTask, queue, id).with(.wait, wait))
     }
 
     /// Runs a failed, held or delayed task now.

@@ -3,12 +3,28 @@ package import HoldfastCore
 /// The endpoints for queues and their tasks.
 extension AnyEndpoint {
     static let queues: [AnyEndpoint] = [
-        listQueues, listTasks, addTask, getTask, retryTask, dropTask,
+        listQueues, getQueue, pauseQueue, resumeQueue, listTasks, addTask, getTask, retryTask,
+        dropTask,
     ]
 
     package static let listQueues = Endpoint(
         .get, "/v1/queues", permission: .read, summary: "List queues and their task counts.",
         response: .json(QueueList.self))
+
+    package static let getQueue = Endpoint(
+        .get, "/v1/queues/{queue}", permission: .read,
+        summary: "Get a queue. A wait ends when no task is pending or running.",
+        parameters: [.queue, .wait], response: .json(QueueDocument.self))
+
+    package static let pauseQueue = Endpoint(
+        .post, "/v1/queues/{queue}/pause", permission: .write,
+        summary: "Keep the tasks of a queue from starting. Running tasks continue.",
+        parameters: [.queue, .pauseDuration, .note], response: .json(QueueDocument.self),
+        checkWith: "holdfast queue ls")
+
+    package static let resumeQueue = Endpoint(
+        .post, "/v1/queues/{queue}/resume", permission: .write, summary: "Resume a paused queue.",
+        parameters: [.queue], response: .json(QueueDocument.self), checkWith: "holdfast queue ls")
 
     package static let listTasks = Endpoint(
         .get, "/v1/queues/{queue}/tasks", permission: .readSecrets,
@@ -23,7 +39,8 @@ extension AnyEndpoint {
 
     package static let getTask = Endpoint(
         .get, "/v1/queues/{queue}/tasks/{task}", permission: .readSecrets,
-        summary: "Read a task from a quorum.", parameters: [.queue, .task, .taskStates],
+        summary: "Read a task from a quorum. A wait ends when the task is no longer pending or "
+            + "running.", parameters: [.queue, .task, .taskStates, .wait],
         response: .json(TaskDocument.self))
 
     package static let retryTask = Endpoint(

@@ -19,12 +19,16 @@ public struct TaskRequest: Codable, Sendable {
     ///
     /// Tasks with a higher priority run first.
     public var priority: Int?
+    /// Whether to create the queue with default settings if it does not exist.
+    public var create: Bool?
+    /// Whether the task replaces one with the same key that is done or has failed.
+    public var again: Bool?
 
     /// Creates a request for a task that runs `command` as soon as possible.
     public init(command: [String]) { self.command = command }
 
     enum CodingKeys: String, TypoSuggestingCodingKey {
-        case command, env, directory, key, delay, priority
+        case command, env, directory, key, delay, priority, create, again
     }
 }
 
@@ -122,15 +126,31 @@ public struct QueueDocument: Codable, Sendable {
     public var failed = 0
     /// The number of tasks that wait for an operator to retry or drop them.
     public var held = 0
-    /// The reason why the queue is not starting any tasks.
+    /// The reason why the queue is not starting any tasks, other than its rate limit.
     public var note: String?
+    /// `true` if the queue is paused; otherwise absent.
+    public var paused: Bool?
+    /// The end of a timed pause, in RFC 3339 format.
+    public var pausedUntil: String?
+    /// The queue's rate limit, such as `100/1m`.
+    public var rateLimit: String?
+    /// The time at which the rate limit allows the next task, in RFC 3339 format.
+    ///
+    /// It is absent unless the limit is reached.
+    public var throttledUntil: String?
+
+    /// Whether no task is pending or running.
+    public var isIdle: Bool { self.pending == 0 && self.running == 0 }
 
     package init(queue: String) { self.queue = queue }
 
     enum CodingKeys: String, CodingKey {
         case queue
         case pending = "pending"
-        case running, done, failed, held, note
+        case running, done, failed, held, note, paused
+        case pausedUntil = "paused_until"
+        case rateLimit = "rate_limit"
+        case throttledUntil = "throttled_until"
     }
 }
 
@@ -140,6 +160,15 @@ public struct QueueList: Codable, Sendable {
     public var queues: [QueueDocument]
 
     package init(queues: [QueueDocument]) { self.queues = queues }
+}
+
+extension QueueDocument {
+    /// The rate limit and whether it is reached, for a person, or `nil` if the queue has none.
+    package var rateLimitText: String? {
+        self.rateLimit.map { limit in
+            "rate limit \(limit)" + (self.throttledUntil.map { " reached until \($0)" } ?? "")
+        }
+    }
 }
 
 extension TaskDocument {
@@ -155,6 +184,9 @@ extension TaskDocument {
 extension TaskDocument.State {
     /// The states that a task can have.
     public static var allCases: [Self] { [.pending, .running, .done, .failed, .held, .dropped] }
+
+    /// Whether a task in this state does not run again without an operator.
+    public var isFinal: Bool { [.done, .failed, .held, .dropped].contains(self) }
 
     /// Decodes a state, and maps one that a later version added to ``unknown``.
     ///

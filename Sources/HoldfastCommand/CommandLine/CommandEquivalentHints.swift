@@ -76,12 +76,13 @@ enum CommandEquivalentHints {
         .init(
             "delete a task", "queue drop QUEUE TASK",
             "queue delete,queue del,queue rm,queue remove,queue cancel,queue purge"),
-        .init("keep new tasks from starting", "stop QUEUE", "queue stop,queue pause"),
-        .init("resume a queue", "start QUEUE", "queue start,queue resume"),
+        .init("keep new tasks from starting", "pause QUEUE", "queue stop,queue pause"),
+        .init("resume a queue", "resume QUEUE", "queue start,queue resume"),
         .init(
             "show sequences", "seq info",
             "sequences,seq list,seq ls,seq show,seq get,seq describe,seq status"),
-        .init("allocate a number", "seq next NAME", "seq create,seq new,seq incr,seq increment"),
+        .init("allocate a number", "seq next NAME", "seq new,seq incr,seq increment"),
+        .init("delete a sequence", "seq delete NAME", "seq del,seq rm,seq remove,seq drop"),
         .init("print this host's number", "seq mine NAME", "seq host-id,seq id"),
     ]
 

@@ -143,7 +143,9 @@ package struct RolloutTracker {
         case .scheduled where document.isClusterAlerts: return success(document.reason ?? "")
         case .scheduled where document.tasks != nil:
             let note = document.tasks?.note
-            return Outcome(key: key, isSuccess: note == nil, text: note ?? "accepts tasks")
+            return Outcome(
+                key: key, isSuccess: note == nil || document.tasks?.paused == true,
+                text: Formatting.localizingTimes(note ?? "accepts tasks"))
         case .scheduled where document.nextTickSeconds != nil:
             guard document.reason?.hasSuffix(KeyDocument.noMatchingHostReason) != true else {
                 return nil

@@ -6,8 +6,14 @@ internal import HoldfastCore
 
 /// The output options of the commands that change a schedule.
 struct ScheduleOutputOptions: ParsableArguments {
-    @Flag(help: "Print the schedule's status as JSON.")
+    @Flag(help: "Print the new status as JSON.")
     var json = false
+
+    func show(_ queue: QueueDocument) throws {
+        guard !self.json else { return try Output.json(queue) }
+        let state = queue.note.map { Formatting.localizingTimes($0) } ?? "resumed"
+        Output.line(TerminalSanitizer.sanitize("queue '\(queue.queue)': \(state)"))
+    }
 
     func show(_ timer: ScheduledJobDocument, _ text: String) throws {
         if self.json {
@@ -57,11 +63,11 @@ struct RunNowCommand: ParsableCommand {
     }
 }
 
-/// `holdfast pause`: pauses a job's schedule.
+/// `holdfast pause`: pauses a job's schedule or a queue.
 struct PauseCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "pause",
-        abstract: "Pause a job's schedule.",
+        abstract: "Pause a job's schedule or a queue.",
         discussion: """
             A run in progress continues. Queued ticks (scheduled runs) and retries wait until the \
             pause ends. 'holdfast run-now' still starts a run.
@@ -69,9 +75,11 @@ struct PauseCommand: ParsableCommand {
             Ticks that were due during the pause count as missed, except for those in its last 30 \
             seconds. The schedule's 'missed' setting decides which missed ticks run afterwards.
 
+            A paused queue accepts tasks but starts none. Its running tasks continue.
+
             EXIT STATUS:
-              0   The schedule is paused.
-              4   The job does not exist.
+              0   The schedule or queue is paused.
+              4   The job or queue does not exist.
               65  The job has no schedule.
 
             EXAMPLES:
@@ -80,9 +88,12 @@ struct PauseCommand: ParsableCommand {
 
               # Pause for two hours, and record the reason.
               holdfast pause nightly-invoice --for 2h --note 'database upgrade'
+
+              # Start no task of a queue for 10 minutes.
+              holdfast pause payments --for 10m
             """)
 
-    @Argument(help: "The job's name.", completion: .keys, transform: Key.argument)
+    @Argument(help: "The name of the job or queue.", completion: .keys, transform: Key.argument)
     var key: Key
 
     @Option(
@@ -91,7 +102,7 @@ struct PauseCommand: ParsableCommand {
         transform: Duration.argument)
     var duration: Duration?
 
-    @Option(help: .init("The reason for the pause, shown by 'holdfast timers'.", valueName: "text"))
+    @Option(help: .init("The reason for the pause, shown by 'holdfast ps'.", valueName: "text"))
     var note = ""
 
     @OptionGroup var options: ScheduleOutputOptions
@@ -102,7 +113,14 @@ struct PauseCommand: ParsableCommand {
     }
 
     func run() throws {
-        let timer = try self.connection.client().wait {
+        let client = try self.connection.client()
+        guard try !client.isQueue(self.key) else {
+            return try self.options.show(
+                client.wait {
+                    try await $0.pauseQueue(self.key.text, for: self.duration, note: self.note)
+                })
+        }
+        let timer = try client.wait {
             try await $0.pauseSchedule(self.key.text, for: self.duration, note: self.note)
         }
         let note = timer.state == .paused ? timer.note : nil
@@ -111,17 +129,17 @@ struct PauseCommand: ParsableCommand {
     }
 }
 
-/// `holdfast resume`: resumes a paused schedule.
+/// `holdfast resume`: resumes a paused schedule or queue.
 struct ResumeCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "resume",
-        abstract: "Resume a paused schedule.",
+        abstract: "Resume a paused schedule or queue.",
         discussion: """
-            The command has no effect if the schedule is not paused.
+            The command has no effect if the schedule or queue is not paused.
 
             EXIT STATUS:
-              0   The schedule is not paused.
-              4   The job does not exist.
+              0   The schedule or queue is not paused.
+              4   The job or queue does not exist.
               65  The job has no schedule.
 
             EXAMPLES:
@@ -129,16 +147,26 @@ struct ResumeCommand: ParsableCommand {
               holdfast resume nightly-invoice
             """)
 
-    @Argument(help: "The job's name.", completion: .keys, transform: Key.argument)
+    @Argument(help: "The name of the job or queue.", completion: .keys, transform: Key.argument)
     var key: Key
 
     @OptionGroup var options: ScheduleOutputOptions
     @OptionGroup var connection: ConnectionOptions
 
     func run() throws {
-        let timer = try self.connection.client().wait { try await $0.resumeSchedule(self.key.text) }
+        let client = try self.connection.client()
+        guard try !client.isQueue(self.key) else {
+            return try self.options.show(client.wait { try await $0.resumeQueue(self.key.text) })
+        }
+        let timer = try client.wait { try await $0.resumeSchedule(self.key.text) }
         let next = timer.next.map { "; next run: \($0)" } ?? ""
         try self.options.show(timer, "resumed the schedule of '\(self.key)'\(next)")
+    }
+}
+
+extension HoldfastClient {
+    fileprivate func isQueue(_ key: Key) throws(APIFailure) -> Bool {
+        try self.wait { try await $0.describe(key.text) }.tasks != nil
     }
 }
 

@@ -12,8 +12,8 @@ struct QueueCommand: ParsableCommand {
         commandName: "queue", abstract: "Manage durable task queues.",
         discussion: """
             A task is a command that the cluster stores until a host has run it. Set a queue's \
-            concurrency, user, hosts and retries under 'queues' in a jobs file. 'holdfast stop \
-            QUEUE' keeps new tasks from starting, and 'holdfast start QUEUE' resumes the queue.
+            concurrency, user, hosts and retries under 'queues' in a jobs file. 'holdfast pause \
+            QUEUE' keeps new tasks from starting, and 'holdfast resume QUEUE' resumes the queue.
 
             Exit status: see the help of each subcommand.
 
@@ -27,7 +27,7 @@ struct QueueCommand: ParsableCommand {
             """,
         subcommands: [
             QueueAddCommand.self, QueueListCommand.self, QueueShowCommand.self,
-            QueueRetryCommand.self, QueueDropCommand.self,
+            QueueWaitCommand.self, QueueRetryCommand.self, QueueDropCommand.self,
         ])
 
     /// Returns the command that lists the tasks of a queue.
@@ -42,18 +42,23 @@ struct QueueAddCommand: ParsableCommand {
         commandName: "add", abstract: "Add a task to a queue and print its ID.",
         usage: "holdfast queue add QUEUE [options] -- COMMAND [ARGUMENT …]",
         discussion: """
-            The command returns when a quorum has stored the task. If the queue does not exist, \
-            it is created with a concurrency of 1 and no retries.
+            The command returns when a quorum has stored the task. The queue must be defined in a \
+            jobs file, unless you pass --create.
 
             The task's environment contains HOLDFAST_QUEUE, HOLDFAST_TASK, HOLDFAST_ATTEMPT and \
             HOLDFAST_TOKEN, a fencing token that increases with each attempt.
 
-            Exit status: 0 added, or a task with this --key already exists; 65 the task is \
-            invalid or too large; 69 no quorum; 75 outcome unknown (safe to retry with --key).
+            Exit status: 0 added, or the task with this --key is pending, running or done; 1 the \
+            task with this --key has failed or is held; 4 unknown queue; 65 the task is invalid \
+            or too large; 69 no quorum; 75 outcome unknown (safe to retry with --key, but not \
+            with --again).
 
             EXAMPLES:
               # Add a task at most once, even if this command is repeated.
               holdfast queue add media --key a.jpg -- /opt/app/resize a.jpg
+
+              # Rebuild an index, unless a rebuild is already pending or running.
+              holdfast queue add search --key reindex --again -- /opt/app/reindex
 
               # Run a task in 10 minutes, ahead of other tasks that are due.
               holdfast queue add mail --in 10m --priority 5 -- /opt/app/remind 42
@@ -68,6 +73,12 @@ struct QueueAddCommand: ParsableCommand {
                 "The task ID. Nothing is added if the queue still has a task with this ID, even a "
                     + "finished one. (default: a generated ID)"))
     var key: String?
+
+    @Flag(help: "Replace the task with this --key if it is done or has failed.")
+    var again = false
+
+    @Flag(help: "Create the queue if it does not exist, with a concurrency of 1 and no retries.")
+    var create = false
 
     @Option(
         name: .customLong("in"),
@@ -107,6 +118,9 @@ struct QueueAddCommand: ParsableCommand {
         guard !self.command.isEmpty else {
             throw ValidationError("missing command after '--'")
         }
+        guard !self.again || self.key != nil else {
+            throw ValidationError("--again requires --key")
+        }
     }
 
     func run() throws {
@@ -121,6 +135,7 @@ struct QueueAddCommand: ParsableCommand {
         (request.key, request.delay, request.priority) = (
             self.key, self.delay?.inSeconds, self.priority
         )
+        (request.create, request.again) = (self.create ? true : nil, self.again ? true : nil)
         let task = try self.connection.client().wait(checkWith: QueueCommand.list(self.queue)) {
             [request] in try await $0.addTask(request, to: self.queue.text)
         }
@@ -134,6 +149,7 @@ struct QueueAddCommand: ParsableCommand {
                 TerminalSanitizer.sanitize(
                     "holdfast: task '\(task.id)' already exists (\(task.state.rawValue)); "
                         + "nothing was added"
+                        + (task.state == .done ? " (pass --again to run it again)" : "")
                 ))
         }
         if self.json {
@@ -221,7 +237,7 @@ struct QueueListCommand: ParsableCommand {
             row += [queue.failed, queue.held].map {
                 Table.Cell(String($0), $0 > 0 ? .failure : nil)
             }
-            table.add(row + [Table.Cell(queue.note ?? "")])
+            table.add(row + [Table.Cell(queue.remarks.joined(separator: "; "))])
         }
         if self.json {
             try Output.json(QueueList(queues: queues))
@@ -262,12 +278,17 @@ struct QueueListCommand: ParsableCommand {
 /// `holdfast queue show`: prints the state, runs and latest output of a task.
 struct QueueShowCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "show", abstract: "Show the state, runs and latest output of a task.",
+        commandName: "show", abstract: "Show a queue, or the state, runs and output of a task.",
         discussion: """
-            Exit status: 0 the task is done; 1 it failed or is held; 3 it has not finished; 4 \
-            unknown task.
+            Without a task ID, the command prints the queue's task counts, pause and rate limit.
+
+            Exit status: 0 the queue exists, or the task is done; 1 the task failed or is held; 3 \
+            it has not finished; 4 unknown queue or task.
 
             EXAMPLES:
+              # Show whether the queue is paused or has reached its rate limit.
+              holdfast queue show media
+
               # Show the task a.jpg with its last 100 lines of output.
               holdfast queue show media a.jpg -n 100
             """
@@ -276,22 +297,28 @@ struct QueueShowCommand: ParsableCommand {
     @Argument(help: "The name of the queue.", completion: .keys, transform: Key.argument)
     var queue: Key
 
-    @Argument(help: "The task ID.")
-    var task: String
+    @Argument(help: "The task ID. (default: show the queue)")
+    var task: String?
 
     @Option(
         name: [.customShort("n"), .long],
         help: .init("The number of output lines to show.", valueName: "count"))
     var lines: UInt16 = 20
 
-    @Flag(help: "Print the task as JSON.")
+    @Flag(help: "Print the queue or task as JSON.")
     var json = false
 
     @OptionGroup var connection: ConnectionOptions
 
     func run() throws {
         let client = try self.connection.client()
-        let task = try client.wait { try await $0.task(self.task, in: self.queue.text) }
+        guard let id = self.task else {
+            let queue = try client.wait { try await $0.queue(self.queue.text) }
+            guard !self.json else { return try Output.json(queue) }
+            for line in [queue.summary] + queue.remarks { Output.line(line) }
+            return
+        }
+        let task = try client.wait { try await $0.task(id, in: self.queue.text) }
         if self.json { try Output.json(task) } else { self.printDetails(task, client) }
         guard task.state != .done else { return }
         throw ExitCode(
@@ -302,9 +329,7 @@ struct QueueShowCommand: ParsableCommand {
         let (style, history) = (
             TerminalStyle.standardOutput, RunHistoryTable(nil, RunList(runs: task.runs), nil)
         )
-        Output.line(
-            "\(TerminalSanitizer.shellQuote(task.id))  \(style.colorize(task.state.rawValue, task.state.color))"
-                + (task.note.map { ": \($0)" } ?? ""))
+        Output.line(task.summary)
         Output.line(
             "added \(Formatting.localizingTimes(task.added))\(task.priority == 0 ? "" : ", priority \(task.priority)"): \(task.commandLine)"
         )
@@ -388,7 +413,8 @@ struct QueueRetryCommand: ParsableCommand {
             Select the tasks by ID, or with --failed or --state. A held task may already have run \
             in part or in full, so check its effects first.
 
-            Exit status: 0 success; 1 the task is running or done; 4 unknown task; 69 no quorum.
+            Exit status: 0 success; 1 the task is running or done; 4 unknown queue or task; 69 \
+            no quorum.
 
             EXAMPLES:
               # Retry one task.
@@ -410,7 +436,7 @@ struct QueueDropCommand: ParsableCommand {
         discussion: """
             Select the tasks by ID, or with --failed or --state. A running task is stopped.
 
-            Exit status: 0 success; 4 unknown task; 69 no quorum.
+            Exit status: 0 success; 4 unknown queue or task; 69 no quorum.
 
             EXAMPLES:
               # Delete one task.
@@ -425,7 +451,27 @@ struct QueueDropCommand: ParsableCommand {
     func run() throws { try self.selection.perform(.dropTask, "dropped") }
 }
 
+extension QueueDocument {
+    /// The queue's name and task counts.
+    var summary: String {
+        "\(TerminalSanitizer.shellQuote(self.queue)): \(self.pending) pending, \(self.running) "
+            + "running, \(self.done) done, \(self.failed) failed, \(self.held) held"
+    }
+
+    /// The conditions that delay the queue's tasks, with local times.
+    var remarks: [String] {
+        [self.note, self.rateLimitText].compactMap { $0.map { Formatting.localizingTimes($0) } }
+    }
+}
+
 extension TaskDocument {
+    /// The task's ID, state and latest outcome.
+    var summary: String {
+        let state = TerminalStyle.standardOutput.colorize(self.state.rawValue, self.state.color)
+        return "\(TerminalSanitizer.shellQuote(self.id))  \(state)"
+            + (self.note.map { ": \($0)" } ?? "")
+    }
+
     fileprivate var commandLine: String {
         self.command.map(TerminalSanitizer.shellQuote).joined(separator: " ")
     }

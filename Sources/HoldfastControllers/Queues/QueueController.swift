@@ -17,7 +17,7 @@ package struct QueueController: Controller {
         var entry: (EntryID) -> EntryRecord?
         var key: (Key) -> KeyRecord?
         var recoveryBase: Token
-        var voters: Set<HostName>
+        package var voters: Set<HostName>
 
         package init(
             tasks: [Key: TaskIndex], hosts: [PlacementOrder.Candidate],
@@ -62,11 +62,15 @@ package struct QueueController: Controller {
     /// The queues that had staged tasks after the last reconciliation (C22).
     private var stagingQueues: Set<Key> = []
 
+    /// Whether a rate limit allows the next task before the usual interval has passed (C27).
+    private var isPermitImminent = false
+
     package init() {}
 
     var interval: Duration? {
         guard self.hasTasks else { return nil }
-        return self.stagingQueues.isEmpty ? Self.interval : Self.batchInterval
+        let isUrgent = !self.stagingQueues.isEmpty || self.isPermitImminent
+        return isUrgent ? Self.batchInterval : Self.interval
     }
 
     func observe(_ update: Learner.Update) -> Bool {
@@ -101,7 +105,9 @@ package struct QueueController: Controller {
     }
 
     /// Discards the dispatchers, because another host now dispatches the queues.
-    package mutating func standBy() { (self.dispatchers, self.stagingQueues) = ([:], []) }
+    package mutating func standBy() {
+        (self.dispatchers, self.stagingQueues, self.isPermitImminent) = ([:], [], false)
+    }
 
     /// Returns the next operations of all queues, ordered by queue name.
     ///
@@ -127,12 +133,16 @@ package struct QueueController: Controller {
                 queue: record?.job, index: index, hosts: cache.hosts, entry: cache.entry,
                 slot: cache.key)
             (queue.recoveryBase, queue.voters) = (cache.recoveryBase, cache.voters)
+            queue.isPaused = record?.isQueuePaused(at: now) == true
             operations += self.dispatchers[name, default: QueueDispatcher(name)].steps(
                 queue, at: now
             )
             .map { Operation(request: Self.request($0, at: now), queue: name, step: $0) }
         }
         self.stagingQueues = Set(self.dispatchers.filter(\.value.hasStagedTasks).keys)
+        self.isPermitImminent = self.dispatchers.values.lazy.compactMap(\.nextPermit).contains {
+            .milliseconds($0.milliseconds - now.milliseconds) < Self.interval
+        }
         return operations
     }
 
@@ -140,6 +150,12 @@ package struct QueueController: Controller {
         switch step.action {
         case .run(let slot, let spec): return .change(slot, .run(spec))
         case .read: return .readEntry(step.task.entry, within: nil)
+        case .reserve(let reservation):
+            // mutant c27CompareAndSwap: .any
+            let condition: EntryCondition = .unchanged(reservation.previous)
+            return .write(
+                reservation.log.bytes, to: PermitLog.entry(of: step.task.queue), if: condition,
+                keep: reservation.timeToLive, at: now)
         case .write(let task, let token, let keep):
             // mutant c11CompareAndSwap: .any
             let condition: EntryCondition = .token(token)
@@ -167,6 +183,7 @@ package struct QueueController: Controller {
         }
         if case .entry(let entry, nil) = response {
             self.dispatchers[operation.queue]?.handleReadResult(entry, for: step)
+            self.dispatchers[operation.queue]?.handleChosenWrite(for: step)
         }
         self.dispatchers[operation.queue]?.finish(step)
         return !self.stagingQueues.contains(operation.queue)

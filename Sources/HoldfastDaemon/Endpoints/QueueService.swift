@@ -16,21 +16,25 @@ final class QueueService {
     private static let maxEnvironmentVariables = Limits.environmentCount / 4
 
     let context: APIServiceContext
+    let waiters: QueueWaiters
     /// The timestamp in the most recently generated task ID.
     private var lastIDMicroseconds: Int64 = 0
 
     var node: APILoopNodeClient { self.context.node }
-    private var now: WallTime { self.node.cache.clusterTime(at: NodeDriver.now()) }
+    var now: WallTime { self.node.cache.clusterTime(at: NodeDriver.now()) }
 
-    init(_ context: APIServiceContext) { self.context = context }
+    init(_ context: APIServiceContext) {
+        self.context = context
+        self.waiters = QueueWaiters(context.node)
+    }
 
     // MARK: Listing
 
     func queues(_ completion: @escaping ReplyHandler<QueueList>) {
         self.context.requireCompleteCache("cannot list the queues", { completion(.failure($0)) }) {
             let names = self.node.cache.queueKeys.union(self.node.cache.tasks.keys)
-            completion(
-                .success(QueueList(queues: names.sorted().map(self.context.documentBuilder.queue))))
+            let builder = self.context.documentBuilder
+            completion(.success(QueueList(queues: names.sorted().map { builder.queue($0) })))
         }
     }
 
@@ -41,16 +45,7 @@ final class QueueService {
         self.context.requireCompleteCache(
             "cannot list the tasks of '\(queue)'", { completion(.failure($0)) }
         ) {
-            guard self.node.cache.queueKeys.contains(queue) || self.node.cache.tasks[queue] != nil
-            else {
-                return completion(
-                    .failure(
-                        APIFailure(
-                            status: 404, summary: "cannot find queue '\(queue)'",
-                            why: "no queue has this name",
-                            next: "run 'holdfast queue ls' to list the queues",
-                            exit: .unknownKey)))
-            }
+            guard self.isKnown(queue) else { return completion(.failure(self.unknownQueue(queue))) }
             let entryRange = KeyPageBounds(
                 prefix: "\(queue.text)/\(range.prefix)",
                 after: range.after.flatMap { QueuedTaskID($0, in: queue)?.entry.key },
@@ -93,7 +88,7 @@ final class QueueService {
         return .pending
     }
 
-    private func describe(_ name: QueuedTaskID, _ task: QueuedTask) -> TaskDocument {
+    func describe(_ name: QueuedTaskID, _ task: QueuedTask) -> TaskDocument {
         var document = TaskDocument(
             id: name.id.text, state: self.displayedState(of: task, in: name.queue),
             command: task.command,
@@ -126,34 +121,67 @@ final class QueueService {
             let (name, task) = (
                 try self.name(request.key, in: queue), try self.task(request, queue)
             )
-            self.ensureQueue(queue, auditor, { completion(.failure($0)) }) { isNew in
-                self.node.request(.write(task, name, if: .absent, at: WallClock.read())) {
+            guard request.again != true || request.key != nil else {
+                throw Self.invalidTaskError(queue, "'again' requires a key")
+            }
+            let action = "queue add \(TerminalSanitizer.shellQuote(name.id.text))"
+            func write(_ new: QueuedTask, if condition: EntryCondition, isNew: Bool, tries: Int) {
+                self.node.request(.write(new, name, if: condition, at: WallClock.read())) {
                     response in
-                    let action = "queue add \(TerminalSanitizer.shellQuote(name.id.text))"
+                    if case .entry(let entry, let refusal?) = response, tries > 0 {
+                        // The task that was to be replaced has just expired.
+                        if refusal == .absent {
+                            return write(task, if: .absent, isNew: isNew, tries: tries - 1)
+                        }
+                        if request.again == true, let entry,
+                            let next = entry.task.flatMap(task.replacing)
+                        {
+                            return write(
+                                next, if: .token(entry.token), isNew: isNew, tries: tries - 1)
+                        }
+                    }
                     auditor.record(action, of: queue, response, category: .task)
-                    guard case .entry(let entry, let refusal) = response, let found = entry?.task
-                    else {
-                        return completion(.failure(self.failure("add", name, response)))
-                    }
-                    guard !found.isDropped else {
-                        return completion(.failure(Self.refusal("add", name, found)))
-                    }
-                    var document = self.describe(name, found)
-                    (document.created, document.didDefineQueue) = (
-                        refusal == nil, isNew ? true : nil
-                    )
-                    completion(.success(document))
+                    completion(self.result(ofAdding: name, response, isNewQueue: isNew))
                 }
             }
+            self.ensureQueue(
+                queue, creates: request.create == true, auditor, { completion(.failure($0)) }
+            ) { write(task, if: .absent, isNew: $0, tries: 5) }
         } catch {
             completion(.failure(error))
         }
     }
 
-    /// Calls `body` once the queue exists, and creates the queue with default settings if needed.
+    private func result(ofAdding name: QueuedTaskID, _ response: NodeResponse, isNewQueue: Bool)
+        -> Result<TaskDocument, APIFailure>
+    {
+        guard case .entry(let entry, let refusal) = response, let found = entry?.task else {
+            return .failure(self.failure("add", name, response))
+        }
+        guard !found.isDropped else { return .failure(Self.refusal("add", name, found)) }
+        guard found.phase != .failed, found.phase != .held else {
+            let retry = TaskDocument.retryCommand(name.id.text, in: name.queue.text)
+            return .failure(
+                APIFailure(
+                    status: 409, summary: "cannot add the task '\(name.id)'",
+                    why: "a task with this key "
+                        + (found.phase == .held ? "is held and may have run" : "has failed"),
+                    next: found.phase == .held
+                        ? "check its effects, then run '\(retry)'; nothing was added"
+                        : "replace it with --again, or run '\(retry)'; nothing was added",
+                    exit: .negative))
+        }
+        var document = self.describe(name, found)
+        (document.created, document.didDefineQueue) = (refusal == nil, isNewQueue ? true : nil)
+        return .success(document)
+    }
+
+    /// Calls `body` once the queue exists.
+    ///
+    /// If `creates` is set, a missing queue is created with default settings.
     private func ensureQueue(
-        _ queue: Key, _ auditor: Auditor, _ onFailure: @escaping (APIFailure) -> Void,
-        _ body: @escaping (_ isNew: Bool) -> Void
+        _ queue: Key, creates: Bool, _ auditor: Auditor,
+        _ onFailure: @escaping (APIFailure) -> Void, _ body: @escaping (_ isNew: Bool) -> Void
     ) {
         guard !self.node.cache.queueKeys.contains(queue) else { return body(false) }
         self.node.request(.read(queue)) { response in
@@ -163,14 +191,14 @@ final class QueueService {
             }
             guard record?.job?.spec.queue == nil else { return body(false) }
             self.context.requireCompleteCache(summary, onFailure) {
-                self.createQueue(queue, auditor, onFailure, body)
+                self.createQueue(queue, isAllowed: creates, auditor, onFailure, body)
             }
         }
     }
 
     private func createQueue(
-        _ queue: Key, _ auditor: Auditor, _ onFailure: @escaping (APIFailure) -> Void,
-        _ body: @escaping (_ isNew: Bool) -> Void
+        _ queue: Key, isAllowed: Bool, _ auditor: Auditor,
+        _ onFailure: @escaping (APIFailure) -> Void, _ body: @escaping (_ isNew: Bool) -> Void
     ) {
         // With default settings, the remaining tasks might run as another user, and more than once.
         guard
@@ -183,6 +211,7 @@ final class QueueService {
                     "apply the queue's jobs file again, or remove the tasks with "
                         + "'holdfast queue drop'"))
         }
+        guard isAllowed else { return onFailure(self.unknownQueue(queue, isAdding: true)) }
         var spec = JobSpec(command: QueuePolicy.placeholderCommand)
         spec.queue = QueuePolicy()
         if let failure = self.context.validationFailure(for: [(queue, spec)]) {
@@ -291,13 +320,19 @@ final class QueueService {
                 + "'retention' period",
             next: "see 'holdfast queue ls \(TerminalSanitizer.shellQuote(queue.text))'",
             exit: .unknownKey)
-        guard let name = QueuedTaskID(id, in: queue) else { return completion(.failure(notFound)) }
+        func reportMissing() {
+            self.context.refreshAll { isComplete in
+                let isKnown = !isComplete || self.isKnown(queue)
+                completion(.failure(isKnown ? notFound : self.unknownQueue(queue)))
+            }
+        }
+        guard let name = QueuedTaskID(id, in: queue) else { return reportMissing() }
         // Retry the compare-and-swap a few times, because the dispatcher may change the task first.
         func handle(_ response: NodeResponse, tries: Int) {
             guard case .entry(let entry, _) = response, tries > 0 else {
                 return completion(.failure(self.failure("\(action)", name, response)))
             }
-            guard let entry, let task = entry.task else { return completion(.failure(notFound)) }
+            guard let entry, let task = entry.task else { return reportMissing() }
             let next = action == .retry ? task.retried(at: self.now) : task.dropped
             let state = self.displayedState(of: task, in: queue)
             guard states.isEmpty || states.contains(state) else {
@@ -358,7 +393,7 @@ extension KeyAlert {
 }
 
 extension QueuedTask {
-    fileprivate var state: TaskDocument.State {
+    var state: TaskDocument.State {
         switch self.phase {
         case .waiting: .pending
         case .assigned(_, let isDropped): isDropped ? .dropped : .running
@@ -370,18 +405,35 @@ extension QueuedTask {
 }
 
 extension KeyDocumentBuilder {
-    func queue(_ key: Key) -> QueueDocument {
+    /// Describes a queue, with `record` in place of its cached record if that is not `nil`.
+    func queue(_ key: Key, _ record: KeyRecord? = nil) -> QueueDocument {
+        let (record, time) = (
+            record ?? self.cache.keys[key]?.record, self.cache.clusterTime(at: self.now)
+        )
         let index = self.cache.tasks[key] ?? TaskIndex()
         var document = QueueDocument(queue: key.text)
         (document.pending, document.running, document.done) = (
             index.pendingCount, index.busySlotCount, index.doneCount
         )
         (document.failed, document.held) = (index.failedCount, index.heldCount)
-        if let job = self.cache.keys[key]?.record.job, job.spec.queue != nil {
+        if let record, let job = record.job, let policy = job.spec.queue {
             if !self.candidates.contains(where: {
                 PlacementOrder.isEligible($0, job.spec.placement)
             }) {
                 document.note = "no available host matches the queue's 'hosts'"
+            }
+            if let limit = policy.rateLimit {
+                document.rateLimit = limit.description
+                document.throttledUntil = PermitLog(
+                    self.cache.entries[PermitLog.entry(of: key)]?.record
+                ).nextPermit(limit, at: time).map { Timestamp.format($0) }
+            }
+            if let pause = record.queuePause, record.isQueuePaused(at: time) {
+                document.paused = true
+                document.pausedUntil = pause.until.map { Timestamp.format($0) }
+                document.note =
+                    "paused until \(document.pausedUntil ?? "resumed")"
+                    + (pause.note.isEmpty ? "" : ": \(TerminalSanitizer.sanitize(pause.note))")
             }
             if !job.isWanted { document.note = "stopped; use 'holdfast start' to resume" }
         } else {

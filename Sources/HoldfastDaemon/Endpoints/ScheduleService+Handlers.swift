@@ -19,13 +19,8 @@ extension ScheduleService {
         router.handle(.tickHistory) { self.history($0[.key], $0.reply) }
         router.handle(.runNow) { self.change($0, .runNow, auditedAs: "run-now") }
         router.handle(.pauseSchedule) { request in
-            let (duration, note) = (request[.pauseDuration], request[.note] ?? "")
-            guard note.utf8.count <= Self.maxNoteBytes else {
-                throw APIFailure.badRequest(
-                    "cannot pause '\(request[.key])'",
-                    why: "the note is longer than \(Self.maxNoteBytes) bytes",
-                    next: "shorten the note")
-            }
+            let duration = request[.pauseDuration]
+            let note = try Self.pauseNote(request[.note], for: request[.key])
             let option = duration.map { " --for \(DurationFormat.format($0))" } ?? ""
             self.change(request, .pause(for: duration, note: note), auditedAs: "pause" + option)
         }
@@ -35,6 +30,16 @@ extension ScheduleService {
                 $0, .acknowledge(again: $0[.again]),
                 auditedAs: $0[.again] ? "acknowledge --again" : "acknowledge")
         }
+    }
+
+    /// Validates the note of a pause, and returns an empty one in place of `nil`.
+    static func pauseNote(_ note: String?, for key: Key) throws(APIFailure) -> String {
+        guard note?.utf8.count ?? 0 <= Self.maxNoteBytes else {
+            throw APIFailure.badRequest(
+                "cannot pause '\(key)'", why: "the note is longer than \(Self.maxNoteBytes) bytes",
+                next: "shorten the note")
+        }
+        return note ?? ""
     }
 
     private func change(

@@ -168,6 +168,13 @@ final class ScheduleService {
                 self.respond(key, record, completion)
             case .refused(_, let record) where record?.lock != nil:
                 completion(.failure(.isLock("cannot \(verb) '\(key)'", key, record?.lock)))
+            case .refused(_, let record) where record?.job?.spec.queue != nil:
+                let failure = APIFailure(
+                    status: 409, summary: "cannot \(verb) '\(key)'",
+                    why: "'\(key)' is a queue, not a scheduled job",
+                    next: "see 'holdfast queue --help', or use the endpoints under /v1/queues",
+                    exit: .badData)
+                completion(.failure(failure))
             case .refused(let refusal, _):
                 completion(.failure(self.failure(verb, key, refusal, response)))
             case .unknown, .noQuorum, .entry, .keys, .synced, .membership, .backup:

@@ -57,7 +57,7 @@ struct KeyDocumentBuilder {
         if record.job?.spec.queue != nil
             || !record.isInUse && self.cache.tasks[key]?.isDone == false
         {
-            (document.tasks, document.last) = (self.queue(key), nil)
+            (document.tasks, document.last) = (self.queue(key, record), nil)
         }
         document.problem = self.alertText(key, record)
         if let problem = document.problem {
@@ -291,14 +291,14 @@ struct KeyDocumentBuilder {
         }
         if job.spec.isClusterAlerts { return (.scheduled, "reports cluster problems") }
         if job.spec.queue != nil {
+            let tasks = self.queue(key, record)
             // A non-voter does not know all tasks.
             guard self.cache.configuration?.voter(self.host) != nil else {
-                return (.scheduled, "queue")
+                return (.scheduled, tasks.paused == true ? tasks.note : "queue")
             }
-            let tasks = self.queue(key)
+            let counts = "queue: \(tasks.running) running, \(tasks.pending) pending"
             return (
-                .scheduled,
-                tasks.note ?? "queue: \(tasks.running) running, \(tasks.pending) pending"
+                .scheduled, tasks.note ?? counts + (tasks.rateLimitText.map { ", \($0)" } ?? "")
             )
         }
         if let left = self.remainingBackoff(key, record), left > .zero {

@@ -54,12 +54,15 @@ extension Node {
         guard let name = self.assignedTasks.task(in: slot, turn: record.lastTurn + 1),
             let task = self.learner.entries[name.entry]?.record.task,
             !task.isStaged || record.continuingHost == host,
-            let queue = self.learner.keys[name.queue]?.record.job, let policy = queue.spec.queue,
+            let queueRecord = self.learner.keys[name.queue]?.record, let queue = queueRecord.job,
+            let policy = queue.spec.queue, !task.isStaged || policy.rateLimit == nil,
             task.assignment?.slot ?? .max <= policy.concurrency, queue.spec.dependencies.isEmpty,
             self.matchesLocalHost(queue.spec.placement)
         else { return nil }
         // mutant c22StoppedQueueStartsNothing: true
         guard queue.isWanted, !self.isDrained else { return nil }
+        // mutant c26HostObeysPause: true
+        guard !queueRecord.isQueuePaused(at: self.wall) else { return nil }
         self.assignedTasks.remove(name.entry)
         var spec = task.attempt(
             name, in: queue.spec, preferring: queue.spec.placement.prefer.isEmpty ? host : nil)

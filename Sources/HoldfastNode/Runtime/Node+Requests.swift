@@ -195,6 +195,7 @@ extension RequestedJobChange {
         case .restart: .restart(request: nonce, at: now)
         case .automatic(let change): .automatic(change, request: nonce, at: now)
         case .move(let host): .requestMove(to: host, request: nonce)
+        case .pauseQueue(let pause): .pauseQueue(pause, request: nonce)
         case .schedule(.runNow): .schedule(.runNow(request: nonce, at: now))
         case .schedule(.pause(let duration, let note)):
             .schedule(

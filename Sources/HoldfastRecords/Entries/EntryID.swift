@@ -27,11 +27,14 @@ package struct BucketName: Hashable, Comparable, Sendable, CustomStringConvertib
     package static let hostProblems = BucketName(unchecked: ".problems")
     /// The internal bucket for the tasks of all queues.
     package static let tasks = BucketName(unchecked: ".tasks")
+    /// The internal bucket for the recent permits of each queue that has a rate limit (C27).
+    package static let permits = BucketName(unchecked: ".permits")
 
     /// The internal buckets that contain key-value entries.
     fileprivate static let internalBuckets = [
         Self.sequences, Self.invitations, Self.jobRevisions, Self.alerts, Self.runs, Self.tasks,
         Self.silences, Self.hostProblems,
+        Self.permits,
     ]
 
     /// Whether the bucket is internal to Holdfast.

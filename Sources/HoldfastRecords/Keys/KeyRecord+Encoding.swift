@@ -22,6 +22,7 @@ extension KeyRecord {
         out.write(self.lock) { $0.write($1) }
         out.write(self.schedule) { $0.write($1) }
         out.write(self.destination) { $0.write($1.text) }
+        out.write(self.queuePause) { $0.write($1) }
         out.write(self.hostFailures)
         out.writeVarint(self.definitionToken)
         return out.bytes
@@ -59,6 +60,7 @@ extension KeyRecord {
         self.lock = try input.optional { (r) throws(WireFormatError) in try r.lockState() }
         self.schedule = try input.optional { (r) throws(WireFormatError) in try r.scheduleState() }
         self.destination = try input.optional { (r) throws(WireFormatError) in try r.hostName() }
+        self.queuePause = try input.optional { (r) throws(WireFormatError) in try r.pause() }
         self.hostFailures = try input.hostFailures()
         self.definitionToken = try input.varint()
         try input.finish()

@@ -35,13 +35,33 @@ package struct KeyRecord: Hashable, Sendable {
     /// The state of the job's current or former schedule (C7).
     @Indirect package var schedule: ScheduleState?
     /// The host that should run the job next, to which a current holder hands over the key (C9).
-    @Indirect package var destination: HostName?
+    package var destination: HostName? {
+        get { self.directives?.destination }
+        set { self.directives = Directives(newValue, self.queuePause) }
+    }
+    /// The latest pause of the queue, which may have ended (C26).
+    package var queuePause: SchedulePause? {
+        get { self.directives?.queuePause }
+        set { self.directives = Directives(self.destination, newValue) }
+    }
+    @Indirect private var directives: Directives?
     /// The hosts on which the job has recently failed (C15).
     package var hostFailures = JobFailuresByHost()
     /// The key's fencing token when the job's specification last changed.
     ///
     /// Runs with a higher token have the present specification.
     package var definitionToken: Token = 0
+
+    /// The rarely set instructions on where and when the key's work runs, which share one box.
+    private struct Directives: Hashable, Sendable {
+        let destination: HostName?
+        let queuePause: SchedulePause?
+
+        init?(_ destination: HostName?, _ queuePause: SchedulePause?) {
+            guard destination != nil || queuePause != nil else { return nil }
+            (self.destination, self.queuePause) = (destination, queuePause)
+        }
+    }
 
     package init() {}
 

@@ -52,6 +52,9 @@ extension ByteWriter {
             self.write(UInt8(13))
             self.write(host.text)
             self.write(token)
+        case .pauseQueue(let pause, let request):
+            self.writeHeader(40, request)
+            self.write(pause) { $0.write($1) }
         case .requestMove(let host, let request):
             self.writeHeader(14, request)
             self.write(host.text)
@@ -104,6 +107,9 @@ extension ByteReader {
                 duration: try self.elapsedDuration(), details: details)
             report.hasUntriedHost = try self.bool()
             return .free(nonce: nonce, report)
+        case 40:
+            return .pauseQueue(
+                try self.optional { (r) throws(WireFormatError) in try r.pause() }, request: nonce)
         case 14: return .requestMove(to: try self.hostName(), request: nonce)
         case 15:
             return .automatic(

@@ -49,6 +49,8 @@ package enum KeyRecordChange: Hashable, Sendable {
     case move(to: HostName, Token)
     /// Moves the job at a user's request, whether it is running, in backoff or abandoned (C9).
     case requestMove(to: HostName, request: Nonce)
+    /// Replaces the pause of a queue, or resumes the queue if the pause is `nil` (C26).
+    case pauseQueue(SchedulePause?, request: Nonce)
 
     /// The holder's report of how its run ended, sent when it frees the key.
     package struct ExitReport: Hashable, Sendable {
@@ -94,7 +96,7 @@ package enum KeyRecordChange: Hashable, Sendable {
         case notWanted = 4
         /// The job is already running.
         case running = 5
-        /// The job has no schedule.
+        /// The job has no schedule, or is not a queue.
         case notScheduled = 6
         /// The key already has a job definition, which conflicts with the requested lock or run.
         case declared = 20
@@ -164,6 +166,7 @@ package enum KeyRecordChange: Hashable, Sendable {
             guard next.job != nil else { return .keep(.unknownKey) }
             next.endSchedule()
             next.job = nil
+            next.queuePause = nil
             next.hostFailures = JobFailuresByHost()
             Self.resetRestartState(&next)
             next.lastRequest = request
@@ -260,6 +263,12 @@ package enum KeyRecordChange: Hashable, Sendable {
             next.hostFailures.remove(host)
             (next.destination, next.lastRequest) = (host, request)
             return .write(next)
+        case .pauseQueue(let pause, let request):
+            guard let job = next.job else { return .keep(.unknownKey) }
+            guard job.spec.queue != nil else { return .keep(.notScheduled) }
+            guard next.queuePause != pause else { return .keep(.already) }
+            (next.queuePause, next.lastRequest) = (pause, request)
+            return .write(next)
         }
     }
 
@@ -267,7 +276,7 @@ package enum KeyRecordChange: Hashable, Sendable {
     private var isForbiddenForSlot: Bool {
         switch self {
         case .declare, .remove, .start, .automatic, .restart, .schedule, .requestMove: true
-        case .update: true
+        case .update, .pauseQueue: true
         case .run(let spec, _): spec.task == nil
         case .stop, .claim, .claimWithoutDelay, .started, .free, .reap, .lock, .move: false
         }
@@ -279,7 +288,8 @@ package enum KeyRecordChange: Hashable, Sendable {
         switch self {
         case .declare(_, let request), .run(_, let request), .remove(let request),
             .start(let request, _), .stop(let request), .restart(let request, _),
-            .automatic(_, let request, _), .requestMove(_, let request):
+            .automatic(_, let request, _), .requestMove(_, let request),
+            .pauseQueue(_, let request):
             return record.lastRequest == request
         case .update(_, let request, _): return record.lastRequest == request
         case .claim(_, let nonce, _), .claimWithoutDelay(_, let nonce, _):
@@ -309,7 +319,7 @@ package enum KeyRecordChange: Hashable, Sendable {
         case .claim, .claimWithoutDelay, .started, .free, .reap, .lock, .move: true
         case .schedule(let change): change.request == nil
         case .declare, .run, .remove, .start, .automatic, .stop, .restart, .requestMove: false
-        case .update: false
+        case .update, .pauseQueue: false
         }
     }
 

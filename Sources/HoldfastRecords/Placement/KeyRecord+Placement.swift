@@ -62,6 +62,7 @@ extension KeyRecord {
         let isSame = self.job?.spec.isRunEquivalent(to: spec) == true
         if !isSame { self.definitionToken = self.token }
         if !isSame || spec.restart.moveAfter == nil { self.hostFailures = JobFailuresByHost() }
+        if spec.queue == nil { self.queuePause = nil }
     }
 }
 

@@ -17,6 +17,15 @@ package struct QueueDispatcher: Sendable {
         package var recoveryBase: Token = 0
         /// The reachable voters, which learn every assignment and can take it themselves (C22).
         package var voters: Set<HostName> = []
+        /// Whether the queue is paused at the time of the snapshot (C26).
+        package var isPaused = false
+
+        /// Whether the queue may start tasks.
+        var isActive: Bool {
+            // mutant c26PauseHoldsTasks: false
+            let isPaused = self.isPaused
+            return self.queue?.isWanted == true && !isPaused
+        }
 
         package init(
             queue: JobDefinition?, index: TaskIndex, hosts: [PlacementOrder.Candidate],
@@ -37,11 +46,21 @@ package struct QueueDispatcher: Sendable {
             case run(Key, JobSpec)
             /// Checks with a quorum read whether the task still has this assignment.
             case read(QueuedTask.Assignment)
+            /// Takes the permits for this task and the others of its batch (C27).
+            case reserve(Reservation)
         }
 
         package var task: QueuedTaskID
         package var action: Action
         var assignment: QueuedTask.Assignment
+    }
+
+    /// A compare-and-swap on the permit log of a queue (C27).
+    package struct Reservation: Hashable, Sendable {
+        package var log: PermitLog
+        /// The entry that the log replaces.
+        package var previous: EntryRecord?
+        package var timeToLive: Duration
     }
 
     /// One slot, as a single call of `steps` sees it.
@@ -84,6 +103,12 @@ package struct QueueDispatcher: Sendable {
     /// The host on which each slot was last asked to run.
     private var preferredHosts: [UInt16: HostName] = [:]
     private var progress: [UInt16: Progress] = [:]
+    /// The reservation in flight, and the assignments that wait for it.
+    private var reserving: (reservation: Reservation, steps: [Step])?
+    /// The assignments whose permits are chosen, and which the next call of `steps` returns.
+    private var permitted: [Step] = []
+    /// The time of the next permit, if the last call of `steps` reached the rate limit.
+    package private(set) var nextPermit: WallTime?
     /// Whether the last call of `steps` left staged tasks, so that the next call is not urgent.
     package private(set) var hasStagedTasks = false
 
@@ -91,11 +116,27 @@ package struct QueueDispatcher: Sendable {
 
     /// Records that a step has finished, regardless of its result.
     package mutating func finish(_ step: Step) {
-        if case .read = step.action {
-            self.reading.remove(step.assignment.slot)
-        } else {
-            self.inFlight[step.task.id] = nil
+        switch step.action {
+        case .read: self.reading.remove(step.assignment.slot)
+        case .write, .run: self.inFlight[step.task.id] = nil
+        case .reserve(let reservation):
+            for held in self.endReservation(reservation) { self.inFlight[held.task.id] = nil }
         }
+    }
+
+    /// Records that the reservation of `step` was chosen, which must precede `finish`.
+    package mutating func handleChosenWrite(for step: Step) {
+        guard case .reserve(let reservation) = step.action else { return }
+        self.permitted += self.endReservation(reservation)
+    }
+
+    /// Returns the assignments that waited for a reservation, or none if another dispatcher made it.
+    private mutating func endReservation(_ reservation: Reservation) -> [Step] {
+        guard let reserving = self.reserving, reserving.reservation == reservation else {
+            return []
+        }
+        self.reserving = nil
+        return reserving.steps
     }
 
     /// Handles the result of the quorum read that `step` requested.
@@ -108,7 +149,7 @@ package struct QueueDispatcher: Sendable {
 
     /// Returns the steps to take next, and marks them as in flight.
     package mutating func steps(_ snapshot: Snapshot, at now: WallTime) -> [Step] {
-        var steps: [Step] = []
+        var steps = exchange(&self.permitted, with: [])
         var slots: [UInt16: Slot] = [:]
         for (id, task) in snapshot.index.assigned {
             guard let assignment = task.assignment,
@@ -146,7 +187,12 @@ package struct QueueDispatcher: Sendable {
             self.advancePending(&slot, snapshot, now, &steps)
             slots[number] = slot
         }
-        self.assignDueTasks(slots, snapshot, now, &steps)
+        self.nextPermit = nil
+        if let limit = snapshot.queue?.spec.queue?.rateLimit {
+            self.reserveDueTasks(slots, limit, snapshot, now, &steps)
+        } else {
+            self.assignDueTasks(slots, atMost: .max, snapshot, now, &steps)
+        }
         return steps
     }
 
@@ -216,8 +262,14 @@ package struct QueueDispatcher: Sendable {
             && !snapshot.hosts.contains { PlacementOrder.isEligible($0, spec.placement) }
         // The same applies to a dependency that the queue no longer has.
         let isOutdated = spec.dependencies != snapshot.queue?.spec.dependencies ?? []
-        spec.task?.isCanceled = true
-        return task.isDropped || isMisplaced || isOutdated ? .run(key, spec) : nil
+        if task.isDropped || isMisplaced || isOutdated {
+            spec.task?.isCanceled = true
+            return .run(key, spec)
+        }
+        // C26: unlike a cancellation, a withdrawal spares a run that has started in the meantime.
+        spec.task?.isWithdrawn = true
+        // mutant c26UnclaimedTaskReturns: nil
+        return snapshot.isActive ? nil : .run(key, spec)
     }
 
     /// Returns whether the task's entry is known to have recorded a run (C11).
@@ -257,11 +309,13 @@ package struct QueueDispatcher: Sendable {
         }
         self.progress[number] = progress
         let isStalled = now.milliseconds - progress.since.milliseconds >= Self.stallMilliseconds
-        let isWanted = snapshot.queue?.isWanted == true
+        // C27: tasks that were staged before the queue had a rate limit have no permits.
+        let isLimited = snapshot.queue?.spec.queue?.rateLimit != nil
+        let mayStart = snapshot.isActive && !(isLimited && last.task.isStaged)
         // A withdrawal skips all earlier turns too, so their tasks keep their order.
         // mutant c22StalledTasksReturn: false
         let isStuck = isStalled && first.task.isStaged
-        if !isWanted || isStuck || slot.pending.contains(where: \.task.isDropped) {
+        if !mayStart || isStuck || slot.pending.contains(where: \.task.isDropped) {
             slot.isBlocked = true
             var spec = self.job(last.id, last.task, slot, snapshot, preferring: nil)
             spec?.task?.isWithdrawn = true
@@ -313,17 +367,42 @@ package struct QueueDispatcher: Sendable {
 
     // MARK: Assigning tasks
 
+    /// Plans as many assignments as the rate limit allows, and holds them back until their permits
+    /// are chosen (C27).
+    private mutating func reserveDueTasks(
+        _ known: [UInt16: Slot], _ limit: RateLimit, _ snapshot: Snapshot, _ now: WallTime,
+        _ steps: inout [Step]
+    ) {
+        guard self.reserving == nil, snapshot.index.waitingCount > 0 else { return }
+        let previous = snapshot.entry(PermitLog.entry(of: self.name))
+        var (log, planned, held) = (PermitLog(previous), [Step](), [Step]())
+        self.nextPermit = log.nextPermit(limit, at: now)
+        let count = log.availableCount(limit, at: now)
+        self.assignDueTasks(known, atMost: count, snapshot, now, &planned)
+        for step in planned {
+            if case .write = step.action { held.append(step) } else { steps.append(step) }
+        }
+        guard var step = held.first else { return }
+        log.take(held.count, limit, at: now)
+        let reservation = Reservation(log: log, previous: previous, timeToLive: limit.period * 2)
+        self.reserving = (reservation, held)
+        step.action = .reserve(reservation)
+        steps.append(step)
+    }
+
     /// Assigns the due tasks in order: first to the free slots, and then behind short tasks.
     private mutating func assignDueTasks(
-        _ known: [UInt16: Slot], _ snapshot: Snapshot, _ now: WallTime, _ steps: inout [Step]
+        _ known: [UInt16: Slot], atMost permitCount: Int, _ snapshot: Snapshot, _ now: WallTime,
+        _ steps: inout [Step]
     ) {
-        guard snapshot.index.waitingCount > 0, let queue = snapshot.queue, queue.isWanted,
+        guard snapshot.index.waitingCount > 0, let queue = snapshot.queue, snapshot.isActive,
             let policy = queue.spec.queue,
             snapshot.hosts.contains(where: { PlacementOrder.isEligible($0, queue.spec.placement) })
         else { return }
         // Slots that are still in use from an earlier, higher `concurrency` also count.
         var freeCount = Int(policy.concurrency) - known.values.count(where: \.isOccupied)
         guard freeCount >= 0 else { return }
+        freeCount = min(freeCount, permitCount)
         var due = DueTasks(snapshot.index, at: now)
         var upcoming = due.next { self.inFlight[$0] == nil }
         var open: [(number: UInt16, slot: Slot, host: HostName, depth: Int)] = []
@@ -407,6 +486,8 @@ package struct QueueDispatcher: Sendable {
         _ snapshot: Snapshot
     ) -> Bool {
         guard record.continuingHost == host, queue.dependencies.isEmpty else { return false }
+        // mutant c27NothingIsStaged: true
+        guard queue.queue?.rateLimit == nil else { return false }
         let eligible = snapshot.hosts.filter { PlacementOrder.isEligible($0, queue.placement) }
         guard let own = eligible.first(where: { $0.host == host }) else { return false }
         guard queue.placement.prefer.isEmpty else {

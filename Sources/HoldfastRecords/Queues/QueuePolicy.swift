@@ -37,6 +37,8 @@ package struct QueuePolicy: Hashable, Sendable {
     /// How long a completed task is retained.
     package var retention = Duration.seconds(86_400)
     package var delivery = Delivery.atLeastOnce
+    /// The limit on the attempts that start in the whole cluster, or `nil` for no limit (C27).
+    package var rateLimit: RateLimit?
 
     package init() {}
 
@@ -45,6 +47,15 @@ package struct QueuePolicy: Hashable, Sendable {
         let bytes = name.text.utf8
         guard bytes.count > Self.nameBytes || bytes.contains(0x2F) else { return nil }
         return "a queue name must be at most \(Self.nameBytes) bytes long and cannot contain '/'"
+    }
+}
+
+extension KeyRecord {
+    /// Returns whether the key is a queue that is paused at the cluster time `now` (C26).
+    package func isQueuePaused(at now: WallTime) -> Bool {
+        guard let pause = self.queuePause else { return false }
+        // mutant c26PauseEnds: true
+        return pause.until.map { $0 > now } ?? true
     }
 }
 
@@ -86,5 +97,6 @@ extension QueuePolicy {
         .init(7, \.timeout, .duration),
         .init(8, \.retention, .duration, default: .seconds(86_400)),
         .init(9, \.delivery, .tag, default: .atLeastOnce),
+        .init(10, \.rateLimit, .rateLimit),
     ]
 }

@@ -151,6 +151,18 @@ package struct QueuedTask: Hashable, Sendable {
         return next
     }
 
+    /// Returns this new task as the replacement of `earlier`, for `queue add --again`.
+    ///
+    /// It inherits the earlier runs, so that its fencing tokens are above theirs.
+    ///
+    /// - Returns: `nil` unless `earlier` is done or has failed.
+    package func replacing(_ earlier: QueuedTask) -> QueuedTask? {
+        guard earlier.phase == .done || earlier.phase == .failed else { return nil }
+        var next = self
+        (next.attempts, next.attemptCount) = (earlier.attempts, earlier.attemptCount)
+        return next
+    }
+
     /// The task's state after `queue drop`, or `nil` if it has no slot and can be deleted
     /// immediately.
     package var dropped: QueuedTask? {

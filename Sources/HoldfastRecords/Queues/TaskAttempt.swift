@@ -26,7 +26,7 @@ package struct TaskAttempt: Hashable, Sendable {
     package var timeout: Duration?
     /// Whether the attempt was canceled, so that it is stopped or never starts.
     package var isCanceled: Bool
-    /// Whether the slot must skip this turn, unless it has already taken it.
+    /// Whether the slot must skip this turn, unless a host has already claimed it.
     package var isWithdrawn = false
     /// The turn through which the tasks' entries are known to have recorded the slot's runs.
     package var recordedThrough: UInt64 = 0
@@ -98,7 +98,9 @@ extension KeyRecord {
         let isSkipped = task.isCanceled || task.isWithdrawn
         if self.task?.matches(task.id, task.assignment) == true {
             // mutant c22WithdrawalSparesRun: isSkipped
-            guard task.isCanceled, self.shouldRun else { return .keep(.already) }
+            guard task.isCanceled || task.isWithdrawn && self.holder == nil,
+                self.shouldRun
+            else { return .keep(.already) }
             next.job?.isWanted = false
             return .write(next)
         }

@@ -12,11 +12,7 @@ extension ByteWriter {
             $0.write($1.run)
             $0.write($1.result)
         }
-        self.write(state.pause) {
-            $0.write($1.since)
-            $0.write($1.until) { $0.write($1) }
-            $0.write($1.note)
-        }
+        self.write(state.pause) { $0.write($1) }
         self.write(packed: state.outcomes)
         self.write(state.trimmedThrough) { $0.write($1) }
         self.write(state.unknownThrough) { $0.write($1) }
@@ -99,12 +95,7 @@ extension ByteReader {
         state.held = try self.optional { (r) throws(WireFormatError) in
             UnacknowledgedLostTick(run: try r.tickRun(), result: try r.tickRunResult())
         }
-        state.pause = try self.optional { (r) throws(WireFormatError) in
-            SchedulePause(
-                since: try r.wallTime(),
-                until: try r.optional { (r) throws(WireFormatError) in try r.wallTime() },
-                note: try r.text(limit: Limits.noteBytes))
-        }
+        state.pause = try self.optional { (r) throws(WireFormatError) in try r.pause() }
         // A record may exceed its history limit, because the history is trimmed only at the end of
         // a change.
         let limit = Limits.keptTickCount + 2 * Limits.queuedTickCount
@@ -170,5 +161,22 @@ extension ByteReader {
             due: try self.list(limit: Limits.queuedTickCount) { (r) throws(WireFormatError) in
                 try r.wallTime()
             })
+    }
+}
+
+extension ByteWriter {
+    mutating func write(_ pause: SchedulePause) {
+        self.write(pause.since)
+        self.write(pause.until) { $0.write($1) }
+        self.write(pause.note)
+    }
+}
+
+extension ByteReader {
+    mutating func pause() throws(WireFormatError) -> SchedulePause {
+        SchedulePause(
+            since: try self.wallTime(),
+            until: try self.optional { (r) throws(WireFormatError) in try r.wallTime() },
+            note: try self.text(limit: Limits.noteBytes))
     }
 }

@@ -88,7 +88,7 @@ package struct UnacknowledgedLostTick: Hashable, Sendable {
     }
 }
 
-/// A period in which a schedule is paused.
+/// A period in which a schedule or a queue is paused.
 ///
 /// Ticks that are due in this period are missed, and only manual runs can start.
 package struct SchedulePause: Hashable, Sendable {

@@ -7,7 +7,7 @@ internal import HoldfastRecords
 extension JobFieldCodec {
     static let queueSubfields = [
         "concurrency", "retries", "backoff", "timeout", "retention", "delivery", "lost_retries",
-        "lost_backoff",
+        "lost_backoff", "rate_limit",
     ]
     /// The job fields that are not allowed in a queue.
     static let disallowedInQueues: [JobField] = [
@@ -64,7 +64,28 @@ extension JobFieldCodec {
         queue.delivery =
             table["delivery"].flatMap { diagnostics.parseChoice($0, of: "delivery", among: words) }
             ?? queue.delivery
+        queue.rateLimit = table["rate_limit"].flatMap { Self.parseRateLimit($0, &diagnostics) }
         return queue
+    }
+
+    /// Parses `COUNT/PERIOD`, where the period is a duration or only its unit, as in `10/s`.
+    private static func parseRateLimit(_ node: YAMLNode, _ diagnostics: inout DiagnosticCollector)
+        -> RateLimit?
+    {
+        guard let text = diagnostics.parseString(node, of: "rate_limit") else { return nil }
+        let parts = text.value.split(separator: "/", omittingEmptySubsequences: false)
+        if parts.count == 2, let count = UInt32(parts[0]), RateLimit.counts.contains(count),
+            let first = parts[1].first,
+            let period = try? DurationFormat.parse((first.isLetter ? "1" : "") + parts[1]),
+            RateLimit.periods.contains(period)
+        {
+            return RateLimit(count: count, period: period)
+        }
+        diagnostics.report(
+            text.position,
+            "'rate_limit' is \(quoted(text.value)); write COUNT/PERIOD, such as 100/1m, with a "
+                + "count from 1 to \(RateLimit.counts.upperBound) and a period from 1s to 31d")
+        return nil
     }
 
     private static func subfields(of queue: QueuePolicy) -> [(String, YAMLNode)] {
@@ -76,6 +97,7 @@ extension JobFieldCodec {
             ]),
             queue.timeout.map(duration), duration(queue.retention), .string(queue.delivery.keyword),
             .plain("\(queue.lostRetries)"), duration(queue.lostDelay),
+            queue.rateLimit.map { .string($0.description) },
         ]
         return zip(Self.queueSubfields, parts).compactMap { name, part in part.map { (name, $0) } }
     }
@@ -96,6 +118,7 @@ extension YAMLNode {
         let jobFields = JobField.allCases.filter { $0 != .queue }.map(\.rawValue)
         let rejected: [String: YAMLFieldRejection] = [
             "workers": .synonymFor("concurrency"),
+            "rate": .synonymFor("rate_limit"),
             "on_lost": .synonymFor("delivery"),
         ]
         guard

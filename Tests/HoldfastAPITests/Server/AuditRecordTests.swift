@@ -33,7 +33,7 @@ struct AuditRecordTests {
         let server = try TestServer()
         defer { server.stop() }
         var task = TaskRequest(command: ["/bin/true"])
-        (task.key, task.delay) = ("secret-task", 3600)
+        (task.key, task.delay, task.create) = ("secret-task", 3600, true)
         try server.call(EndpointRequest(.addTask, "q", body: task))
         try server.apply(["last"])
         for (role, isShown) in [(RemoteClientRole.view, false), (.operate, true)] {

@@ -21,6 +21,7 @@ struct PermissionTests {
         "GET /v1/sequences", "GET /v1/sequences/s", "GET /v1/sequences/s/map?number=1",
         "GET /v1/queues", "GET /v1/cluster/voters", "GET /v1/cluster/balance",
         "GET /v1/cluster/recover?lost=h2", "GET /v1/alerts", "GET /v1/keys/k/silence",
+        "GET /v1/queues/q",
     ]
 
     /// Requests that hold a lock for a local process.
@@ -52,6 +53,8 @@ struct PermissionTests {
         "POST /v1/sequences/s/mine", "POST /v1/sequences/s/resume?after=1",
         "GET /v1/sequences/s/changes", "POST /v1/sequences/s/acknowledge?through=1",
         #"POST /v1/queues/q/tasks {"command":["/bin/true"]}"#, "POST /v1/queues/q/tasks/t/retry",
+        "POST /v1/queues/q/pause", "POST /v1/queues/q/resume", "PUT /v1/sequences/s",
+        "DELETE /v1/sequences/s",
         "DELETE /v1/queues/q/tasks/t", "POST /v1/hosts/h2/drain", "POST /v1/hosts/h2/undrain",
         "POST /v1/cluster/balance",
     ]

@@ -43,7 +43,9 @@ struct DaemonWarningTests {
 
     @Test(
         "run, queue add, each and lock print the warning and otherwise behave the same",
-        arguments: [["run", "k", "--no-wait"], ["queue", "add", "q"], ["each"], ["lock", "k"]])
+        arguments: [
+            ["run", "k", "--no-wait"], ["queue", "add", "q", "--create"], ["each"], ["lock", "k"],
+        ])
     func warnsAboutCommandLine(command: [String]) throws {
         func run(_ script: String) throws -> CommandOutput {
             let server = try TestServer()

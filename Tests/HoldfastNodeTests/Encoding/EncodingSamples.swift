@@ -160,6 +160,8 @@ enum EncodingSamples {
             .requestMove(to: host, request: nonce),
             .automatic(.startForDependent, request: nonce, at: time),
             .automatic(.stopIdle(7), request: nonce, at: time),
+            .pauseQueue(SchedulePause(since: time, until: time, note: "why"), request: nonce),
+            .pauseQueue(nil, request: nonce),
             .lock(.acquire(lockQueueEntry, permits: 512, waits: true)),
             .lock(.acquire(lockQueueEntry, permits: 1, waits: false)),
             .lock(.release(nonce, of: session, at: time)),

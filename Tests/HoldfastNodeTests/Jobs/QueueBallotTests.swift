@@ -126,6 +126,9 @@ struct QueueBallotTests {
                 hosts: self.cluster.hosts[self.host]?.node?.candidates ?? [],
                 entry: { cache.entries[$0]?.record }, slot: { cache.keys[$0]?.record })
             snapshot.voters = Set(TestCluster.names)
+            snapshot.isPaused =
+                cache.keys[self.queue]?.record.isQueuePaused(at: self.cluster.currentTime.wall)
+                == true
             for step in self.dispatcher.steps(snapshot, at: self.cluster.currentTime.wall) {
                 let id =
                     switch step.action {
@@ -133,7 +136,7 @@ struct QueueBallotTests {
                         self.write(task, step.task, if: .token(token))
                     case .run(let slot, let spec):
                         self.cluster.submit(.change(slot, .run(spec)), at: self.host)
-                    case .read:
+                    case .read, .reserve:
                         self.cluster.submit(.readEntry(step.task.entry, within: nil), at: self.host)
                     }
                 self.inFlight.append((id, step))
@@ -190,6 +193,22 @@ struct QueueBallotTests {
         #expect(millisecondsToLaunch(endsBoth: true) == 5)
         #expect(millisecondsToLaunch(endsBoth: true) == 4 + 5)
         #expect(millisecondsToLaunch(endsBoth: false) == 10 + 5)
+    }
+
+    @Test("Staged tasks wait for the end of a timed pause, and the running task finishes")
+    func timedPause() throws {
+        var queue = try Harness(concurrency: 1, taskCount: 6)
+        queue.endless = ["11"]
+        queue.run { $0.launched.count == 2 }
+        try #require(queue.tasks[2].isStaged)
+        let now = queue.cluster.currentTime.wall
+        let end = WallTime(milliseconds: now.milliseconds + 500)
+        queue.change(.pauseQueue(SchedulePause(since: now, until: end, note: "")))
+        queue.endless = []
+        queue.run(stepCount: 40)
+        #expect(queue.launched.count == 2 && queue.doneCount == 2)
+        queue.run { $0.doneCount == 6 }
+        #expect(queue.launched == (10..<16).map { "\($0)" })
     }
 
     @Test("Staged tasks do not start after a stop or a drop, and keep their order")

@@ -108,6 +108,7 @@ struct FuzzTarget: Sendable {
                         key: Array(key), value: Array(row.dropFirst(key.count + 1)))
                 })
         },
+        FuzzTarget(name: "permit log") { try PermitLog(bytes: $0).bytes },
     ]
 
     /// Builds a backup file from `bytes` and decodes it.

@@ -672,6 +672,20 @@ package enum Mutant: UInt16, Hashable, Sendable, CaseIterable {
     case c22StalledTasksReturn
     /// A host takes a task of a queue that it knows to be stopped.
     case c22StoppedQueueStartsNothing
+    /// A dispatcher assigns the tasks of a paused queue.
+    case c26PauseHoldsTasks
+    /// A host takes a task of a queue that it knows to be paused.
+    case c26HostObeysPause
+    /// A task that waits for a host in its slot stays there when its queue is paused.
+    case c26UnclaimedTaskReturns
+    /// A timed pause of a queue never ends.
+    case c26PauseEnds
+    /// A dispatcher ignores the permits that were already taken.
+    case c27PermitsAreCounted
+    /// A dispatcher overwrites the permits that another one has taken.
+    case c27CompareAndSwap
+    /// A queue with a rate limit stages tasks, which take no permits.
+    case c27NothingIsStaged
     /// A user can restart or delete the key of a queue slot.
     case c11SlotRefusesUsers
     /// A task that may run at most once runs again after it was interrupted.

@@ -1,4 +1,6 @@
+import HoldfastControllers
 import HoldfastCore
+import HoldfastNode
 import HoldfastRecords
 import HoldfastSimulation
 
@@ -14,6 +16,7 @@ extension MutationTest {
             Self.randomized(.queues, $0, violates: taskInvariants, maxSeeds: 60)
         }
             + Self.slotTests + Self.stagingTests + Self.hostLossTests + Self.runTests
+            + Self.pacingTests
     }
 
     private static var slotTests: [MutationTest] {
@@ -91,6 +94,7 @@ extension MutationTest {
                 var queue = SingleSlotQueueHarness()
                 var job = queue.assign("a")
                 queue.submit(job)
+                queue.claim()
                 job?.task?.isWithdrawn = true
                 queue.submit(job)
                 return queue.slot?.shouldRun == true
@@ -102,6 +106,51 @@ extension MutationTest {
                 queue.submit(queue.dispatch(waitingMilliseconds: 1000))
                 queue.dispatch()
                 return queue.task("b")?.phase == .waiting
+            },
+        ]
+    }
+
+    private static var pacingTests: [MutationTest] {
+        [
+            Self.unit(.c26PauseHoldsTasks, "a task is added during a pause", .queuePolicy) {
+                var queue = SingleSlotQueueHarness()
+                queue.isPaused = true
+                return queue.assign("a") == nil && queue.task("a")?.phase == .waiting
+            },
+            Self.unit(.c26UnclaimedTaskReturns, "a pause precedes the claim", .queuePolicy) {
+                var queue = SingleSlotQueueHarness()
+                queue.submit(queue.assign("a"))
+                queue.isPaused = true
+                queue.submit(queue.dispatch())
+                queue.dispatch()
+                return queue.slot?.shouldRun == false && queue.task("a")?.phase == .waiting
+            },
+            Self.unit(.c26PauseEnds, "a timed pause is over", .liveness) {
+                let (start, end) = (WallTime(milliseconds: 0), WallTime(milliseconds: 9))
+                var record = KeyRecord()
+                record.queuePause = SchedulePause(since: start, until: end, note: "")
+                return [start, end].map(record.isQueuePaused) == [true, false]
+            },
+            Self.unit(.c27PermitsAreCounted, "a new dispatcher takes over", .queuePolicy) {
+                var queue = RateLimitedQueueHarness()
+                queue.dispatch(with: queue.entries)
+                queue.dispatch(with: queue.entries)
+                return queue.assignedCount == 1
+            },
+            Self.unit(.c27CompareAndSwap, "a dispatcher has an old permit log", .queuePolicy) {
+                var queue = RateLimitedQueueHarness()
+                queue.dispatch(with: queue.entries)
+                queue.dispatch(with: queue.entries.filter { $0.key.bucket == .tasks })
+                return queue.assignedCount == 1
+            },
+            Self.unit(.c27NothingIsStaged, "a slot has run a short task", .queuePolicy) {
+                var earlier = SingleSlotQueueHarness()
+                earlier.submit(earlier.assign("z"))
+                earlier.finishRun()
+                var queue = RateLimitedQueueHarness(concurrency: 1)
+                queue.slot = earlier.slot
+                queue.dispatch(with: queue.entries)
+                return queue.assignedCount == 1
             },
         ]
     }
@@ -129,6 +178,67 @@ extension MutationTest {
     }
 }
 
+/// A queue with two waiting tasks and a limit of one task per minute.
+private struct RateLimitedQueueHarness {
+    private static let now = WallTime(milliseconds: 0)
+
+    private(set) var entries: [EntryID: EntryRecord] = [:]
+    /// The record of the first slot.
+    var slot: KeyRecord?
+    private var queue = KeyRecord()
+    private var counter: UInt64 = 0
+
+    var assignedCount: Int { self.entries.values.count { $0.task?.assignment != nil } }
+
+    init(concurrency: UInt16 = 2) {
+        var (spec, policy) = (JobSpec(command: QueuePolicy.placeholderCommand), QueuePolicy())
+        policy.concurrency = concurrency
+        policy.rateLimit = RateLimit(count: 1, period: .seconds(60))
+        spec.queue = policy
+        self.queue.job = JobDefinition(
+            spec: spec, generation: 1, isWanted: true, isTransient: false)
+        for id in ["a", "b"] {
+            guard let name = (try? Key(id)).flatMap({ QueuedTaskID($0, in: MutationTest.key) })
+            else { continue }
+            let task = QueuedTask(command: [id], added: Self.now)
+            _ = self.perform(.write(task, name, if: .absent, at: Self.now))
+        }
+    }
+
+    /// Runs two rounds of a new controller whose cache has the given entries.
+    mutating func dispatch(with cached: [EntryID: EntryRecord]) {
+        var (controller, index) = (QueueController(), TaskIndex())
+        for (entry, record) in cached {
+            if let name = QueuedTaskID(entry) { index.update(name.id, before: nil, record.task) }
+        }
+        var records = [MutationTest.key: self.queue]
+        if let key = TaskAttempt.key(of: 1, in: MutationTest.key) { records[key] = self.slot }
+        var state = QueueController.CachedState(
+            tasks: [MutationTest.key: index],
+            hosts: [PlacementOrder.Candidate(host: MutationTest.host, labels: [])],
+            configuration: nil, entry: { cached[$0] }, key: { [records] in records[$0] })
+        state.voters = [MutationTest.host]
+        for _ in 0..<2 {
+            for operation in controller.operations(state, at: Self.now) {
+                controller.receive(self.perform(operation.request), for: operation)
+            }
+        }
+    }
+
+    private mutating func perform(_ request: NodeRequest) -> NodeResponse {
+        guard case .changeEntry(let entry, .put(let put), _) = request else { return .noQuorum }
+        self.counter += 1
+        let result = EntryRecordChange.put(put, request: MutationTest.nonce(1)).apply(
+            to: self.entries[entry], counter: self.counter, isClosed: { _ in false },
+            hasEnded: { _ in false })
+        guard case .write(let record, nil) = result else {
+            return .entry(self.entries[entry], .otherToken)
+        }
+        self.entries[entry] = record
+        return .entry(record, nil)
+    }
+}
+
 /// A test harness for a task queue with one slot, which applies changes directly to the records
 /// without consensus.
 private struct SingleSlotQueueHarness {
@@ -136,6 +246,7 @@ private struct SingleSlotQueueHarness {
     private static let nonce = MutationTest.nonce(1)
 
     var entries: [EntryID: EntryRecord] = [:]
+    var isPaused = false
     private(set) var slot: KeyRecord?
     private var counter: UInt64 = 0
 
@@ -168,10 +279,11 @@ private struct SingleSlotQueueHarness {
         for (entry, record) in self.entries {
             if let name = QueuedTaskID(entry) { index.update(name.id, before: nil, record.task) }
         }
-        let snapshot = QueueDispatcher.Snapshot(
+        var snapshot = QueueDispatcher.Snapshot(
             queue: JobDefinition(spec: spec, generation: 1, isWanted: true, isTransient: false),
             index: index, hosts: [PlacementOrder.Candidate(host: MutationTest.host, labels: [])],
             entry: { [entries] in entries[$0] }, slot: { [slot] _ in slot })
+        snapshot.isPaused = self.isPaused
         var dispatcher = QueueDispatcher(MutationTest.key)
         let steps =
             dispatcher.steps(snapshot, at: Self.now)
@@ -180,7 +292,7 @@ private struct SingleSlotQueueHarness {
         switch step.action {
         case .run(_, let job): return job
         case .write(let task, _, _): self.write(task, step.task)
-        case .read: break
+        case .read, .reserve: break
         }
         return nil
     }
@@ -199,9 +311,13 @@ private struct SingleSlotQueueHarness {
         if let job { self.change(.run(job, request: Self.nonce)) }
     }
 
+    mutating func claim() {
+        self.change(.claim(session: MutationTest.session, nonce: Self.nonce, at: Self.now))
+    }
+
     /// Claims the slot and ends its run with exit code 0.
     mutating func finishRun() {
-        self.change(.claim(session: MutationTest.session, nonce: Self.nonce, at: Self.now))
+        self.claim()
         let end = KeyRecordChange.ExitReport(
             termination: .exited(code: 0), cause: .spontaneous, endedAt: Self.now, duration: .zero)
         self.change(.free(nonce: Self.nonce, end))

@@ -36,7 +36,12 @@ extension MutationTest {
                 return host.launches.count { $0.key == "first" } == 2
             },
             Self.unit(.c22StoppedQueueStartsNothing, "a queue is stopped", .queuePolicy) {
-                [true, false].map(SoleVoter.takesTask) == [true, false]
+                [.start, .stop].map(SoleVoter.takesTask) == [true, false]
+            },
+            Self.unit(.c26HostObeysPause, "a queue is paused", .queuePolicy) {
+                let pause = SchedulePause(since: WallTime(milliseconds: 0), until: nil, note: "")
+                return [.pauseQueue(nil), .pauseQueue(pause)].map(SoleVoter.takesTask)
+                    == [true, false]
             },
         ]
     }
@@ -104,13 +109,13 @@ private struct SoleVoter {
         return host
     }
 
-    /// Returns whether the node launches a task that is assigned to it.
-    static func takesTask(isQueueWanted: Bool) -> Bool {
+    /// Returns whether the node launches a task that is assigned to it after `change` to its queue.
+    static func takesTask(after change: RequestedJobChange) -> Bool {
         var host = SoleVoter()
         var spec = JobSpec(command: QueuePolicy.placeholderCommand)
         spec.queue = QueuePolicy()
         host.change(MutationTest.key.text, .declare(spec))
-        if !isQueueWanted { host.change(MutationTest.key.text, .stop) }
+        host.change(MutationTest.key.text, change)
         let now = WallTime(milliseconds: 0)
         var task = QueuedTask(command: ["task"], added: now)
         task.phase = .assigned(.init(slot: 1, turn: 1, entryToken: 1), isDropped: false)

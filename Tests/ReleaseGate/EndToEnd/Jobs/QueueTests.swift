@@ -78,7 +78,7 @@ extension EndToEndTests {
                 try cluster.expectCommand(
                     "holdfast run q -- id", status: 65, prints: "in use by a queue")
                 try cluster.expectCommand(
-                    "holdfast queue add new --key a -- sh -c 'echo $$ > pid; exec sleep 1000'",
+                    "holdfast queue add new --create --key a -- sh -c 'echo $$ > pid; exec sleep 1000'",
                     prints: "created queue")
                 try cluster.retryUntilSuccess("test -s pid")
                 try cluster.expectCommand(
@@ -217,13 +217,41 @@ extension EndToEndTests {
             }
         }
 
+        @Test("A pause and a rate limit outlast the dispatcher's host, and a non-voter can wait")
+        func pacingSurvivesFailover() throws {
+            try Cluster.runFormed(.init(size: 4)) { cluster in
+                let worker = cluster.hosts[3]
+                try self.declare("q: {concurrency: 4, rate_limit: 3/1h}", cluster)
+                func add(_ keys: String) throws {
+                    try cluster.expectCommand(
+                        "for key in \(keys); do holdfast queue add q --key $key -- sh -c 'echo >> runs'; done",
+                        at: worker)
+                }
+                try add("a b")
+                try cluster.expectCommand("holdfast queue wait q", at: worker, prints: "2 done")
+                try cluster.expectCommand("holdfast pause q && holdfast apply q.yaml")
+                try add("c d e")
+                cluster.hosts[0].kill()
+                try cluster.retryUntilSuccess(
+                    "holdfast queue show q | grep 'paused until resumed'", at: worker)
+                try cluster.expectCommand(
+                    "holdfast queue wait q c --timeout 5s", at: worker, status: 3)
+                try cluster.expectCommand(
+                    "holdfast pause q --for 1s && holdfast queue wait q c", at: worker)
+                try cluster.expectCommand(
+                    "holdfast queue wait q --timeout 2s", at: worker, status: 3,
+                    prints: "2 pending", "rate limit 3/1h reached")
+                try cluster.expectCommand("[ $(wc -l < runs) = 3 ]", at: worker)
+            }
+        }
+
         @Test("Tasks restored from a backup are held until they are retried")
         func restoredTasksAreHeld() throws {
             try Cluster.run(.init(size: 2)) { cluster in
                 let (old, new) = (try cluster.startUnjoined(), cluster.hosts[1])
                 try cluster.waitUntilServing([old])
                 try cluster.expectCommand(
-                    "for key in a b; do holdfast queue add q --key $key -- sh -c 'touch begun; test -e b || sleep 1000'; done"
+                    "for key in a b; do holdfast queue add q --create --key $key -- sh -c 'touch begun; test -e b || sleep 1000'; done"
                 )
                 try cluster.retryUntilSuccess("test -e begun && holdfast backup b")
                 old.kill()

@@ -243,7 +243,7 @@ extension EndToEndTests {
                 try Self.run(
                     """
                     echo '{version: 1, queues: {pay: {delivery: at most once}}}' | holdfast apply -
-                    holdfast queue add pay --in 2s -- sh -c 'echo paid >> \(cluster.scratch.path)/paid'
+                    holdfast queue add pay --create --in 2s -- sh -c 'echo paid >> \(cluster.scratch.path)/paid'
                     """, on: host, cluster)
                 host.killAgent()
                 try Self.run("cp -a data files; test ! -e ../paid", on: host, cluster)

@@ -26,7 +26,7 @@ extension EndToEndTests {
                     curl -sf --unix-socket \(first.socket) -X POST \\
                         --request-target http://x/v1/keys/web/stop http://x/
                     holdfast delete web db
-                    holdfast queue add q --key invoice-7 -- true SECRET
+                    holdfast queue add q --create --key invoice-7 -- true SECRET
                     holdfast kv put k SECRET
                     holdfast invite
                     holdfast backup backup.bin

@@ -53,7 +53,7 @@ struct ResponseChecker: Sendable {
             switch change {
             case .declare(let declared), .run(let declared): spec = declared
             case .update(let update): spec = update.spec
-            case .remove, .start, .stop, .restart, .move, .schedule, .automatic: break
+            case .remove, .start, .stop, .restart, .move, .schedule, .automatic, .pauseQueue: break
             }
         }
         self.pending[self.lastRequest] = PendingRequest(

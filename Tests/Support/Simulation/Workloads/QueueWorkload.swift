@@ -54,13 +54,21 @@ struct QueueWorkload: Sendable {
     var agents: [Int: Agent] = [:]
     var clients: [RequestID: Client] = [:]
     var lastRequest = Self.firstRequest
+    /// Whether clients pause and resume the queues (C26).
+    let hasPauses: Bool
+    var pacing = QueuePacingState()
 
     /// Creates one random queue for each delivery guarantee, or none if the simulation has no
     /// queues.
     init(_ settings: SimulationSettings) {
         var random = SeededRandom(seed: settings.seed ^ 0x9E_0E5)
         let deliveries = settings.hasQueues ? QueuePolicy.Delivery.allCases : []
-        self.queues = deliveries.map { SimulatedQueue($0, &random) }
+        // A recovery may lose recent pauses and permits.
+        let isPaced = settings.plan.majorityLosses == 0
+        let limit =
+            isPaced && settings.seed % 5 == 1 ? RateLimit(count: 2, period: .seconds(2)) : nil
+        self.hasPauses = isPaced && settings.seed % 5 == 2
+        self.queues = deliveries.map { SimulatedQueue($0, limit, &random) }
         self.names = self.queues.flatMap { queue in
             (0..<Self.idCount).compactMap { index in
                 (try? Key("t\(index)")).flatMap { QueuedTaskID($0, in: queue.key) }
@@ -78,12 +86,12 @@ struct SimulatedQueue: Sendable {
     /// Whether most tasks are short enough to be staged, and arrive in bursts (C22).
     let hasShortTasks: Bool
 
-    init(_ delivery: QueuePolicy.Delivery, _ random: inout SeededRandom) {
+    init(_ delivery: QueuePolicy.Delivery, _ rateLimit: RateLimit?, _ random: inout SeededRandom) {
         guard let key = try? Key(delivery == .atMostOnce ? "once" : "again") else {
             preconditionFailure("the name of a queue is a valid key")
         }
         var policy = QueuePolicy()
-        policy.delivery = delivery
+        (policy.delivery, policy.rateLimit) = (delivery, rateLimit)
         policy.concurrency = random.pick([1, 2, 2, 3])
         policy.retries = delivery == .atMostOnce ? 0 : random.pick([0, 1, 2])
         policy.lostRetries = random.pick([0, 1, 1, 2])

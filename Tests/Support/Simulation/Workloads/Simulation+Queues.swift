@@ -15,6 +15,7 @@ extension Simulation {
     mutating func stepQueues() {
         guard self.settings.hasQueues else { return }
         for host in self.hosts.indices { self.scheduleQueuePoll(host) }
+        self.observePacing()
         guard !self.haveFaultsEnded else { return self.startQueues() }
         for _ in 0..<self.drawCount(Self.queueRequestsPerSecond) { self.sendRandomQueueRequest() }
     }
@@ -30,6 +31,13 @@ extension Simulation {
         let definition = self.chosen(queue.key)?.job
         if definition?.isWanted != true, self.random.chance(0.5) {
             return self.start(queue, on: host)
+        }
+        if self.workload.hasPauses, self.random.chance(0.2) {
+            let end = WallTime(milliseconds: now.milliseconds + 1500)
+            let pause = SchedulePause(since: now, until: self.random.pick([nil, end]), note: "")
+            let isResume = self.chosen(queue.key)?.isQueuePaused(at: now) == true
+            return self.send(
+                .change(queue.key, .pauseQueue(isResume ? nil : pause)), for: .other, on: host)
         }
         switch self.random.below(50) {
         case 0..<28 where definition != nil:
@@ -59,6 +67,13 @@ extension Simulation {
     private mutating func startQueues() {
         for queue in self.workload.queues where self.chosen(queue.key)?.job?.isWanted != true {
             self.start(queue, on: self.random.below(self.hosts.count))
+        }
+        // A timed pause must end by itself, unless a clock that was ahead set its end.
+        let soon = WallTime(milliseconds: self.clusterTime.milliseconds + 3000)
+        for queue in self.workload.queues
+        where self.chosen(queue.key)?.isQueuePaused(at: soon) == true {
+            let host = self.random.below(self.hosts.count)
+            self.send(.change(queue.key, .pauseQueue(nil)), for: .other, on: host)
         }
     }
 
@@ -199,6 +214,11 @@ extension Simulation {
                 name.id, before: before?.task, record?.task)
             agent.entries[name.entry] = record
         }
+        for queue in self.workload.queues
+        where queue.policy.rateLimit != nil && self.random.chance(chance) {
+            let entry = PermitLog.entry(of: queue.key)
+            agent.entries[entry] = learner.entries[entry]?.record
+        }
     }
 
     static func text(ofQueue request: NodeRequest) -> String {
@@ -223,6 +243,7 @@ extension Simulation {
         guard let run = self.checker.tasks.launches[name] else { return }
         self.statistics.taskRuns += 1
         self.checker.checkTaskLaunch(name, run)
+        self.checkPacing(ofTask: run.task)
         let task = self.checker.tasks.all[run.task].name
         if self.chosenEntry(task.entry)?.task?.isStaged == true { self.statistics.stagedRuns += 1 }
         let isShort = self.workload.queues.contains { $0.key == task.queue && $0.hasShortTasks }

@@ -1,0 +1,109 @@
+internal import ArgumentParser
+internal import Glibc
+internal import Holdfast
+internal import HoldfastAPI
+internal import HoldfastCore
+
+/// `holdfast queue wait`: waits for one task or for all tasks of a queue.
+struct QueueWaitCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "wait", abstract: "Wait for a task, or for all tasks of a queue.",
+        discussion: """
+            With a task ID, the command waits until the task is done, has failed after its last \
+            retry, is held or is dropped. Without one, it waits until no task is pending or \
+            running, including delayed tasks and tasks that are added in the meantime.
+
+            The wait continues if the agent restarts or the cluster loses its quorum.
+
+            Exit status: 0 the task is done, or the queue has no failed or held task; 1 the task \
+            failed, is held or was dropped, or the queue has such a failed or held task; 3 the \
+            timeout expired; 4 unknown queue or task; 69 no agent or no quorum at the start.
+
+            EXAMPLES:
+              # Add a task and wait for its outcome.
+              holdfast queue wait media "$(holdfast queue add media -- /opt/app/resize a.jpg)"
+
+              # Wait up to 10 minutes for all tasks.
+              holdfast queue wait media --timeout 10m
+            """)
+
+    /// The longest wait of one request, after which the state is read from a quorum again.
+    private static let requestWait = Duration.seconds(10)
+    /// The time that the agent has to respond after the timeout has expired.
+    private static let responseMargin = Duration.seconds(1)
+
+    @Argument(help: "The name of the queue.", completion: .keys, transform: Key.argument)
+    var queue: Key
+
+    @Argument(help: "The task ID. (default: all tasks)")
+    var task: String?
+
+    @Option(
+        help: .init(
+            "Maximum time to wait. A timeout does not stop any task. (default: no limit)",
+            valueName: "duration"), transform: Duration.argument)
+    var timeout: Duration?
+
+    @Flag(help: "Print the queue or task as JSON.")
+    var json = false
+
+    @OptionGroup var connection: ConnectionOptions
+
+    func run() throws {
+        guard let id = self.task else {
+            let queue = try self.wait(
+                with: EndpointRequest(.getQueue, self.queue.text), until: \.isIdle)
+            let lines = [queue.summary] + (queue.isIdle ? [] : queue.remarks)
+            return try self.finish(
+                queue, lines, isOver: queue.isIdle, hasSucceeded: queue.failed + queue.held == 0)
+        }
+        let task = try self.wait(
+            with: EndpointRequest(.getTask, self.queue.text, id), until: \.state.isFinal)
+        try self.finish(
+            task, [task.summary], isOver: task.state.isFinal, hasSucceeded: task.state == .done)
+    }
+
+    /// Repeats a request until `isOver` accepts its response or the timeout expires.
+    ///
+    /// - Returns: The latest response.
+    private func wait<Document: Decodable & Sendable>(
+        with request: EndpointRequest<Document>, until isOver: (Document) -> Bool
+    ) throws -> Document {
+        let (client, start) = (try self.connection.client(), ContinuousClock.now)
+        var remaining: Duration? { self.timeout.map { max(.zero, $0 - start.duration(to: .now)) } }
+        func send(wait: Duration?) throws(APIFailure) -> Document {
+            let limit = remaining.map { min($0, Self.requestWait * 3) + Self.responseMargin }
+            let request = request.with(.wait, wait)
+            return try client.run { try await $0.call(request, timeout: limit) }
+        }
+        var (document, isInterrupted) = (try send(wait: nil), false)
+        while !isOver(document), remaining != .zero {
+            do throws(APIFailure) {
+                let wait = min(remaining ?? Self.requestWait, Self.requestWait)
+                document = try send(wait: max(wait, .milliseconds(1)))
+                isInterrupted = false
+            } catch {
+                guard [.unavailable, .temporary, .inputOutput].contains(error.exitStatus) else {
+                    throw error
+                }
+                if !exchange(&isInterrupted, with: true) {
+                    Output.error(TerminalSanitizer.sanitize("holdfast: \(error.why); retrying"))
+                }
+                usleep(200_000)
+            }
+        }
+        return document
+    }
+
+    private func finish(
+        _ document: some Encodable, _ lines: [String], isOver: Bool, hasSucceeded: Bool
+    ) throws {
+        if self.json { try Output.json(document) } else { for line in lines { Output.line(line) } }
+        guard isOver else {
+            Output.error(
+                "holdfast: timed out after \(DurationFormat.format(self.timeout ?? .zero))")
+            throw ExitCode(ExitStatusCode.notRunning.rawValue)
+        }
+        guard hasSucceeded else { throw ExitCode(ExitStatusCode.negative.rawValue) }
+    }
+}

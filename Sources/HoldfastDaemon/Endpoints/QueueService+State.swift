@@ -1,0 +1,118 @@
+import HoldfastAPI
+import HoldfastControllers
+import HoldfastCore
+import HoldfastNode
+import HoldfastRecords
+import HoldfastServer
+
+/// Looks up, waits for, pauses and resumes queues.
+extension QueueService {
+    /// The maximum number of queue names that are compared with a misspelled one.
+    private static let maxSuggestionCandidates = 1000
+
+    /// Returns whether the cache has the definition or any task of a queue.
+    func isKnown(_ queue: Key) -> Bool {
+        self.node.cache.queueKeys.contains(queue) || self.node.cache.tasks[queue] != nil
+    }
+
+    /// Returns the error for a name that is not a queue, with a spelling suggestion.
+    func unknownQueue(_ queue: Key, isAdding: Bool = false) -> APIFailure {
+        let names = self.node.cache.queueKeys.sorted().prefix(Self.maxSuggestionCandidates)
+        let nearest = SpellingSuggestion.nearest(to: queue.text, among: names.map(\.text))
+        let isTaken = self.node.cache.keys[queue]?.record.isInUse == true
+        let advice =
+            isAdding && !isTaken
+            ? "define the queue in a jobs file, or pass --create; nothing was added"
+            : "run 'holdfast queue ls' to list the queues"
+        return APIFailure(
+            status: 404, summary: "cannot find queue '\(queue)'",
+            why: isTaken ? "the name belongs to a job or a lock" : "no queue has this name",
+            next: nearest.map { "did you mean '\($0)'? Otherwise, \(advice)" } ?? advice,
+            exit: .unknownKey)
+    }
+
+    // MARK: Waiting
+
+    /// Replies with the state of a queue once it is idle, or after `wait`.
+    func queue(_ queue: Key, wait: Duration?, _ reply: CancellableReply<QueueDocument>) {
+        let summary = "cannot read queue '\(queue)'"
+        // Without the quorum read, an isolated host would report an outdated queue as idle.
+        self.node.request(.read(queue)) { response in
+            guard case .chosen = response else {
+                return reply(.failure(self.context.failure(summary, .noQuorum)))
+            }
+            self.context.requireCompleteCache(summary, { reply(.failure($0)) }) {
+                guard self.isKnown(queue) else { return reply(.failure(self.unknownQueue(queue))) }
+                func isIdle() -> Bool { self.node.cache.tasks[queue]?.isIdle != false }
+                func respond() { reply(.success(self.context.documentBuilder.queue(queue))) }
+                guard let wait, wait > .zero, !isIdle(), !reply.isCancelled else {
+                    return respond()
+                }
+                reply.onCancel = self.waiters.wait(
+                    for: queue, within: wait, until: { _, _ in isIdle() }, respond)
+            }
+        }
+    }
+
+    /// Replies with a task once its state is final, or after `wait`.
+    func task(
+        _ id: Key, of queue: Key, in states: Set<TaskDocument.State>, wait: Duration?,
+        _ reply: CancellableReply<TaskDocument>
+    ) {
+        self.perform(.show, id, of: queue, in: states) { result in
+            guard case .success(var document) = result, let wait, wait > .zero, !reply.isCancelled,
+                let name = QueuedTaskID(id, in: queue), !document.state.isFinal
+            else { return reply(result) }
+            // The outcome comes from the change itself, because a finished task may soon expire.
+            func isDone(_ changed: QueuedTaskID, _ record: EntryRecord) -> Bool {
+                guard changed == name else { return false }
+                if let task = record.task {
+                    document = self.describe(name, task)
+                } else {
+                    document.state = record.deletionCause == .until ? .done : .dropped
+                }
+                return document.state.isFinal
+            }
+            if let cached = self.node.cache.entries[name.entry], isDone(name, cached.record) {
+                return reply(.success(document))
+            }
+            reply.onCancel = self.waiters.wait(for: queue, within: wait, until: isDone) {
+                guard !document.state.isFinal else { return reply(.success(document)) }
+                self.perform(.show, id, of: queue, in: []) { reply($0) }
+            }
+        }
+    }
+
+    // MARK: Pausing
+
+    /// Returns a pause that starts now and lasts for `duration`, or indefinitely if that is `nil`.
+    func pause(for duration: Duration?, note: String) -> SchedulePause {
+        let now = self.now
+        let until = duration.map {
+            WallTime(milliseconds: now.milliseconds + $0.wholeNanoseconds / 1_000_000)
+        }
+        return SchedulePause(since: now, until: until, note: note)
+    }
+
+    /// Pauses a queue, or resumes it if `pause` is `nil` (C26).
+    func setPause(
+        _ pause: SchedulePause?, of queue: Key, _ completion: @escaping ReplyHandler<QueueDocument>
+    ) {
+        let summary = "cannot \(pause == nil ? "resume" : "pause") '\(queue)'"
+        self.node.request(.change(queue, .pauseQueue(pause))) { response in
+            self.context.refreshAll { _ in
+                switch response {
+                case .chosen(let record), .refused(.already, let record):
+                    completion(.success(self.context.documentBuilder.queue(queue, record)))
+                case .refused(let refusal, _) where refusal != .tooLarge:
+                    completion(.failure(self.unknownQueue(queue)))
+                default:
+                    completion(
+                        .failure(
+                            self.context.failure(summary, response, checkWith: "holdfast queue ls"))
+                    )
+                }
+            }
+        }
+    }
+}
