@@ -31,6 +31,17 @@ struct HostNumberTests {
         #expect(JobsFile.serialize([(try Key("k"), job)]).contains("\n    number: workers\n"))
     }
 
+    @Test("Jobs that share a sequence get one warning that their numbers can be equal")
+    func sharedSequence() throws {
+        let jobs = zip(["a", "b", "c", "d"], ["n", "m", "n", "n"]).map {
+            "\($0): {command: [/bin/true], number: \($1)}"
+        }
+        let text = "{version: 1, jobs: {\(jobs.joined(separator: ", "))}}"
+        let warnings = try JobsFile.parse(text: text, file: "f").warnings.map(\.description)
+        #expect(warnings.count == 1)
+        #expect(warnings.first?.contains("'a' and 'c' get the same number from 'n'") == true)
+    }
+
     @Test(
         "An invalid 'number' is rejected with its position",
         arguments: [

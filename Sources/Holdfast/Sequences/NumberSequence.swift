@@ -21,7 +21,7 @@ public struct NumberSequence: Sendable {
     ///
     /// - Returns: A number that is stored on disk and is unique among the hosts that can reach each
     ///   other.
-    /// - Throws: ``HoldfastError/Code/conflict`` if the sequence is of the other kind;
+    /// - Throws: ``HoldfastError/Code/conflict`` if the sequence is of the other kind or exhausted;
     ///   ``HoldfastError/Code/unavailable`` if an agreed sequence has no quorum;
     ///   ``HoldfastError/Code/outcomeUnknown`` if a number may have been allocated.
     public func next() async throws(HoldfastError) -> UInt64 {
@@ -35,7 +35,7 @@ public struct NumberSequence: Sendable {
     /// - Parameter count: The number of values to allocate, from 1 to 4096.
     /// - Returns: The numbers in ascending order.
     /// - Throws: ``HoldfastError/Code/invalidRequest`` if `count` is out of range;
-    ///   ``HoldfastError/Code/conflict`` if the sequence is of the other kind;
+    ///   ``HoldfastError/Code/conflict`` if the sequence is of the other kind or exhausted;
     ///   ``HoldfastError/Code/unavailable`` if an agreed sequence has no quorum;
     ///   ``HoldfastError/Code/outcomeUnknown`` if numbers may have been allocated.
     public func next(_ count: Int) async throws(HoldfastError) -> [UInt64] {
@@ -61,7 +61,7 @@ public struct NumberSequence: Sendable {
     /// The first access allocates the number. Later accesses return the same number, even after a
     /// restart.
     ///
-    /// - Throws: ``HoldfastError/Code/conflict`` if the sequence is of the other kind;
+    /// - Throws: ``HoldfastError/Code/conflict`` if the sequence is of the other kind or exhausted;
     ///   ``HoldfastError/Code/unavailable`` if an agreed sequence has no quorum.
     public var mine: UInt64 {
         get async throws(HoldfastError) {
@@ -81,6 +81,34 @@ public struct NumberSequence: Sendable {
         try await self.client.call(
             EndpointRequest(.mapNumber, self.name).with(.issuedNumber, number)
         ).number
+    }
+
+    /// Creates an agreed sequence that issues the numbers from `start` through `max`.
+    ///
+    /// Both can be from 1 to 10¹⁵. Repeating the call with the same numbers changes nothing.
+    ///
+    /// - Throws: ``HoldfastError/Code/conflict`` if the name is in use with other settings;
+    ///   ``HoldfastError/Code/invalidRequest`` if `max` is below `start`;
+    ///   ``HoldfastError/Code/unavailable`` if there is no quorum.
+    @discardableResult
+    public func create(start: UInt64 = 1, max: UInt64? = nil) async throws(HoldfastError)
+        -> IDSequenceDocument
+    {
+        try await self.client.call(
+            EndpointRequest(.createSequence, self.name).with(.firstNumber, text: String(start))
+                .with(.maximumNumber, text: max.map { String($0) }))
+    }
+
+    /// Deletes an agreed sequence, and returns its last state.
+    ///
+    /// A later use of the name starts a new sequence, which issues the same numbers again.
+    ///
+    /// - Throws: ``HoldfastError/Code/notFound`` if the sequence does not exist;
+    ///   ``HoldfastError/Code/conflict`` if it is not agreed, is held, or is used by a job;
+    ///   ``HoldfastError/Code/unavailable`` if there is no quorum.
+    @discardableResult
+    public func delete() async throws(HoldfastError) -> IDSequenceDocument {
+        try await self.client.call(EndpointRequest(.deleteSequence, self.name))
     }
 
     /// Resumes an agreed sequence that a recovery has put on hold.

@@ -4,7 +4,7 @@ package import HoldfastCore
 extension AnyEndpoint {
     static let sequences: [AnyEndpoint] = [
         listSequences, getSequence, nextNumbers, hostNumber, resumeSequence, mapNumber,
-        watchRenumberings, acknowledgeRenumberings,
+        watchRenumberings, acknowledgeRenumberings, createSequence, deleteSequence,
     ]
 
     package static let listSequences = Endpoint(
@@ -14,6 +14,17 @@ extension AnyEndpoint {
     package static let getSequence = Endpoint(
         .get, "/v1/sequences/{sequence}", permission: .read, summary: "Get a sequence.",
         parameters: [.sequence], response: .json(IDSequenceList.self))
+
+    package static let createSequence = Endpoint(
+        .put, "/v1/sequences/{sequence}", permission: .write,
+        summary: "Create an agreed sequence with a first and a highest number.",
+        parameters: [.sequence, .firstNumber, .maximumNumber],
+        response: .json(IDSequenceDocument.self), checkWith: "holdfast seq info")
+
+    package static let deleteSequence = Endpoint(
+        .delete, "/v1/sequences/{sequence}", permission: .write,
+        summary: "Delete an agreed sequence, and return its last state.", parameters: [.sequence],
+        response: .json(IDSequenceDocument.self), checkWith: "holdfast seq info")
 
     package static let nextNumbers = Endpoint(
         .post, "/v1/sequences/{sequence}/next", permission: .write,
@@ -67,6 +78,10 @@ extension AnyParameter {
     package static let highestInUse = number(
         "after", in: 0...1_000_000_000_000_000, "The highest number in use."
     ).required(hint: "pass the highest number in use")
+    package static let firstNumber = number(
+        "start", in: 1...1_000_000_000_000_000, "The first number. Default: 1.")
+    package static let maximumNumber = number(
+        "max", in: 1...1_000_000_000_000_000, "The highest number. Default: no limit.")
     package static let issuedNumber = unsigned("number", "The number as it was issued.")
         .required(hint: "pass a number that this host issued")
     package static let throughIndex = unsigned("through", "Index of the last one handled.")

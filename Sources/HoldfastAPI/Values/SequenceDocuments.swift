@@ -131,6 +131,10 @@ public struct IDSequenceDocument: Codable, Hashable, Sendable {
     /// A warning that is present if a host without a quorum issued non-agreed numbers under the
     /// name of this agreed sequence.
     public var warning: String?
+    /// The first number of a sequence that was created explicitly.
+    public var start: UInt64?
+    /// The highest number that the sequence may issue, if it has a limit.
+    public var max: UInt64?
 
     package init(
         sequence: String, kind: Kind, issued: UInt64, last: UInt64, owners: [Owner],
@@ -149,7 +153,7 @@ public struct IDSequenceDocument: Codable, Hashable, Sendable {
     enum CodingKeys: String, CodingKey {
         case sequence, kind
         case issued = "issued"
-        case last, renumbered, owners, hosts, held, latest, warning
+        case last, renumbered, owners, hosts, held, latest, warning, start, max
     }
 }
 

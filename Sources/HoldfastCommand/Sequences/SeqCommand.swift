@@ -24,7 +24,8 @@ struct SeqCommand: ParsableCommand {
             """,
         subcommands: [
             SeqNextCommand.self, SeqMineCommand.self, SeqInfoCommand.self, SeqMapCommand.self,
-            SeqWatchCommand.self, SeqResumeCommand.self,
+            SeqWatchCommand.self, SeqResumeCommand.self, SeqCreateCommand.self,
+            SeqDeleteCommand.self,
         ])
 }
 

@@ -69,6 +69,10 @@ struct SeqInfoCommand: ParsableCommand {
             sequence.hosts.map { "in sync on \($0.joined(separator: ", "))" }
                 ?? "agreed: a quorum confirms each number",
         ]
+        if let start = sequence.start {
+            if sequence.last < start { lines[0] = "\(sequence.sequence): no numbers issued" }
+            lines.append("starts at \(start)" + (sequence.max.map { ", ends at \($0)" } ?? ""))
+        }
         if sequence.held == true {
             lines.append(
                 "held after a recovery; to release it, run 'holdfast seq resume "

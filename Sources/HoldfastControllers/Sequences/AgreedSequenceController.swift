@@ -16,10 +16,12 @@ struct AgreedSequenceController: EntryCompareAndSwapController {
     init(randomness: SeededRandom) { self.randomness = randomness }
 
     /// Returns this host's number from the cache, because it never changes.
+    ///
+    /// An incomplete cache may have missed the deletion of the sequence, and is not used.
     func localResult(of work: ControllerOperation, _ cache: ClusterCache, at now: EventTime)
         -> ControllerOperationResult?
     {
-        guard case .hostNumber = work,
+        guard case .hostNumber = work, cache.isComplete,
             let record = work.entry.flatMap({ cache.entries[$0]?.record })
         else { return nil }
         return AgreedSequenceRecord(record)?.hostNumber(of: cache.host).map { .numbers($0...$0) }
@@ -51,9 +53,16 @@ struct AgreedSequenceController: EntryCompareAndSwapController {
             return reject(.sequenceHeld(last: numbers.last))
         }
         let results = batch.map { work -> ControllerOperationResult in
+            let exhausted = ControllerOperationResult.sequenceExhausted(
+                last: numbers.last, maximum: numbers.maximum ?? .max)
             switch work {
-            case .allocate(_, let count): return .numbers(numbers.allocate(count, for: host))
+            case .allocate(_, let count):
+                guard numbers.canAllocate(count) else { return exhausted }
+                return .numbers(numbers.allocate(count, for: host))
             case .hostNumber:
+                guard numbers.hostNumber(of: host) != nil || numbers.canAllocate(1) else {
+                    return exhausted
+                }
                 let number = numbers.allocateHostNumber(for: host)
                 return .numbers(number...number)
             default: return .numbers(numbers.last...numbers.last)

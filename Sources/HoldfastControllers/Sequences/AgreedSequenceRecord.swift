@@ -31,7 +31,20 @@ package struct AgreedSequenceRecord: Codable, Hashable, Sendable {
     package private(set) var last: UInt64 = 0
     package private(set) var owners: [String: Owner] = [:]
 
+    /// The first number, if the sequence was created explicitly.
+    package private(set) var start: UInt64?
+    /// The highest number that may be issued, or `nil` for no limit.
+    package private(set) var maximum: UInt64?
+
     package init() {}
+
+    /// Creates a sequence whose first number is `start`, which must be at least 1.
+    package init(start: UInt64, maximum: UInt64?) {
+        (self.start, self.maximum, self.last) = (start, maximum, start - 1)
+    }
+
+    /// Returns whether `count` more numbers fit below the maximum.
+    func canAllocate(_ count: Int) -> Bool { self.last + UInt64(count) <= self.maximum ?? .max }
 
     /// Decodes the value of a sequence's entry.
     ///

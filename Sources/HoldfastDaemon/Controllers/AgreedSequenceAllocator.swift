@@ -56,6 +56,13 @@ struct AgreedSequenceAllocator {
             case .sequenceIsFree:
                 failure = IDSequenceService.kindMismatchError(name, isAgreed: true)
             case .sequenceHeld(let last): failure = Self.heldError(name, last: last)
+            case .sequenceExhausted(let last, let maximum):
+                let remaining = maximum - min(last, maximum)
+                failure = APIFailure(
+                    status: 409, summary: "cannot get a number from sequence '\(name)'",
+                    why: "the sequence ends at \(maximum) and has \(remaining) left",
+                    next: (remaining > 0 ? "request fewer numbers" : "use another sequence")
+                        + "; no number was issued", exit: .badData)
             case .unreadableSequence: failure = Self.unreadableError(name)
             case .failed(let response):
                 failure = self.context.failure(

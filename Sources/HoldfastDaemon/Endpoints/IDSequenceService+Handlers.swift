@@ -7,6 +7,17 @@ extension IDSequenceService {
     func register(with router: Router) {
         router.handle(.listSequences) { self.sequences(nil, $0.reply) }
         router.handle(.getSequence) { self.sequences($0[.sequence], $0.reply) }
+        router.handle(.createSequence) { request in
+            let name = request[.sequence]
+            self.create(
+                name, start: UInt64(request[.firstNumber] ?? 1),
+                maximum: request[.maximumNumber].map { UInt64($0) },
+                request.audited("seq create \(name)"))
+        }
+        router.handle(.deleteSequence) { request in
+            let name = request[.sequence]
+            self.delete(name, request.audited("seq delete \(name)"))
+        }
         router.handle(.nextNumbers) { request in
             let name = request[.sequence]
             self.next(

@@ -136,7 +136,7 @@ final class IDSequenceService {
     ///
     /// The first agreed use needs no extra write, because its first number is written only to an
     /// empty entry.
-    private func checkKind(
+    func checkKind(
         _ name: IDSequenceName, isAgreed: Bool, _ completion: @escaping (APIFailure?) -> Void
     ) {
         // Without a quorum, a name that is used for free numbers counts as free.
@@ -144,6 +144,15 @@ final class IDSequenceService {
             completion(
                 (kind == .agreed) == isAgreed
                     ? nil : Self.kindMismatchError(name, isAgreed: isAgreed))
+        }
+        if self.kinds.kind(of: name) == .agreed, !isAgreed {
+            // A non-voter may have missed the deletion of the agreed sequence.
+            return self.agreed.refresh(name) {
+                guard self.kinds.kind(of: name) == nil else {
+                    return validate(self.kinds.kind(of: name))
+                }
+                self.kinds.registerFree(name, validate)
+            }
         }
         if let kind = self.kinds.kind(of: name) { return validate(kind) }
         guard isAgreed else { return self.kinds.registerFree(name, validate) }
@@ -206,7 +215,9 @@ final class IDSequenceService {
                 return completion(
                     .failure(conflict.failure("look up number \(number) in sequence", name)))
             }
-            if let agreed = self.agreed.cachedRecord(name), 1...max(1, agreed.last) ~= number {
+            if let agreed = self.agreed.cachedRecord(name), number >= agreed.start ?? 1,
+                number <= agreed.last
+            {
                 return completion(.success(self.document(name, number)))
             }
             self.request(.map(name, number)) {

@@ -106,6 +106,7 @@ extension IDSequenceDocument {
                 Owner(host: $0.key, issued: $0.value.given, renumbered: 0)
             })
         self.warning = agreed.conflict?.text(name)
+        (self.start, self.max) = (agreed.start, agreed.maximum)
     }
 
     init(_ summary: IDSequenceSummary) {
