@@ -176,7 +176,7 @@ extension KeyRecord {
 
     /// Returns whether an operator has paused the job, which suppresses its alerts.
     package func isPaused(at now: WallTime) -> Bool {
-        self.isScheduled && self.schedule?.pause(at: now) != nil
+        self.isScheduled && self.schedule?.pause(at: now) != nil || self.isQueuePaused(at: now)
     }
 
     /// Returns whether the current run has lasted long enough to reset the failure count (C3).
