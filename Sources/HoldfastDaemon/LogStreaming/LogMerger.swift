@@ -22,6 +22,8 @@ package final class LogMerger {
     ///
     /// It is known once every source has responded.
     private var excessLines: Int?
+    /// The run whose dropped output ends in the middle of a line.
+    private var runWithOpenLine: Token?
     private var isFinished = false
 
     /// Creates a merger for one request.
@@ -112,9 +114,13 @@ package final class LogMerger {
 
     private func forward(_ chunk: LogChunk, of source: Source) {
         var bytes = chunk.bytes[...]
+        // The end of a run also ends a line.
+        if !bytes.isEmpty, let run = self.runWithOpenLine.take(), run != chunk.run {
+            self.excessLines? -= 1
+        }
         while let excessLines, excessLines > 0, !bytes.isEmpty {
             guard let end = bytes.firstIndex(of: 0x0A) else {
-                bytes = []
+                (bytes, self.runWithOpenLine) = ([], chunk.run)
                 break
             }
             bytes = bytes[(end + 1)...]

@@ -43,8 +43,8 @@ final class LogReader {
     private var isAtLineStart = true
     /// The token of the run whose output was read last.
     private var run: Token?
-    /// Whether the backward search has passed any output that matches the filter.
-    private var hasFoundMatch = false
+    /// The run of the last matching output that the backward search has passed.
+    private var searchedRun: Token?
     /// The run whose first output is no longer in any file.
     ///
     /// It is cleared once the client has been notified.
@@ -115,31 +115,39 @@ final class LogReader {
             self.offset = LogFileSet.Identity(self.descriptor)?.byteCount ?? 0
             return
         }
-        let (start, isSelected) = self.precedingSegment()
+        let (start, run, isSelected) = self.precedingSegment()
         let count = min(self.offset - start, bytes, isSelected ? Self.searchBytes : .max)
         let block = lines == .max || !isSelected ? [] : self.bytes(at: self.offset - count, count)
         var (lines, found) = (lines, count)
         var end = block.count
+        // The end of a run also ends a line.
+        if let later = self.searchedRun, later != run, let last = block.last, last != 0x0A {
+            lines -= 1
+            if lines == 0 { found = 0 }
+        }
         while lines > 0, let index = block[..<end].lastIndex(of: 0x0A) {
             end = index
             // This newline terminates the last line of the log, so no line starts after it.
-            if !self.hasFoundMatch, index == block.count - 1 { continue }
+            if self.searchedRun == nil, index == block.count - 1 { continue }
             lines -= 1
             if lines == 0 { found = block.count - 1 - index }
         }
-        self.hasFoundMatch = self.hasFoundMatch || isSelected
+        if isSelected { self.searchedRun = run }
         self.advance(by: -found)
         self.phase = .searching(lines: lines, bytes: bytes - found)
         self.lineCount = UInt32(clamping: self.requestedLines - lines + (lines > 0 ? 1 : 0))
     }
 
-    /// Returns the start of the range before `offset` that is entirely selected or entirely
-    /// excluded by the filter.
-    private func precedingSegment() -> (start: Int, isWanted: Bool) {
-        guard self.filter.isRestrictive else { return (0, true) }
+    /// Returns the start of the range before `offset` that is entirely excluded by the filter, or
+    /// is selected output of one run.
+    private func precedingSegment() -> (start: Int, run: Token, isSelected: Bool) {
         let entries = self.index.entries(before: self.offset).reversed()
         let isSelected = entries.first.map(self.matches) ?? false
-        return (entries.prefix { self.matches($0) == isSelected }.last?.offset ?? 0, isSelected)
+        let run = entries.first?.run ?? 0
+        let segment = entries.prefix {
+            self.matches($0) == isSelected && (!isSelected || $0.run == run)
+        }
+        return (segment.last?.offset ?? 0, run, isSelected)
     }
 
     private func matches(_ entry: LogIndex.Entry) -> Bool {

@@ -212,6 +212,23 @@ struct LogRelayTests {
         try pair.shutDown()
     }
 
+    @Test("The end of a run counts as the end of a line")
+    func mergeWithoutNewlines() throws {
+        let pair = try RelayPair()
+        for token in UInt64(1)...6 {
+            let fixture = [2, 5].contains(token) ? pair.remoteLogs : pair.localLogs
+            let pipe = try fixture.startRun(token)
+            try fixture.write("\(token)a\n\(token)b" + (token == 3 ? "\n" : ""), to: pipe)
+            close(try #require(pipe.take()))
+        }
+        let all = (1...6).flatMap { ["\($0)a", "\($0)b"] }
+        for count in 1...13 {
+            let lines = try pair.merge(count).split(separator: "\n").filter { !$0.hasPrefix("==>") }
+            #expect(lines.map(String.init) == Array(all.suffix(count)))
+        }
+        try pair.shutDown()
+    }
+
     @Test("A stale end message does not restart a log stream that has been reopened")
     func staleEndMessage() throws {
         var sent: [LogRelayMessage] = []
