@@ -54,6 +54,10 @@ public struct ScheduledJobDocument: Codable, Hashable, Sendable {
     public var timeZone: String?
     /// A human-readable remark on the state, such as the reason for a pause.
     public var note: String?
+    /// The time that identifies a run that was requested with `run-now` and has not finished.
+    ///
+    /// Pass it to `GET /v1/keys/KEY/why` to get the outcome of that run.
+    public var manualTick: String?
 
     package init(key: String, state: State, schedule: String) {
         self.key = key
@@ -71,6 +75,7 @@ public struct ScheduledJobDocument: Codable, Hashable, Sendable {
         case typicalDurationSeconds = "typical_duration_seconds"
         case timeZone = "timezone"
         case note
+        case manualTick = "manual_tick"
     }
 }
 

@@ -66,6 +66,8 @@ struct StrictCommandLineParser {
             return .usage(
                 "'join' takes no arguments",
                 next: "paste the invitation at the prompt, or pass it on standard input")
+        case ["run-now"] where message.contains("unexpected argument") && words.contains("--wait"):
+            return .usage(message, next: "--wait takes no value here; limit it with --timeout")
         case ["status"] where message.contains("unexpected argument"):
             return .usage(message, next: "to show the state of a job, run 'holdfast show JOB'")
         default: return .usage(message, next: Self.helpHint(path))

@@ -26,43 +26,6 @@ struct ScheduleOutputOptions: ParsableArguments {
     }
 }
 
-/// `holdfast run-now`: runs a scheduled job once, outside of its schedule.
-struct RunNowCommand: ParsableCommand {
-    static let configuration = CommandConfiguration(
-        commandName: "run-now",
-        abstract: "Run a scheduled job once, outside of its schedule.",
-        discussion: """
-            The request is refused if the job is already running. If a tick (scheduled run) is \
-            due during the manual run, the schedule's 'overlap' setting applies. The command does \
-            not wait for the run.
-
-            EXIT STATUS:
-              0   The run was requested.
-              1   The job is stopped.
-              4   The job does not exist.
-              65  The job has no schedule.
-              75  The job is already running.
-
-            EXAMPLES:
-              # Run a nightly job now.
-              holdfast run-now nightly-invoice
-            """)
-
-    @Argument(help: "The job's name.", completion: .keys, transform: Key.argument)
-    var key: Key
-
-    @OptionGroup var options: ScheduleOutputOptions
-    @OptionGroup var connection: ConnectionOptions
-
-    func run() throws {
-        let timer = try self.connection.client().wait { try await $0.runNow(self.key.text) }
-        try self.options.show(
-            timer,
-            "requested a run of '\(self.key)'; see 'holdfast history \(self.key)' for "
-                + "the result")
-    }
-}
-
 /// `holdfast pause`: pauses a job's schedule or a queue.
 struct PauseCommand: ParsableCommand {
     static let configuration = CommandConfiguration(

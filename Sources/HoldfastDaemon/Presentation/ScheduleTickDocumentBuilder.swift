@@ -66,6 +66,7 @@ struct ScheduleTickDocumentBuilder {
         }
         timer.typicalDurationSeconds = self.state.typicalRunDuration?.inSeconds
         timer.note = self.statusNote
+        if let run = self.state.run, run.isManual { timer.manualTick = Timestamp.format(run.tick) }
         return timer
     }
 

@@ -1,0 +1,132 @@
+internal import ArgumentParser
+internal import Glibc
+internal import Holdfast
+internal import HoldfastAPI
+internal import HoldfastCore
+
+/// `holdfast run-now`: runs a scheduled job once, outside of its schedule.
+struct RunNowCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "run-now",
+        abstract: "Run a scheduled job once, outside of its schedule.",
+        discussion: """
+            The request is refused if the job is already running. If a tick (scheduled run) is \
+            due during the manual run, the schedule's 'overlap' setting applies.
+
+            With --wait, the command waits for the run and its retries. The exit status is then \
+            that of the last attempt, or 128 plus its signal number. It is 0 for every code in \
+            'success_codes', 127 if the job could not start, and 74 if its host was lost. It is 1 \
+            if the run was skipped, or was cut short and exited with 0. Ctrl-C and --timeout do \
+            not stop the run.
+
+            EXIT STATUS:
+              0   The run was requested.
+              1   The job is stopped.
+              4   The job does not exist.
+              65  The job has no schedule.
+              75  The job is already running, or --timeout expired.
+
+            EXAMPLES:
+              # Run a nightly job now.
+              holdfast run-now nightly-invoice
+
+              # Deploy only if a backup succeeds within an hour.
+              holdfast run-now backup --wait --timeout 1h && ./deploy.sh
+            """)
+
+    /// How long to keep asking while the agent or the quorum is unavailable.
+    private static let outageTimeout = Duration.seconds(60)
+    private static let pollInterval = Duration.milliseconds(200)
+
+    @Argument(help: "The job's name.", completion: .keys, transform: Key.argument)
+    var key: Key
+
+    @Flag(help: "Wait for the run to finish, and exit with its status.")
+    var wait = false
+
+    @Option(
+        help: .init("Maximum time to wait. (default: no limit)", valueName: "duration"),
+        transform: Duration.argument)
+    var timeout: Duration?
+
+    @Flag(help: "Print the schedule's status as JSON, or with --wait the outcome of the run.")
+    var json = false
+
+    @OptionGroup var connection: ConnectionOptions
+
+    private var quotedKey: String { TerminalSanitizer.shellQuote(self.key.text) }
+
+    func run() throws {
+        let client = try self.connection.client()
+        let timer = try client.wait { try await $0.runNow(self.key.text) }
+        guard self.wait else {
+            guard !self.json else { return try Output.json(timer) }
+            return Output.line(
+                "requested a run of '\(self.key)'; see 'holdfast history \(self.key)' for "
+                    + "the result")
+        }
+        guard let time = timer.manualTick else {
+            throw CommandFailure(
+                summary: "job '\(self.key)' did not run", why: "another request canceled the run",
+                next: "see 'holdfast history \(self.quotedKey)'", exitStatus: .negative)
+        }
+        let tick = try TerminalWaitNotice.during("\(self.key) to finish") {
+            try self.waitForOutcome(of: time, client)
+        }
+        let status = Self.exitStatus(of: tick)
+        if self.json { try Output.json(tick) }
+        let text = "job '\(self.key)' \(Formatting.localizingTimes(tick.text))"
+        guard status != 0 else {
+            if !self.json { Output.line(TerminalSanitizer.sanitize(text)) }
+            return
+        }
+        let hint =
+            tick.token.map { "holdfast logs \(self.quotedKey) --run \($0)" }
+            ?? "holdfast history \(self.quotedKey)"
+        Output.report(
+            CommandFailure(summary: text, why: "", next: "see '\(hint)'", exitStatus: .negative))
+        throw ExitCode(status)
+    }
+
+    /// Waits until the manual run that was requested at `time` has an outcome.
+    private func waitForOutcome(of time: String, _ client: HoldfastClient) throws(APIFailure)
+        -> ScheduleTickDocument
+    {
+        var (answeredAt, state) = (ContinuousClock.now, "")
+        while true {
+            do {
+                let tick = try client.send(
+                    EndpointRequest(.explainTick, self.key.text).with(.tickTime, time))
+                guard tick.isManual else {
+                    state = "it is no longer in the history; raise 'history_limit'"
+                    break
+                }
+                guard [.pending, .running].contains(tick.outcome) else { return tick }
+                (answeredAt, state) = (.now, "it is " + Formatting.localizingTimes(tick.text))
+            } catch {
+                state = error.why
+                // The run continues while the agent restarts.
+                guard [.unavailable, .temporary].contains(error.exitStatus),
+                    answeredAt.duration(to: .now) < Self.outageTimeout
+                else { break }
+            }
+            guard CommandDeadline.remaining != .zero else { break }
+            usleep(useconds_t(Self.pollInterval / .microseconds(1)))
+        }
+        throw .outcomeUnknown(
+            "the outcome of the run of '\(self.key)' is not known", why: state,
+            checkWith: "holdfast history \(self.quotedKey)")
+    }
+
+    /// Returns the exit status for a run that has an outcome, which is 0 only after a success.
+    static func exitStatus(of tick: ScheduleTickDocument) -> Int32 {
+        switch tick.outcome {
+        case .ran where tick.cause == nil: return 0
+        case .failedToStart: return 127
+        case .lost, .held, .unknown: return ExitStatusCode.inputOutput.rawValue
+        default:
+            let status = tick.code ?? tick.signal.map { 128 + $0 } ?? 0
+            return status == 0 ? ExitStatusCode.negative.rawValue : status
+        }
+    }
+}
