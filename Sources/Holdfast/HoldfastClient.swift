@@ -121,6 +121,10 @@ public struct HoldfastClient: Sendable {
     /// - Throws: `HoldfastError` if the connection fails or the agent responds with an error.
     package func open(_ request: Request) async throws(HoldfastError) -> HTTPResponseBodyReader {
         let socket = try self.findSocket()
+        if let deadline = request.deadline, deadline <= .now {
+            // Nothing is sent, so the outcome is as certain as that of a read.
+            throw HoldfastError(.timedOut(.zero), of: Request("GET", path: ""), at: socket)
+        }
         let status: Int
         let response: HTTPResponseBodyReader
         do {

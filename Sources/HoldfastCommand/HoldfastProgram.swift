@@ -32,6 +32,7 @@ package enum HoldfastProgram {
             if given.first == "---completion" { HoldfastCommand.main(given) }
             words = GlobalOptionReordering.withCommandFirst(given)
             var command = try StrictCommandLineParser.parse(words)
+            CommandDeadline.set((command as? any TimeLimitedCommand)?.timeLimit)
             try command.run()
         } catch {
             Self.fail(

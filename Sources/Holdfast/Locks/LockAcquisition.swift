@@ -133,7 +133,10 @@ package struct LockAcquisition: Sendable {
             throw error
         }
         state.wasSent = true
-        response.exchange.setTimeout(deadline.map { max(.zero, $0 - .now) })
+        // A request that does not wait keeps its timeout until the agent has decided it.
+        if self.request.waits != false {
+            response.exchange.setTimeout(deadline.map { max(.zero, $0 - .now) })
+        }
         while true {
             let update = try await response.nextLockUpdate()
             state.record(update)

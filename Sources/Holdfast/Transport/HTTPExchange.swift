@@ -39,8 +39,12 @@ package final class HTTPExchange: Sendable {
 
     deinit { self.channel.close(promise: nil) }
 
-    private static let connectTimeout = Duration.seconds(5)
+    private static let maxConnectTimeout = Duration.seconds(5)
     private static let retryDelay = Duration.milliseconds(2)
+
+    private static func connectTimeout(for request: Request) -> Duration {
+        min(request.limited(request.timeout) ?? request.timeout, Self.maxConnectTimeout)
+    }
 
     /// Connects to the agent and sends the request, without waiting for the response.
     ///
@@ -52,7 +56,7 @@ package final class HTTPExchange: Sendable {
     ) async throws(TransportFailure) -> HTTPExchange {
         // The process-wide event loop group starts on first use and needs no shutdown.
         let loop = MultiThreadedEventLoopGroup.singleton.next()
-        let deadline = ContinuousClock.now + min(request.timeout, Self.connectTimeout)
+        let deadline = ContinuousClock.now + Self.connectTimeout(for: request)
         while true {
             do {
                 return try await loop.flatSubmit {
@@ -112,7 +116,7 @@ package final class HTTPExchange: Sendable {
         makeTransportHandler: @escaping @Sendable () throws -> any ChannelHandler
     ) -> ClientBootstrap {
         ClientBootstrap(group: loop)
-            .connectTimeout(.seconds(5))
+            .connectTimeout(TimeAmount(Self.connectTimeout(for: handler.value.request)))
             .channelOption(.autoRead, value: false)
             .channelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
@@ -129,6 +133,9 @@ package final class HTTPExchange: Sendable {
         if let attempts = error as? NIOConnectionError {
             return attempts.connectionErrors.first.map { Self.connectFailure($0.error) }
                 ?? .connectFailed("the host name does not resolve", isForbidden: false)
+        }
+        if case ChannelError.connectTimeout = error {
+            return .connectFailed("the connection attempt timed out", isForbidden: false)
         }
         let errorNumber = (error as? IOError)?.errnoCode
         let reason =
@@ -184,7 +191,7 @@ package final class HTTPExchange: Sendable {
 
     /// Sets a timer that fails the exchange with `.timedOut` after the given time from now.
     ///
-    /// `nil` cancels the timer.
+    /// `nil` leaves only the request's deadline.
     func setTimeout(_ timeout: Duration?) { self.onLoop { $0.setTimeout(timeout) } }
 
     /// Cancels the timeout and verifies that this client has not already closed the connection.

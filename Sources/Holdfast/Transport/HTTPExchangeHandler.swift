@@ -22,7 +22,7 @@ final class HTTPExchangeHandler: ChannelInboundHandler {
 
     typealias Waiter = CheckedContinuation<Result<Part, TransportFailure>, Never>
 
-    private let request: Request
+    let request: Request
     private var parts: [Part] = []
     private var waiter: Waiter?
     private(set) var failure: TransportFailure?
@@ -60,13 +60,13 @@ final class HTTPExchangeHandler: ChannelInboundHandler {
 
     /// Sets a timer that aborts the exchange after the given time from now.
     ///
-    /// `nil` cancels the timer.
+    /// `nil` leaves only the request's deadline.
     func setTimeout(_ timeout: Duration?) {
         self.timer?.cancel()
         self.timer = nil
-        guard let timeout = timeout?.clampedTimeout, let context, self.failure == nil else {
-            return
-        }
+        guard let timeout = self.request.limited(timeout)?.clampedTimeout, let context,
+            self.failure == nil
+        else { return }
         self.timer = context.eventLoop.assumeIsolated().scheduleTask(in: TimeAmount(timeout)) {
             self.abort(.timedOut(timeout))
         }

@@ -2,6 +2,9 @@ internal import HoldfastAPI
 
 /// An HTTP request to the agent, with its timeout.
 package struct Request: Sendable {
+    /// The deadline of all requests that the current task creates.
+    @TaskLocal package static var sharedDeadline: ContinuousClock.Instant?
+
     var method: String
     /// The percent-encoded path and query, as they appear in the HTTP request line.
     var target: String
@@ -10,6 +13,8 @@ package struct Request: Sendable {
     ///
     /// The timeout does not limit the duration of a stream.
     var timeout: Duration
+    /// The time at which the exchange fails, even if it is a stream or is still connecting.
+    let deadline = Request.sharedDeadline
     /// The process for which a lock is requested.
     var lockHolder: Int32?
     /// The command with which a user can check a change whose outcome is unknown.
@@ -43,6 +48,11 @@ package struct Request: Sendable {
     /// The extra time that is allowed for a quorum to commit the request before the agent starts to
     /// wait.
     private static let commitAllowance = Duration.seconds(2)
+
+    /// Returns `timeout` or the time until the deadline, whichever is less.
+    func limited(_ timeout: Duration?) -> Duration? {
+        [timeout, self.deadline.map { max(.zero, $0 - .now) }].compactMap(\.self).min()
+    }
 
     /// Whether the request can change state, so that a missing response leaves its outcome unknown.
     var isMutating: Bool { self.method != "GET" }

@@ -3,7 +3,8 @@ package import HoldfastAPI
 
 /// Blocking calls for the commands, which are synchronous.
 ///
-/// They throw `APIFailure`, which has the command line's message and exit status.
+/// They throw `APIFailure`, which has the command line's message and exit status. They all end
+/// by the `CommandDeadline`.
 extension HoldfastClient {
     /// The path of the agent's socket, or the address of an agent that is reached over TCP.
     package var address: String { self.socket ?? "" }
@@ -59,9 +60,11 @@ extension HoldfastClient {
         _ call: @escaping @Sendable (HoldfastClient) async throws -> Value,
         checkWith command: String? = nil, onDelay: (() -> Void)? = nil
     ) throws(APIFailure) -> Value {
+        let cutoff = CommandDeadline.cutoff
         let result: Result<Value, APIFailure> = BlockingExecutor.wait(onDelay: onDelay) {
             do {
-                return .success(try await call(self))
+                return .success(
+                    try await Request.$sharedDeadline.withValue(cutoff) { try await call(self) })
             } catch {
                 return .failure(self.failure(for: error, checkWith: command))
             }

@@ -44,7 +44,9 @@ extension HoldfastClient {
                 next: "check that the address belongs to holdfastd, and that holdfastd has the "
                     + "same version as holdfast")
         case .timedOut(let limit):
-            why = "timed out after \(limit.components.seconds)s"
+            let total = CommandDeadline.remaining == .zero ? CommandDeadline.limit : nil
+            why =
+                "timed out after \(total.map(DurationFormat.format) ?? "\(limit.components.seconds)s")"
             if isMutating { why += ", but the agent may still carry out the request" }
         case .connectionLost where self.remote != nil:
             if let refusal = ClientTLSSetup.handshakeFailure(why, at: self.address) {

@@ -334,7 +334,7 @@ struct DrainCommand: ParsableCommand {
         let client = try self.options.connection.client()
         let host = try self.named ?? client.wait { try await $0.detailedStatus() }.host
         try self.options.show(client.wait { try await $0.drain(host, for: self.duration) })
-        guard let wait else { return }
+        guard let wait = CommandDeadline.remaining else { return }
         let deadline = ContinuousClock.now + wait
         let remaining = try self.waitUntilEmpty(host, client, timeout: wait)
         guard remaining.isEmpty else {

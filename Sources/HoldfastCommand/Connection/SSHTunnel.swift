@@ -49,7 +49,9 @@ struct SSHAddress: Equatable {
 /// needs no network listener for this kind of access.
 enum SSHTunnel {
     private static let pollIntervalMicroseconds: useconds_t = 10_000
-    /// How long to wait for the tunnel, including time for the user to type a password.
+    /// How long to wait for the tunnel if the command has no deadline.
+    ///
+    /// It includes time for the user to type a password.
     private static let timeout = Duration.seconds(120)
 
     /// Opens a tunnel that lasts until this process exits.
@@ -70,10 +72,11 @@ enum SSHTunnel {
         Self.temporaryDirectory.withLock { $0 = directory }
         atexit { SSHTunnel.cleanUp() }
         let process = try Self.spawnSSH(address, path)
-        let start = ContinuousClock.now
+        Self.process.withLock { $0 = process }
+        let deadline = CommandDeadline.cutoff ?? .now + Self.timeout
         while !AgentSocketLocator.isListening(path) {
             let hasExited = process.exit != nil
-            guard !hasExited, start.duration(to: .now) < Self.timeout else {
+            guard !hasExited, .now < deadline else {
                 throw CommandFailure(
                     summary: "cannot reach the agent at \(address.destination)",
                     why: hasExited
@@ -92,8 +95,11 @@ enum SSHTunnel {
     ///
     /// It is removed when this process exits.
     private static let temporaryDirectory = Mutex<String?>(nil)
+    private static let process = Mutex<ChildProcess?>(nil)
 
     private static func cleanUp() {
+        // If the remote host hangs, ssh would keep the caller's standard error open.
+        Self.process.withLock { $0?.send(signal: SIGTERM) }
         guard let directory = Self.temporaryDirectory.withLock({ $0 }) else { return }
         unlink(directory + "/agent.sock")
         rmdir(directory)

@@ -90,7 +90,7 @@ struct ApplyOptions: ParsableArguments {
         if let before {
             let rollout = RolloutTracker(
                 Self.changedJobs(result, jobs, since: before), minHealthyTime: minHealthyTime,
-                timeout: self.timeout)
+                timeout: CommandDeadline.remaining)
             TerminalWaitNotice.during(Self.waitText(minHealthyTime), after: 2) {
                 hints = self.wait(for: rollout, &result, of: jobs, action, &table, client)
             }
@@ -154,7 +154,15 @@ struct ApplyOptions: ParsableArguments {
         let start = ContinuousClock.now
         while !rollout.pendingKeys.isEmpty {
             let elapsed = start.duration(to: .now)
+            let isLate = CommandDeadline.remaining == .zero
             let documents = (try? Self.fetchStatuses(rollout.pendingKeys, client)) ?? [:]
+            // A job that was ready in time is watched for the whole healthy time.
+            defer {
+                if isLate, !rollout.pendingKeys.isEmpty { CommandDeadline.extend(toLeave: .zero) }
+            }
+            if documents.isEmpty, CommandDeadline.isOverdue {
+                Output.error("holdfast: the agent did not respond before the timeout")
+            }
             for outcome in rollout.update(documents, at: elapsed) {
                 guard let index = rowIndices[ByteEqualString(outcome.key)] else { continue }
                 result.results[index].runs = outcome.isSuccess

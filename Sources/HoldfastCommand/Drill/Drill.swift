@@ -81,8 +81,13 @@ final class Drill {
 
     private func describe() -> KeyDocument? {
         do {
-            return try self.client.send(EndpointRequest(.getKey, self.key), timeout: .seconds(5))
+            let document = try self.client.send(
+                EndpointRequest(.getKey, self.key), timeout: .seconds(5))
+            // Each step has its own timeout. The command's deadline detects an agent that hangs.
+            CommandDeadline.restart()
+            return document
         } catch {
+            if error.status != 502 { CommandDeadline.restart() }
             guard error.exitStatus == .unknownKey else { return nil }
             return KeyDocument(
                 key: self.key, state: .stopped, basis: .consistent, desiredState: .absent)
@@ -176,6 +181,7 @@ final class Drill {
             return step
         }
         var observation = FreezeObservation()
+        CommandDeadline.extend(toLeave: time + self.timeout)
         do {
             let first = try self.client.send(
                 EndpointRequest(.freezeJob, self.key).with(.runToken, token)
@@ -253,7 +259,7 @@ final class Drill {
         var deadline = ContinuousClock.now + self.timeout
         var (token, latest) = (token, KeyDocument?.none)
         var (launchedAfter, detourSince) = (ContinuousClock.now, ContinuousClock.Instant?.none)
-        while ContinuousClock.now < deadline {
+        while ContinuousClock.now < deadline, !CommandDeadline.isOverdue {
             let polledAt = ContinuousClock.now
             defer { if step.timeToReadySeconds == nil { usleep(Self.pollMicroseconds) } }
             guard !self.isCanceled else { return step.result = .canceled }
@@ -312,7 +318,9 @@ final class Drill {
                     hint: "see 'holdfast history \(self.quotedKey)'")
             }
             return self.fail(&step, with: run)
-        } while ContinuousClock.now < end
+        } while ContinuousClock.now < end && !CommandDeadline.isOverdue
+        guard CommandDeadline.isOverdue else { return }
+        step.fail("the agent did not respond before the timeout", hint: "run 'holdfast status'")
     }
 
     /// Starts a killed job that would otherwise stay down for long, and says so in the step.

@@ -91,6 +91,7 @@ struct DrillCommand: ParsableCommand {
             Output.error(TerminalSanitizer.sanitize(line))
         }
         try self.confirm()
+        CommandDeadline.restart()
 
         TerminationSignalRecorder.install()
         var table = plan.table

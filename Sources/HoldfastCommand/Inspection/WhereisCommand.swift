@@ -60,7 +60,7 @@ struct WhereisCommand: ParsableCommand {
         ) {
             try client.wait {
                 try await $0.describe(
-                    self.key.text, stale: self.stale, wait: self.wait,
+                    self.key.text, stale: self.stale, wait: CommandDeadline.remaining,
                     startIfNeeded: !self.noStart && !self.stale)
             }
         }

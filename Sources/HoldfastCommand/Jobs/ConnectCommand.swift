@@ -4,6 +4,8 @@ internal import Holdfast
 internal import HoldfastAPI
 internal import HoldfastCore
 internal import HoldfastLinux
+internal import HoldfastRecords
+internal import HoldfastSpec
 internal import HoldfastSystem
 internal import NIOCore
 internal import SystemPackage
@@ -26,7 +28,7 @@ struct ConnectCommand: ParsableCommand {
               3   The job did not accept the connection in time. Nothing was sent.
               4   The job does not exist.
               65  The job has no port or socket.
-              69  The agent is unreachable.
+              69  The agent is unreachable or does not respond.
               74  The connection was interrupted.
               77  The permissions of the job's socket deny access.
 
@@ -36,17 +38,30 @@ struct ConnectCommand: ParsableCommand {
             """)
 
     private static let bufferBytes = 64 * 1024
+    /// How long the agent may take to explain why a connection was not accepted.
+    private static let diagnosisTimeout = Duration.seconds(6)
 
     @Argument(help: "The job's name.", completion: .keys, transform: Key.argument)
     var key: Key
+
+    @Option(
+        help: .init(
+            "Maximum time until the job accepts the connection. It does not limit the transfer. "
+                + "(default: the timeouts of the job)", valueName: "duration"),
+        transform: Duration.waitArgument)
+    var timeout: Duration?
 
     @OptionGroup var connection: ConnectionOptions
 
     func run() throws {
         let client = try self.connection.localClient(for: "connect to a job")
-        let document =
-            try (try? client.wait { try await $0.describe(self.key.text, stale: true) })
-            ?? client.wait { try await $0.describe(self.key.text) }
+        let document: KeyDocument
+        do {
+            document = try client.wait { try await $0.describe(self.key.text, stale: true) }
+        } catch  where error.status != 502 {
+            // The host's cache may not have the job yet.
+            document = try client.wait { try await $0.describe(self.key.text) }
+        }
         guard document.port != nil else {
             throw self.failure(
                 "the job has no 'port' or 'socket'",
@@ -55,7 +70,7 @@ struct ConnectCommand: ParsableCommand {
         let socket = try TerminalWaitNotice.during(
             "\(self.key) to accept the connection", progress: client.progress(of: self.key)
         ) {
-            try self.openConnection(client)
+            try self.openConnection(client, to: document)
         }
         guard DetachedThread.start({ Self.sendInput(to: socket) }) else {
             throw self.failure(
@@ -78,11 +93,20 @@ struct ConnectCommand: ParsableCommand {
 
     /// Connects to the job through the agent's proxy, and returns the socket once the job has
     /// accepted the connection.
-    private func openConnection(_ client: HoldfastClient, mayWait: Bool = true) throws -> CInt {
+    private func openConnection(
+        _ client: HoldfastClient, to job: KeyDocument, mayWait: Bool = true
+    ) throws -> CInt {
+        // The agent gives up after the port's timeout, unless the agent itself hangs. Not every
+        // user may read the job's definition.
+        let portTimeout =
+            (try? job.job?.spec())?.port?.connectTimeout ?? APILimits().maxWait
         let path = JobSocketDirectory(beside: client.address).anyJobSocketPath
         // Retry, because a host can take a few seconds to learn about a new port.
         for _ in 0..<100 {
             let descriptor = socket(AF_UNIX, CInt(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
+            Self.setTimeout(
+                CommandDeadline.remaining ?? portTimeout + CommandDeadline.gracePeriod,
+                on: descriptor)
             let address = try? SocketAddress(unixDomainSocketPath: path)
             guard address?.withSockAddr({ connect(descriptor, $0, socklen_t($1)) }) == 0 else {
                 throw self.failure(
@@ -90,7 +114,10 @@ struct ConnectCommand: ParsableCommand {
             }
             _ = Self.send(ArraySlice("\(self.key)\n".utf8), to: descriptor)
             let reply = Self.read(1, from: descriptor)
-            if reply == [0x0A] { return descriptor }
+            if reply == [0x0A] {
+                Self.setTimeout(nil, on: descriptor)
+                return descriptor
+            }
             close(descriptor)
             guard reply != [UInt8(ascii: "!")] else {
                 throw self.failure(
@@ -99,13 +126,19 @@ struct ConnectCommand: ParsableCommand {
                         + "the jobs file",
                     .notPermitted)
             }
-            guard reply != nil else { break }
+            guard reply != nil, CommandDeadline.remaining != .zero else { break }
             usleep(100_000)
         }
-        var document = try client.wait { try await $0.describe(self.key.text) }
-        if mayWait, document.state == .starting {
-            document = try client.waitForCurrentRun(self.key, document)
-            if document.state == .running { return try self.openConnection(client, mayWait: false) }
+        var document = try client.send(
+            EndpointRequest(.getKey, self.key.text), timeout: Self.diagnosisTimeout)
+        if mayWait, document.state == .starting, CommandDeadline.remaining != .zero {
+            document =
+                try CommandDeadline.remaining.map {
+                    try client.waitUntilReady(self.key, above: 0, timeout: $0)
+                } ?? client.waitForCurrentRun(self.key, document)
+            if document.state == .running {
+                return try self.openConnection(client, to: document, mayWait: false)
+            }
         }
         try RunLocationPrinter.show(document, quiet: true)
         throw self.failure(
@@ -119,6 +152,16 @@ struct ConnectCommand: ParsableCommand {
     {
         CommandFailure(
             summary: "cannot connect to '\(self.key)'", why: why, next: next, exitStatus: status)
+    }
+
+    /// Limits the duration of each blocking call on a socket, or removes the limit.
+    private static func setTimeout(_ timeout: Duration?, on socket: CInt) {
+        // The kernel treats zero as no limit.
+        let microseconds = timeout.map { max(Int($0 / .microseconds(1)), 100_000) } ?? 0
+        var value = timeval(tv_sec: microseconds / 1_000_000, tv_usec: microseconds % 1_000_000)
+        for option in [SO_RCVTIMEO, SO_SNDTIMEO] {
+            setsockopt(socket, SOL_SOCKET, option, &value, socklen_t(MemoryLayout<timeval>.size))
+        }
     }
 
     /// Reads exactly `count` bytes from a socket, or returns `nil` if the connection closes first.

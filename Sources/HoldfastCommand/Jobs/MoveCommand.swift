@@ -66,9 +66,7 @@ struct MoveCommand: ParsableCommand {
     private func move(_ client: HoldfastClient, from token: Token) throws -> KeyDocument {
         var document = try client.send(
             EndpointRequest(.moveJob, self.key.text).with(.destination, text: self.host)
-                .with(
-                    .wait, self.waitOptions.wait ?? (self.waitOptions.noWait ? nil : .seconds(30)))
-        )
+                .with(.wait, self.waitOptions.timeout))
         guard self.waitOptions.wait == nil, !self.waitOptions.noWait else { return document }
         // The job's own timeouts bound how long it stops and starts.
         let start = ContinuousClock.now

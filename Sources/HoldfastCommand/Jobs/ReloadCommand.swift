@@ -48,7 +48,7 @@ struct ReloadCommand: ParsableCommand {
 
     func run() throws {
         let client = try self.connection.client()
-        let timeout = self.wait ?? self.defaultTimeout(client)
+        let timeout = CommandDeadline.remaining ?? self.defaultTimeout(client)
         let document = try TerminalWaitNotice.during("\(self.key) to reload") {
             try client.send(
                 EndpointRequest(.reloadJob, self.key.text).with(.wait, timeout))

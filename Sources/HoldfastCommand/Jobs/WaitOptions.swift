@@ -23,6 +23,8 @@ struct WaitOptions: ParsableArguments {
         }
     }
 
-    /// How long to wait for the change, or `nil` with `--no-wait`.
-    var timeout: Duration? { self.noWait ? nil : self.wait ?? StartTimeout.defaultLimit }
+    /// The time that is left to wait for the change, or `nil` with `--no-wait`.
+    var timeout: Duration? {
+        self.noWait ? nil : CommandDeadline.remaining ?? self.wait ?? StartTimeout.defaultLimit
+    }
 }

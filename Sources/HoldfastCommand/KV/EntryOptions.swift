@@ -79,15 +79,16 @@ struct KVNoQuorumOptions: ParsableArguments {
                 makeRequest().with(parameter, limit), timeout: limit.map { $0 + Self.gracePeriod },
                 checkWith: entry.inspectionCommand)
         }
-        guard self.noQuorum == .retry else { return try attempt(.timeout, self.timeout) }
-        let deadline = self.timeout.map { ContinuousClock.now + $0 }
+        // The agent rejects a timeout of zero.
+        let timeout = CommandDeadline.remaining.map { max($0, .milliseconds(1)) }
+        guard self.noQuorum == .retry else { return try attempt(.timeout, timeout) }
         return try TerminalWaitNotice.during("a quorum to \(verb) \(entry)") {
-            var wait = min(self.timeout ?? Self.attemptTimeout, Self.attemptTimeout)
+            var wait = min(timeout ?? Self.attemptTimeout, Self.attemptTimeout)
             while true {
                 do {
                     return try attempt(.quorumWait, wait)
                 } catch let error as APIFailure {
-                    let remaining = deadline.map { $0 - ContinuousClock.now }
+                    let remaining = CommandDeadline.remaining
                     guard error.status == 503, remaining ?? Self.attemptTimeout > Self.retryDelay
                     else { throw error }
                     usleep(UInt32(Self.retryDelay.wholeNanoseconds / 1000))

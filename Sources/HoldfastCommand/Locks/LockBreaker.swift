@@ -24,7 +24,7 @@ struct LockBreaker {
                 "holdfast: lock \(TerminalSanitizer.shellQuote(self.key.text)) is not held")
             throw ExitCode(ExitStatusCode.negative.rawValue)
         }
-        let deadline = ContinuousClock.now + timeout
+        let deadline = ContinuousClock.now + (CommandDeadline.remaining ?? timeout)
         while all, !lock.waiters.isEmpty {
             let timeLeft = deadline - ContinuousClock.now
             guard timeLeft > .zero else { throw self.waitersRemainError(lock.waiters[0]) }

@@ -190,7 +190,9 @@ struct LockCommand: ParsableCommand {
             waits: self.wait == .zero ? false : nil, onLost: self.onLost.action,
             signal: self.onLost.signal, permits: self.permits, contain: self.contain)
         let lock = LockHolderCommandMonitor(self.key, request, child, client)
-        let grant = try lock.acquire(wait: self.wait)
+        let grant = try lock.acquire(wait: CommandDeadline.remaining)
+        // The limit applies to the wait for the lock, not to holding or releasing it.
+        CommandDeadline.set(nil)
         guard let child else { return Output.line("\(grant.token)") }
         // The guard's cgroup or an enclosing holder of the lock tracks all descendants.
         let isTracked = grant.document.containment == "cgroup" || grant.document.state == .inside

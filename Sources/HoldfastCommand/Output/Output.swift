@@ -121,6 +121,7 @@ enum Output {
     /// Prompts for confirmation, and returns `true` only if the user answers "y" or "yes".
     static func confirm(_ question: String) -> Bool {
         _ = Self.write(Self.sanitized("\(question) [y/N] "), to: STDERR_FILENO)
+        defer { CommandDeadline.restart() }
         return ["y", "yes"].contains(readLine()?.lowercased() ?? "")
     }
 

@@ -69,6 +69,8 @@ final class ForegroundRun: Sendable {
         let start = ContinuousClock.now
         var observedToken: Token?
         while true {
+            // The command's deadline limits the wait for the start, not the run.
+            if document.pid != nil, document.token ?? 0 > baselineToken { CommandDeadline.set(nil) }
             if let last = document.last, last.token > baselineToken,
                 last.exitReason != .neverStarted,
                 // A failed launch is repeated on other hosts before the job finishes.
@@ -114,8 +116,10 @@ final class ForegroundRun: Sendable {
             }
             let hasStarted = document.token != nil || status.isOwner != nil
             let elapsed = start.duration(to: .now)
+            // A host has claimed the job in time, and the agent still responds.
+            if hasStarted { CommandDeadline.extend(toLeave: .zero) }
             if document.desiredState == .running,
-                isInterrupted || !hasStarted && elapsed > self.startTimeout
+                isInterrupted || !hasStarted && (elapsed > self.startTimeout || CommandDeadline.remaining == .zero)
             {
                 _ = try self.withRetries {
                     try self.client.send(EndpointRequest(.stopJob, self.key.text))
@@ -196,7 +200,7 @@ final class ForegroundRun: Sendable {
             } catch let failure as APIFailure
                 where [.unavailable, .temporary].contains(failure.exitStatus)
             {
-                guard start.duration(to: .now) < Self.outageTimeout else {
+                guard start.duration(to: .now) < Self.outageTimeout, !CommandDeadline.isOverdue else {
                     throw APIFailure.outcomeUnknown(
                         "the outcome of job '\(self.key)' is unknown", why: failure.why,
                         checkWith: "holdfast history \(TerminalSanitizer.shellQuote(self.key.text))"
