@@ -119,7 +119,9 @@ final class ForegroundRun: Sendable {
             // A host has claimed the job in time, and the agent still responds.
             if hasStarted { CommandDeadline.extend(toLeave: .zero) }
             if document.desiredState == .running,
-                isInterrupted || !hasStarted && (elapsed > self.startTimeout || CommandDeadline.remaining == .zero)
+                isInterrupted
+                    || !hasStarted
+                        && (elapsed > self.startTimeout || CommandDeadline.remaining == .zero)
             {
                 _ = try self.withRetries {
                     try self.client.send(EndpointRequest(.stopJob, self.key.text))
@@ -200,7 +202,8 @@ final class ForegroundRun: Sendable {
             } catch let failure as APIFailure
                 where [.unavailable, .temporary].contains(failure.exitStatus)
             {
-                guard start.duration(to: .now) < Self.outageTimeout, !CommandDeadline.isOverdue else {
+                guard start.duration(to: .now) < Self.outageTimeout, !CommandDeadline.isOverdue
+                else {
                     throw APIFailure.outcomeUnknown(
                         "the outcome of job '\(self.key)' is unknown", why: failure.why,
                         checkWith: "holdfast history \(TerminalSanitizer.shellQuote(self.key.text))"

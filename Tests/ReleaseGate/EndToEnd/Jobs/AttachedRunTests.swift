@@ -85,8 +85,9 @@ extension EndToEndTests {
                 try cluster.expectCommand("seq 102 | holdfast each -j 8 -- false", status: 101)
                 try cluster.expectCommand("holdfast ps", prints: "no jobs")
                 try cluster.expectCommand(
-                    "printf 'a\\n\\377\\n' | holdfast each -- touch", status: 255, prints: "line 2",
-                    "no command was started")
+                    "printf 'a\\n\\377\\n' | holdfast each -- touch", status: 1, prints: "line 2",
+                    "not valid UTF-8")
+                try cluster.expectCommand("test -e a")
 
                 try cluster.expectCommand(
                     "(seq 9 | holdfast each --retries 1 -- sh -c '[ $HOLDFAST_HOST != h3 ] || { touch hit; sleep 1000; }; echo $0' > results; echo status $?) &> told &"

@@ -1,0 +1,198 @@
+internal import ArgumentParser
+internal import Holdfast
+internal import HoldfastAPI
+internal import HoldfastCore
+internal import HoldfastRecords
+internal import HoldfastSpec
+
+/// `holdfast each`: runs a command for each line of standard input, in parallel across the hosts.
+struct EachCommand: TimeLimitedCommand, Sendable {
+    static let configuration = CommandConfiguration(
+        commandName: "each",
+        abstract: "Run a command for each line of standard input, in parallel across the hosts.",
+        usage: "holdfast each [options] -- COMMAND [ARGUMENT …] < LIST",
+        discussion: """
+            Lines start as they arrive. The program and its files must already be on the hosts. \
+            A line that is not valid UTF-8 fails, and the other lines still run.
+
+            In the command, {} is replaced by the line, {.} by the line without its extension, \
+            {/} by its file name, {//} by its directory, {/.} by its file name without the \
+            extension, and {#} by its number. Without a placeholder, the line is appended as the \
+            last argument.
+
+            No shell is involved unless you name one. In the script of 'sh -c SCRIPT', a \
+            placeholder is inserted as data. Any other interpreter, such as 'python -c', 'eval' \
+            or 'ssh', executes the text of the line.
+
+            Standard output and standard error stay separate, and are printed in input order. A \
+            command waits while its output cannot be printed or buffered. The commands end when \
+            'each' ends. For work that must outlive your terminal, use 'holdfast queue add'.
+
+            Exit status: 0 all commands succeeded; 1 to 100 the number of failed lines; 101 \
+            more than 100 failed; 255 any other error.
+
+            EXAMPLES:
+              # Compress the files in a list, four at a time on each host.
+              holdfast each -j 4 -- gzip {} < files.txt
+
+              # Process 100 shards on the hosts labeled gpu=yes.
+              seq 100 | holdfast each --require gpu=yes -- /opt/app/render --shard {}
+
+              # Convert images, and stop at the first failure.
+              find /srv -name '*.jpg' -print0 | holdfast each -0 --halt now -- convert {} {.}.png
+
+              # Run only the lines that have not succeeded before.
+              holdfast each --joblog done.log --resume -- /opt/app/import < files.txt
+            """)
+
+    /// The parsed `--halt` option.
+    struct HaltPolicy: Equatable {
+        var stopsRunningCommands: Bool
+        var failures: Int
+
+        init(_ text: String) throws {
+            let parts = text.split(separator: ",fail=", omittingEmptySubsequences: false)
+            guard ["now", "soon"].contains(parts.first), parts.count <= 2,
+                let failures = parts.count == 2 ? Int(parts[1]) : 1, failures > 0
+            else { throw ValidationError("expected now or soon, optionally with ',fail=COUNT'") }
+            (self.stopsRunningCommands, self.failures) = (parts[0] == "now", failures)
+        }
+    }
+
+    /// The error for a line that does not produce a valid command.
+    struct InvalidLine: Error {
+        var reason: String
+    }
+
+    /// The maximum number of concurrent commands.
+    ///
+    /// More would exhaust the agent's quota for one user.
+    static let maxConcurrency = 256
+    /// The time between the stop signal and `SIGKILL` for a command with a timeout.
+    private static let stopGrace = Duration.seconds(1)
+
+    @Option(
+        name: .shortAndLong,
+        help: .init("The number of commands to run at once on each host.", valueName: "count"))
+    var jobs = 1
+
+    @Flag(
+        name: [.customShort("0"), .long],
+        help: "Input lines end with a NUL byte, as from 'find -print0'.")
+    var null = false
+
+    @Option(
+        help: .init(
+            "How many times to retry a line that fails, times out or loses its host.",
+            valueName: "count"))
+    var retries: UInt = 0
+
+    @Option(
+        help: .init(
+            "Stop a command after this time, and count it as failed. (default: no limit)",
+            valueName: "duration"),
+        transform: Duration.argument)
+    var timeout: Duration?
+
+    @Option(
+        help: .init(
+            "Start no more lines after a failure. 'now' stops the running commands, and 'soon' "
+                + "lets them finish. 'now,fail=3' halts at the third failure.",
+            valueName: "now|soon"),
+        completion: .list(["now", "soon"]), transform: HaltPolicy.init)
+    var halt: HaltPolicy?
+
+    @Flag(help: "Start each line of output with the input line and a tab.")
+    var tag = false
+
+    @Option(
+        help: .init("Record the result of each line in this local file.", valueName: "path"),
+        completion: .file())
+    var joblog: String?
+
+    @Flag(help: "Skip the lines that have succeeded according to --joblog.")
+    var resume = false
+
+    @Option(
+        help: .init("Use only hosts with this label. Can be repeated.", valueName: "label=value"),
+        transform: JobOptions.parseLabel)
+    var require: [Label] = []
+
+    @OptionGroup var options: JobOptions
+    @OptionGroup var connection: ConnectionOptions
+
+    @Argument(
+        parsing: .postTerminator,
+        help: .init("The command to run, after '--'.", valueName: "command"))
+    var command: [String] = []
+
+    var timeLimit: Duration? { self.timeout }
+
+    func validate() throws {
+        guard !self.command.isEmpty else {
+            throw ValidationError("missing command after '--'")
+        }
+        guard (1...Self.maxConcurrency).contains(self.jobs) else {
+            throw ValidationError("-j must be between 1 and \(Self.maxConcurrency)")
+        }
+        guard self.timeout != .zero else {
+            throw ValidationError("--timeout must be greater than 0")
+        }
+        guard !self.resume || self.joblog != nil else {
+            throw ValidationError("--resume requires --joblog")
+        }
+    }
+
+    func run() throws {
+        do {
+            // Invalid options are reported once, not for each line.
+            _ = try self.options.makeJob(self.command)
+            Output.warnOfDaemon(in: self.command)
+            let log = try self.joblog.map { try EachJobLog($0, resumes: self.resume) }
+            let runner = try EachRunner(self, self.connection.client(), log: log)
+            // From here on, each line has its own timeout.
+            CommandDeadline.set(nil)
+            TerminationSignalRecorder.install()
+            let failed = try runner.run()
+            throw ExitCode(TerminationSignalRecorder.exitStatus ?? Int32(min(failed, 101)))
+        } catch let failure as any UserFacingError {
+            Output.report(failure)
+            throw ExitCode(255)
+        }
+    }
+
+    /// Returns the names of the hosts that can run the commands.
+    func eligibleHosts(_ list: HostList) -> [String] {
+        list.hosts.filter { host in
+            host.state == .up && host.isDrained != true
+                && self.require.allSatisfy {
+                    ($0.name == "host" ? host.host : host.labels[$0.name]) == $0.value
+                }
+        }.map(\.host)
+    }
+
+    /// Returns the job that runs a line on a host.
+    ///
+    /// - Throws: `InvalidLine` if the line cannot be part of a command.
+    func makeJob(_ bytes: [UInt8], number: Int, on host: String) throws -> JobDocument {
+        guard bytes.count <= EachInput.maxLineBytes else {
+            throw InvalidLine(reason: "the line is longer than \(EachInput.maxLineBytes) bytes")
+        }
+        guard self.null || !bytes.contains(0) else {
+            throw InvalidLine(reason: "the line contains a NUL byte; for such input, use -0")
+        }
+        guard let line = String(validating: bytes, as: UTF8.self) else {
+            throw InvalidLine(reason: "the line is not valid UTF-8")
+        }
+        do {
+            var spec = try self.options.makeJob(
+                EachTemplate(self.command).command(for: line, number: number),
+                Placement(require: [Label(name: "host", value: host)])
+            ).spec()
+            if self.timeout != nil { spec.stop.grace = Self.stopGrace }
+            return JobDocument(spec)
+        } catch let failure as JobDocumentError {
+            throw InvalidLine(reason: failure.why)
+        }
+    }
+}

@@ -1,0 +1,129 @@
+/// The command of `holdfast each`, in which placeholders are replaced by parts of an input line.
+///
+/// It works on bytes, so that a combining character in a line cannot hide a separator.
+struct EachTemplate {
+    private typealias Bytes = ArraySlice<UInt8>
+
+    private enum Placeholder: String, CaseIterable {
+        case line = "{}"
+        case withoutExtension = "{.}"
+        case name = "{/}"
+        case directory = "{//}"
+        case nameWithoutExtension = "{/.}"
+        case number = "{#}"
+
+        static func at(_ text: Bytes) -> Placeholder? {
+            Self.allCases.first { text.starts(with: $0.rawValue.utf8) }
+        }
+
+        func value(_ line: Bytes, _ number: Int) -> Bytes {
+            let slash = line.lastIndex(of: UInt8(ascii: "/"))
+            let name = line[(slash.map { $0 + 1 } ?? line.startIndex)...]
+            // The leading dot of a hidden file does not start an extension.
+            let dot = name.dropFirst().lastIndex(of: UInt8(ascii: ".")) ?? line.endIndex
+            return switch self {
+            case .line: line
+            case .withoutExtension: line[..<dot]
+            case .name: name
+            case .directory: slash.map { line[..<max($0, line.startIndex + 1)] } ?? Bytes(".".utf8)
+            case .nameWithoutExtension: name[..<dot]
+            case .number: Bytes(String(number).utf8)
+            }
+        }
+    }
+
+    private static let shells: Set<Substring> = ["sh", "ash", "bash", "dash", "ksh", "zsh"]
+
+    private let words: [String]
+    /// The index of the word that a shell reads as a script, as in `sh -c SCRIPT`.
+    private let scriptIndex: Int?
+
+    init(_ words: [String]) {
+        self.words = words
+        let shell = words.firstIndex { Self.shells.contains($0.split(separator: "/").last ?? "") }
+        let option = words.indices.dropFirst(shell ?? words.count).first {
+            words[$0].hasPrefix("-") && !words[$0].hasPrefix("--") && words[$0].contains("c")
+        }
+        let script = words.indices.dropFirst(option ?? words.count).first {
+            // The value of an option follows `-o`, as in `-co pipefail`.
+            !words[$0].hasPrefix("-")
+                && !(words[$0 - 1].hasPrefix("-") && words[$0 - 1].hasSuffix("o"))
+        }
+        // With `sh -c {}`, each line is meant to be a script.
+        self.scriptIndex = script.flatMap { words[$0] == Placeholder.line.rawValue ? nil : $0 }
+    }
+
+    /// Returns the command for a line, whose `number` counts from 1.
+    ///
+    /// If the command has no placeholder, the line is appended as the last argument.
+    func command(for line: String, number: Int) -> [String] {
+        var hasPlaceholder = false
+        let words = self.words.enumerated().map { index, word in
+            var (rest, result, script) = (Bytes(word.utf8), [UInt8](), ShellScript())
+            while let byte = rest.first {
+                guard let placeholder = Placeholder.at(rest) else {
+                    script.scan(byte)
+                    result.append(rest.removeFirst())
+                    continue
+                }
+                hasPlaceholder = true
+                rest = rest.dropFirst(placeholder.rawValue.utf8.count)
+                let value = placeholder.value(Bytes(line.utf8), number)
+                result += index == self.scriptIndex ? script.reference(to: value) : value
+            }
+            return String(decoding: script.assignments + result, as: UTF8.self)
+        }
+        return hasPlaceholder ? words : words + [line]
+    }
+
+    /// Inserts values into a shell script as data.
+    ///
+    /// A value with special characters is assigned to a variable at the start of the script, where
+    /// the quoting is certain. If the scan misjudges the quotes around a placeholder, the value may
+    /// be split into words, but it is not executed.
+    private struct ShellScript {
+        private(set) var assignments: [UInt8] = []
+        private var count = 0
+        /// The quotes and parentheses that are open.
+        private var nesting: [Unicode.Scalar] = []
+        private var previous: Unicode.Scalar = " "
+
+        mutating func scan(_ byte: UInt8) {
+            let (next, open) = (Unicode.Scalar(byte), self.nesting.last)
+            let isEscaped = self.previous == "\\" && open != "'"
+            defer { self.previous = isEscaped ? " " : next }
+            guard !isEscaped else { return }
+            switch (open, next) {
+            case ("'", "'"), ("\"", "\""), ("`", "`"), ("(", ")"): self.nesting.removeLast()
+            case ("'", _), ("\"", "'"): break
+            case ("\"", "(") where self.previous != "$": break
+            case (_, "'"), (_, "\""), (_, "`"), (_, "("): self.nesting.append(next)
+            default: break
+            }
+        }
+
+        mutating func reference(to value: Bytes) -> Bytes {
+            self.previous = " "
+            guard value.isEmpty || !value.allSatisfy(Self.isPlain) else { return value }
+            self.count += 1
+            let (name, quote) = ("holdfast_\(self.count)", UInt8(ascii: "'"))
+            self.assignments += "\(name)='".utf8
+            self.assignments += value.flatMap { $0 == quote ? Array(#"'\''"#.utf8) : [$0] }
+            self.assignments += "'; ".utf8
+            let text =
+                switch self.nesting.last {
+                case "'": "'\"${\(name)}\"'"
+                case "\"": "${\(name)}"
+                default: "\"${\(name)}\""
+                }
+            return Bytes(text.utf8)
+        }
+
+        private static func isPlain(_ byte: UInt8) -> Bool {
+            switch Unicode.Scalar(byte) {
+            case "a"..."z", "A"..."Z", "0"..."9", ".", "/", "_", "-": true
+            default: false
+            }
+        }
+    }
+}

@@ -1,0 +1,51 @@
+import Testing
+
+@testable import ClusterHarness
+
+extension EndToEndTests {
+    @Suite("holdfast each as a pipe", .timeLimit(.minutes(5)))
+    struct EachStreamingTests {
+        @Test("each streams its input and output")
+        func streams() throws {
+            try Cluster.runFormed(.init(size: 1)) { cluster in
+                try cluster.expectCommand(
+                    "yes | holdfast each -j 2 -- echo | head -3 | wc -l", prints: "3")
+                try cluster.expectCommand(
+                    "(echo a; until [ -e a -o $SECONDS -gt 60 ]; do sleep 0.1; done; ls a | tr a b) | holdfast each -- touch; ls b"
+                )
+                try cluster.expectCommand(
+                    "seq 3 | holdfast each -j 3 -- sh -c 'echo e{} >&2; yes {} | head -c 30M' 2>err | cmp - <(for n in 1 2 3; do yes $n | head -c 30M; done) && printf 'e%s\\n' 1 2 3 | cmp - err"
+                )
+                try cluster.expectCommand(
+                    "printf 'x y\\0z' | holdfast each -0 --tag -- printf {#} | cmp - <(printf 'x y\\t1\\nz\\t2\\n')"
+                )
+                try cluster.expectCommand(
+                    """
+                    echo 1 | holdfast each -- sh -c 'echo $$ > pid; exec sleep 1000' &
+                    until [ -s pid -o $SECONDS -gt 60 ]; do sleep 0.1; done; kill -KILL $!
+                    """)
+                try cluster.retryUntilSuccess("test -s pid && ! test -e /proc/$(cat pid)")
+            }
+        }
+
+        @Test("each retries, halts, times out and resumes")
+        func handlesFailures() throws {
+            try Cluster.runFormed(.init(size: 1)) { cluster in
+                try cluster.expectCommand(
+                    "seq 2 | holdfast each --retries 1 -- sh -c 'echo {}; ! mkdir d{}' | cmp - <(seq 2)"
+                )
+                try cluster.expectCommand(
+                    "seq 1000 | holdfast each -j 2 --halt now -- sh -c '[ {} = 1 ] && sleep 1000'",
+                    status: 1, prints: "line 2", "halting")
+                try cluster.expectCommand(
+                    "echo 1000 | holdfast each --timeout 2s -- sh -c 'trap \"\" TERM; sleep {}'",
+                    status: 1, prints: "timed out after 2s")
+                let resume =
+                    "seq 3 | holdfast each --joblog log --resume -- sh -c 'echo {} >> ran; [ {} != 2 -o -e go ]'"
+                try cluster.expectCommand(resume, status: 1)
+                try cluster.expectCommand(
+                    "touch go; \(resume) && printf '%s\\n' 1 2 3 2 | cmp - ran")
+            }
+        }
+    }
+}
