@@ -140,7 +140,7 @@ struct AlertTestCommand: ParsableCommand {
         let document = try TerminalWaitNotice.during("'\(field)' to finish") {
             try client.send(
                 EndpointRequest(.testAlert, self.key.text).with(.testsRecovery, self.recovery)
-                    .with(.wait, self.wait ?? .seconds(60)))
+                    .with(.wait, CommandDeadline.remaining ?? .seconds(60)))
         }
         if document.host != nil || document.last.map({ $0.exitReason != .failedToStart }) == true {
             try Self.printOutput(of: document, client)

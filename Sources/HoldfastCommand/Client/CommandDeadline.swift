@@ -78,6 +78,7 @@ extension RestartCommand: TimeLimitedCommand { var timeLimit: Duration? { self.w
 extension MoveCommand: TimeLimitedCommand { var timeLimit: Duration? { self.waitOptions.wait } }
 extension ReloadCommand: TimeLimitedCommand { var timeLimit: Duration? { self.wait } }
 extension QueueWaitCommand: TimeLimitedCommand { var timeLimit: Duration? { self.timeout } }
+extension AlertTestCommand: TimeLimitedCommand { var timeLimit: Duration? { self.wait } }
 extension WhereisCommand: TimeLimitedCommand { var timeLimit: Duration? { self.wait } }
 extension DrainCommand: TimeLimitedCommand { var timeLimit: Duration? { self.wait } }
 extension LockCommand: TimeLimitedCommand { var timeLimit: Duration? { self.wait } }

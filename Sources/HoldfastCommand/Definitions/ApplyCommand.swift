@@ -88,6 +88,7 @@ struct ApplyCommand: ParsableCommand {
         _ confirmed: [JobRemovalPlan.Job], _ inputs: JobsFileInputs, _ jobs: JobsFile,
         _ client: HoldfastClient
     ) throws {
+        CommandDeadline.restart()
         // A queue may have received tasks during the rollout, and a job may have a new dependent.
         var plan = try JobRemovalPlan(
             pruning: inputs, to: jobs, among: try client.keysWithDefinitions())

@@ -16,6 +16,8 @@ struct AutoRevert {
 
     /// Reverts the jobs that failed in `result`, and sets `reverted` for each of them.
     func run(_ result: inout ApplyResult, of jobs: [ApplyRequest.Job]) {
+        // The rollback has its own timeout, unless the agent has stopped responding.
+        if !CommandDeadline.isOverdue { CommandDeadline.restart() }
         var (restored, created) = ([ApplyRequest.Job](), [JobRemovalPlan.Job]())
         for (row, job) in zip(result.results, jobs) where row.isModified && row.runs == false {
             Self.attempt([row.key]) {

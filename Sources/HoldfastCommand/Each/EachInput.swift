@@ -20,7 +20,7 @@ struct EachInput {
     }
 
     /// Waits for the next line, and returns it without its separator, or `nil` at the end.
-    mutating func next() throws(CommandFailure) -> [UInt8]? {
+    mutating func next() throws -> [UInt8]? {
         var line: [UInt8] = []
         while !self.hasEnded {
             let part = self.unread.prefix { [separator] in $0 != separator }
@@ -32,14 +32,14 @@ struct EachInput {
         return line.isEmpty ? nil : line
     }
 
-    private mutating func fill() throws(CommandFailure) {
+    private mutating func fill() throws {
         var buffer = [UInt8](repeating: 0, count: 64 * 1024)
         // The descriptor may be non-blocking.
         var request = pollfd(fd: self.descriptor, events: Int16(POLLIN), revents: 0)
         guard poll(&request, 1, -1) > 0 else { return }
         let count = read(self.descriptor, &buffer, buffer.count)
         guard count >= 0 || errno == EINTR || errno == EAGAIN else {
-            throw .system(
+            throw CommandFailure.system(
                 "cannot read standard input", next: "pass the list in a file or a pipe",
                 exitStatus: .inputOutput)
         }

@@ -13,12 +13,12 @@ struct EachJobLog: Sendable {
     private var succeeded: [Int: Int] = [:]
 
     /// Opens and locks the log, and empties it unless `resumes` is set.
-    init(_ path: String, resumes: Bool) throws(CommandFailure) {
+    init(_ path: String, resumes: Bool) throws {
         self.path = path
-        do {
+        do throws(Errno) {
             self.file = try .openFile(path, .readWrite, [.create, .append])
         } catch {
-            throw .system(
+            throw CommandFailure.system(
                 "cannot open \(path)", cause: error, next: "pass another file to --joblog",
                 exitStatus: .cannotCreate)
         }
@@ -50,7 +50,7 @@ struct EachJobLog: Sendable {
     /// Returns whether a line has succeeded in an earlier invocation.
     ///
     /// - Throws: `CommandFailure` if the log has another text for that line.
-    func hasSucceeded(_ line: [UInt8], number: Int) throws(CommandFailure) -> Bool {
+    func hasSucceeded(_ line: [UInt8], number: Int) throws -> Bool {
         guard let hash = self.succeeded[number] else { return false }
         guard hash == Self.escape(line).hashValue else {
             throw self.failure(
@@ -63,7 +63,7 @@ struct EachJobLog: Sendable {
     /// Appends the result of a line's last attempt.
     func record(
         _ line: [UInt8], number: Int, host: String, duration: Duration, status: Int32
-    ) throws(CommandFailure) {
+    ) throws {
         func seconds(_ milliseconds: Int64) -> String {
             "\(milliseconds / 1000)." + String(1000 + milliseconds % 1000).dropFirst()
         }
@@ -74,7 +74,7 @@ struct EachJobLog: Sendable {
                 + Self.escape(line))
     }
 
-    private func append(_ row: [UInt8]) throws(CommandFailure) {
+    private func append(_ row: [UInt8]) throws {
         do {
             try self.file.writeAll(row + [0x0A])
         } catch {

@@ -184,7 +184,7 @@ final class EachRunner: Sendable {
     }
 
     /// Throws if a command has timed out and the agent that must stop it does not respond.
-    private func checkAgent() throws(CommandFailure) {
+    private func checkAgent() throws {
         guard
             let number = self.state.update({
                 $0.attempts.values.filter(\.hasTimedOut).map(\.number).min()
