@@ -58,7 +58,8 @@ struct ConnectCommand: ParsableCommand {
         let document: KeyDocument
         do {
             document = try client.wait { try await $0.describe(self.key.text, stale: true) }
-        } catch  where error.status != 502 {
+        } catch {
+            guard error.status != 502 else { throw error }
             // The host's cache may not have the job yet.
             document = try client.wait { try await $0.describe(self.key.text) }
         }
