@@ -40,6 +40,7 @@ struct ShowCommand: ParsableCommand {
         }
 
         var status: KeyDocument
+        var silence: SilenceDocument?
         var runs: [RunDocument]?
         var ticks: [ScheduleTickDocument]?
         var events: [EventDocument]?
@@ -73,10 +74,7 @@ struct ShowCommand: ParsableCommand {
             try? client.tickHistoryIfScheduled(self.key))
         history.formatter.printZoneNotice()
         Self.printState(document, history.formatter)
-        if document.job != nil,
-            let silence = try? client.send(EndpointRequest(.getSilence, self.key.text)),
-            silence.until != nil
-        {
+        if let silence = self.silence(of: document, client) {
             Output.line("alerts: silenced \(silence.text)")
         }
         if let job = document.job, (try? JobRedactionNotice.requireUnredacted(document)) != nil {
@@ -111,9 +109,16 @@ struct ShowCommand: ParsableCommand {
         try Self.checkState(document)
     }
 
+    private func silence(of document: KeyDocument, _ client: HoldfastClient) -> SilenceDocument? {
+        guard document.job != nil else { return nil }
+        let silence = try? client.send(EndpointRequest(.getSilence, self.key.text))
+        return silence?.until == nil ? nil : silence
+    }
+
     private func report(_ document: KeyDocument, _ client: HoldfastClient) -> Report {
         var report = Report(status: document)
         if !self.environment.showEnv { report.status.job = document.job?.hidingEnvironment() }
+        report.silence = self.silence(of: document, client)
         report.runs = try? client.wait { try await $0.runs(of: self.key.text) }.runs
         report.ticks = (try? client.tickHistoryIfScheduled(self.key))?.ticks
         report.events = try? client.wait {
