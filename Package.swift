@@ -227,7 +227,7 @@ let package = Package(
                 "HoldfastRecords",
                 "HoldfastCalendar", "HoldfastSpec", "HoldfastAPI", "HoldfastLinux",
                 "CHoldfastLinux", "HoldfastImport", argumentParser,
-                nioCore, nioSSL, nioPosix, "HoldfastSystem", "HoldfastProcesses", system,
+                nioCore, nioSSL, nioPosix, nioHTTP, "HoldfastSystem", "HoldfastProcesses", system,
             ]),
 
         // Executables, which are thin wrappers.
@@ -395,7 +395,7 @@ let package = Package(
             [
                 "HoldfastCore", "HoldfastJSON", "HoldfastRecords", "HoldfastSpec", "HoldfastAPI",
                 "HoldfastAddresses", "HoldfastServer", "HoldfastCommand", "HoldfastAPISupport",
-                "HoldfastGuardCore", nioPosix,
+                "HoldfastGuardCore", nioPosix, nioHTTP,
             ]),
         tool("holdfast-witness", path: "Tests/Support/holdfast-witness"),
         module("TestSupport", path: "Tests/Support/Common"),

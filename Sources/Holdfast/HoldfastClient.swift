@@ -103,6 +103,24 @@ public struct HoldfastClient: Sendable {
         return Updates(response, of: request.endpoint, transform)
     }
 
+    /// Gets a resource that is not a document of the API, such as a page of the dashboard.
+    ///
+    /// `target` is the percent-encoded path and query. An error page is returned like any other.
+    ///
+    /// - Throws: `HoldfastError` if the connection fails, or the agent responds with an API error.
+    package func fetch(
+        _ target: String
+    ) async throws(HoldfastError) -> (status: Int, contentType: String?, body: [UInt8]) {
+        var request = Request("GET", path: target, timeout: self.timeout)
+        request.isSuccess = { _ in true }
+        let response = try await self.open(request)
+        let body = try await response.readToEnd()
+        if response.status >= 400, let error = try? JSON.decode(ErrorDocument.self, from: body) {
+            throw HoldfastError(APIFailure(status: response.status, document: error), of: request)
+        }
+        return (response.status, await response.exchange.contentType(), body)
+    }
+
     /// Builds a request, and reports a body that cannot be encoded as an invalid request.
     func prepare<Document>(
         _ request: () throws -> EndpointRequest<Document>
@@ -125,8 +143,7 @@ public struct HoldfastClient: Sendable {
             // Nothing is sent, so the outcome is as certain as that of a read.
             throw HoldfastError(.timedOut(.zero), of: Request("GET", path: ""), at: socket)
         }
-        let status: Int
-        let response: HTTPResponseBodyReader
+        var response: HTTPResponseBodyReader
         do {
             let exchange =
                 if let descriptor = self.sentRequest?.take() {
@@ -135,10 +152,11 @@ public struct HoldfastClient: Sendable {
                     try await HTTPExchange.start(request, at: socket, or: self.remote)
                 }
             response = HTTPResponseBodyReader(exchange, of: request, at: socket)
-            status = try await exchange.status()
+            response.status = try await exchange.status()
         } catch {
             throw HoldfastError(error, of: request, at: socket)
         }
+        let status = response.status
         if request.isSuccess(status) { return response }
         let body = try await response.readToEnd()
         guard let document = try? JSON.decode(ErrorDocument.self, from: body) else {

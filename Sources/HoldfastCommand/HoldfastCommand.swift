@@ -66,6 +66,7 @@ struct HoldfastCommand: ParsableCommand {
                 subcommands: [
                     WhereisCommand.self, ShowCommand.self, PsCommand.self, HostsCommand.self,
                     StatusCommand.self, EventsCommand.self, LogsCommand.self, DoctorCommand.self,
+                    UICommand.self,
                 ]),
             CommandGroup(
                 name: "Schedule",

@@ -104,7 +104,7 @@ package struct FastPath {
     private mutating func whereis(_ key: Key) -> [UInt8]? {
         guard
             let job = self.call("GET", "/v1/keys/" + PercentEncoding.encode(key.text) + "?start=1"),
-            job.text("state") == "running", job.text("basis") == "consistent", job["lock"] == nil,
+            job.text("phase") == "running", job.text("basis") == "consistent", job["lock"] == nil,
             // A valid host name needs no quoting.
             let host = job.text("host"), (try? HostName(host)) != nil, let pid = job.number("pid")
         else { return nil }

@@ -43,6 +43,9 @@ extension RecordSamples {
                 $0.lastOutcome = self.runOutcome()
                 $0.lastOutcome?.details.isExitCodeOverridden = true
             },
+            self.keyRecord("restarted") {
+                $0.totals = RunTotals(restartCount: 300, lastSuccessAt: self.time(8))
+            },
             self.keyRecord("moving") { $0.destination = self.otherHost },
             self.keyRecord("paused-queue") {
                 $0.queuePause = SchedulePause(since: self.time(0), until: self.time(60), note: "n")

@@ -101,7 +101,12 @@ struct ReferenceTableTests {
             users: "any", warnings: [], jobs: .init(running: 1, failed: 0), summary: "")
         let host = HostDocument(
             host: "h1", state: .up, epoch: 1, address: "", isSelf: true, running: 1)
-        return DashboardSnapshot(
+        var job = JobMetrics.Job(key: "report", hasFailed: false)
+        (job.isUp, job.restartCount) = (true, 0)
+        (job.lastDurationSeconds, job.lastSuccessUnixSeconds) = (1, 1)
+        var snapshot = DashboardSnapshot(
             status: status, hosts: [host], timers: [timer], hostMetrics: hostMetrics)
+        snapshot.jobMetrics = JobMetrics(jobs: [job])
+        return snapshot
     }
 }

@@ -21,8 +21,8 @@ struct APIDocumentTests {
             {"basis":"consistent","desired_state":"running","key":"a",\
             "last":{"at":"2026-07-01T12:00:00.000Z","duration_seconds":0.25,"failed":false,\
             "host":"h1","message":"enter its directory","reason":"failed-to-start","token":7},\
-            "lease_remaining_seconds":2.4,"next_attempt_seconds":1.5,"reason":"no host fits",\
-            "restarts":2,"state":"pending"}
+            "lease_remaining_seconds":2.4,"next_attempt_seconds":1.5,"phase":"pending",\
+            "reason":"no host fits","restarts":2,"state":"pending"}
             """
         try Self.expectEncoding(document, text)
     }

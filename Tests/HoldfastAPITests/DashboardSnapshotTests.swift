@@ -4,9 +4,7 @@ import Testing
 
 @Suite("Status page and metrics")
 struct DashboardSnapshotTests {
-    private static func snapshot(hasQuorum: Bool = true, _ keys: [KeyDocument] = [])
-        -> DashboardSnapshot
-    {
+    private static func snapshot(hasQuorum: Bool = true) -> DashboardSnapshot {
         var metrics = AgentMetrics()
         metrics.events["ended"] = 7
         for seconds in [1.0, 2, 1000] { metrics.recordTickLateness(seconds: seconds) }
@@ -17,7 +15,7 @@ struct DashboardSnapshotTests {
                 session: .init(epoch: 1, state: "open", leaseRemainingSeconds: 4.5),
                 containment: "cgroup",
                 users: "any", warnings: ["a < b"], jobs: .init(running: 2, failed: 1),
-                summary: "it & they"), keys: keys, hostMetrics: metrics)
+                summary: "it & they"), hostMetrics: metrics)
     }
 
     @Test("Each metric has one HELP line, and label values are escaped")
@@ -25,8 +23,11 @@ struct DashboardSnapshotTests {
         var snapshot = Self.snapshot()
         var timer = ScheduledJobDocument(key: "a \"b\"\\c\n", state: .scheduled, schedule: "")
         timer.next = "2026-07-01T12:00:00.500Z"
-        timer.outcome = .lost
-        snapshot.timers = [timer]
+        var unmeasured = timer
+        unmeasured.key = "beyond-the-limit"
+        snapshot.timers = [timer, unmeasured]
+        snapshot.jobMetrics = JobMetrics(jobs: [.init(key: timer.key, hasFailed: true)])
+        #expect(!snapshot.prometheusText.contains(unmeasured.key))
         let lines = snapshot.prometheusText.split(separator: "\n", omittingEmptySubsequences: false)
         #expect(lines.last == "")
         let documentedNames = lines.filter { $0.hasPrefix("# HELP") }.map {
@@ -35,7 +36,7 @@ struct DashboardSnapshotTests {
         #expect(Set(documentedNames).count == documentedNames.count)
         #expect(lines.contains("holdfast_jobs{state=\"failed\"} 1"))
         #expect(lines.contains("holdfast_events_total{kind=\"ended\"} 7"))
-        #expect(lines.contains(#"holdfast_schedule_last_failed{key="a \"b\"\\c\n"} 1"#))
+        #expect(lines.contains(#"holdfast_job_failed{key="a \"b\"\\c\n"} 1"#))
         #expect(lines.contains("holdfast_runs_total{result=\"failed\"} 0"))
         let next = lines.first { $0.hasPrefix("holdfast_schedule_next_run_timestamp_seconds{") }
         #expect(next?.hasSuffix("} 1782907200.5") == true)

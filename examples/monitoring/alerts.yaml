@@ -26,14 +26,20 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }} has no lease and cannot run jobs. Run 'holdfast status' on that host."}
-      - alert: HoldfastJobsFailed
-        expr: max by (job) (holdfast_jobs{state="failed"}) > 0
+      - alert: HoldfastJobFailed
+        expr: max by (job, key) (holdfast_job_failed) == 1
+        for: 1m
         labels: {severity: critical}
-        annotations: {summary: "Failed jobs that will not be restarted: {{ $value }}. Run 'holdfast ps --failed'."}
-      - alert: HoldfastScheduledRunFailed
-        expr: max by (job, key) (holdfast_schedule_last_failed) == 1
+        annotations: {summary: "The job {{ $labels.key }} has failed. Run 'holdfast show {{ $labels.key }}'."}
+      - alert: HoldfastJobRestartsOften
+        expr: max by (job, key) (increase(holdfast_job_restarts_total[1h])) > 5
         labels: {severity: warning}
-        annotations: {summary: "The last scheduled run of {{ $labels.key }} failed. Run 'holdfast show {{ $labels.key }}'."}
+        annotations: {summary: "The job {{ $labels.key }} was restarted more than 5 times in an hour. Run 'holdfast history {{ $labels.key }}'."}
+      - alert: HoldfastJobMetricsOmitted
+        expr: max by (job) (holdfast_job_metrics_omitted) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations: {summary: "{{ $value }} jobs have no metrics of their own, because there are more than 5,000. Failed jobs are exported first."}
       - alert: HoldfastRunsKeepFailing
         expr: max by (job) (increase(holdfast_runs_total{result="failed"}[10m])) > 5
         for: 10m

@@ -36,7 +36,7 @@ public struct KeyStatus: Hashable, Sendable {
         public static let stopping = State(rawValue: "stopping")
         /// The job has exited and will not be restarted.
         public static let finished = State(rawValue: "finished")
-        /// The job reached its restart limit and stays down until it is started manually.
+        /// The job has a failure. As a phase, it stays down until it is started manually.
         public static let failed = State(rawValue: "failed")
     }
 
@@ -68,8 +68,14 @@ public struct KeyStatus: Hashable, Sendable {
 
     /// The name of the job or lock.
     public var key: String
-    /// The lifecycle state of the job or lock.
+    /// The state to show: ``State/failed`` if there is a ``failure``, and otherwise ``phase``.
     public var state: State
+    /// The current step of the lifecycle, regardless of earlier failures.
+    ///
+    /// Use it to decide whether a job has a process, or whether it will run again.
+    public var phase: State
+    /// The reason why the job or queue counts as failed.
+    public var failure: KeyDocument.Failure?
     /// A human-readable explanation of the state.
     public var reason: String?
     /// The host and ID of the key's process, or `nil` if there is no process.
@@ -96,6 +102,8 @@ public struct KeyStatus: Hashable, Sendable {
     init(_ document: KeyDocument) {
         self.key = document.key
         self.state = State(rawValue: document.state.rawValue)
+        self.phase = State(rawValue: document.phase.rawValue)
+        self.failure = document.failure
         self.reason = document.reason
         if let host = document.host, let processID = document.pid {
             self.location = Location(host: host, processID: processID)

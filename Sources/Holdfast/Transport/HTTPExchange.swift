@@ -180,6 +180,13 @@ package final class HTTPExchange: Sendable {
         return status
     }
 
+    /// Returns the `Content-Type` of a response whose status has been read.
+    func contentType() async -> String? {
+        await withCheckedContinuation { waiter in
+            self.onLoop { waiter.resume(returning: $0.contentType) }
+        }
+    }
+
     /// Returns the next chunk of the response body, or `nil` at the end of the body.
     func nextChunk() async throws(TransportFailure) -> [UInt8]? {
         switch try await self.next() {

@@ -23,6 +23,8 @@ final class HTTPExchangeHandler: ChannelInboundHandler {
     typealias Waiter = CheckedContinuation<Result<Part, TransportFailure>, Never>
 
     let request: Request
+    /// The `Content-Type` of the response, once its status has arrived.
+    private(set) var contentType: String?
     private var parts: [Part] = []
     private var waiter: Waiter?
     private(set) var failure: TransportFailure?
@@ -106,7 +108,9 @@ final class HTTPExchangeHandler: ChannelInboundHandler {
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         switch Self.unwrapInboundIn(data) {
         case .head(let head) where head.status.code < 200: break
-        case .head(let head): self.deliver(.status(Int(head.status.code)))
+        case .head(let head):
+            self.contentType = head.headers.first(name: "content-type")
+            self.deliver(.status(Int(head.status.code)))
         case .body(let bytes): self.deliver(.bytes(bytes))
         case .end: self.deliver(.end)
         }

@@ -12,6 +12,8 @@ package struct HTTPResponseBodyReader: Sendable {
     private static let maxLineBytes = 1024 * 1024
 
     let exchange: HTTPExchange
+    /// The HTTP status code, which is 0 until it has arrived.
+    var status = 0
     private let request: Request
     private let socket: String
     private var bytes: [UInt8] = []

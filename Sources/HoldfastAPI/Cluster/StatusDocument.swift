@@ -114,12 +114,8 @@ public struct StatusDocument: Codable, Hashable, Sendable {
         ///
         /// It is absent if there are none, or if the agent counts finished jobs as stopped.
         public var finished: Int?
-        /// The number of jobs that have reached their restart limit.
+        /// The number of failed jobs and queues, which no other count includes.
         public var failed: Int
-        /// The number of jobs outside the `failed` state whose last run failed.
-        ///
-        /// It is absent if there are none.
-        public var lastFailed: Int?
         /// The number of locks that are currently held.
         public var locked: Int
 
@@ -141,7 +137,6 @@ public struct StatusDocument: Codable, Hashable, Sendable {
             case frozen = "frozen"
             case pending = "pending"
             case stopped, finished, failed, locked
-            case lastFailed = "last_failed"
             case scheduled, backoff, starting
         }
     }

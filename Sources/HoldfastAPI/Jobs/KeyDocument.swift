@@ -29,11 +29,47 @@ public struct KeyDocument: Codable, Sendable {
         case stopping
         /// The job has exited and will not be restarted.
         case finished
-        /// The job reached its restart limit and stays down until the next `start`.
+        /// The job has a `failure`. As a `phase`, it stays down until the next `start`.
         case failed
 
         /// Whether the job is enabled but has no run at the moment.
         public var isWaiting: Bool { self == .scheduled || self == .pending || self == .backoff }
+
+        /// Creates the state of a job in `phase`.
+        package init(phase: State, hasFailure: Bool) { self = hasFailure ? .failed : phase }
+    }
+
+    /// The condition that makes a job or queue count as failed, and that `on_failure` reports.
+    public struct Failure: Codable, Hashable, Sendable {
+        /// The kind of failure.
+        public enum Kind: String, Codable, Hashable, Sendable, CaseIterable {
+            /// The job reached its restart limit.
+            case restartLimit = "restart-limit"
+            /// The last run failed and is not retried, or a queue has a failed task.
+            case runFailed = "run-failed"
+            /// A service has failed and has not recovered yet.
+            case restarting
+            /// The last run was lost with its host, or was interrupted by it.
+            case lost
+            /// The job, a tick or a task is held until an operator releases it.
+            case held
+            /// The job has had no successful run for longer than expected.
+            case overdue
+            /// The job should run, but cannot start or has not started for a minute.
+            case notStarted = "not-started"
+            /// A kind that a later version added.
+            case unknown
+        }
+
+        /// The kind of failure.
+        public var kind: Kind
+        /// A human-readable description of the failure.
+        public var message: String
+
+        package init(kind: Kind, message: String) {
+            self.kind = kind
+            self.message = message
+        }
     }
 
     /// The state that the user has requested for a job, as opposed to its actual state.
@@ -59,8 +95,18 @@ public struct KeyDocument: Codable, Sendable {
 
     /// The name of the job, lock or queue.
     public var key: String
-    /// The current lifecycle state.
-    public var state: State
+    /// The state to show and to filter by: `failed` if there is a `failure`, and otherwise `phase`.
+    public private(set) var state: State
+    /// The current step of the lifecycle, regardless of earlier failures.
+    ///
+    /// Use it to decide whether a job has a process, or whether it will run again.
+    public var phase: State {
+        didSet { self.state = State(phase: self.phase, hasFailure: self.failure != nil) }
+    }
+    /// The reason why the job or queue counts as failed.
+    public var failure: Failure? {
+        didSet { self.state = State(phase: self.phase, hasFailure: self.failure != nil) }
+    }
     /// A human-readable explanation of the state.
     public var reason: String?
     /// The host that runs the job or holds the lock.
@@ -125,11 +171,10 @@ public struct KeyDocument: Codable, Sendable {
     public var untriedHosts: [String]?
     /// The task counts, if the key is a queue.
     public var tasks: QueueDocument?
-    /// A problem that is not visible in the job's runs.
+    /// A condition that deserves attention but is not a failure.
     ///
-    /// The job may be overdue, have no host, have a failed task, or have been killed after its
-    /// grace period.
-    public var problem: String?
+    /// It is present if the last run was killed after its grace period.
+    public var warning: String?
     /// The holders and waiters, if the key is a lock.
     public var lock: LockStateDocument?
     /// The names of the fields that were redacted because the client may not see them, such as
@@ -146,6 +191,7 @@ public struct KeyDocument: Codable, Sendable {
     ) {
         self.key = key
         self.state = state
+        self.phase = state
         self.reason = reason
         self.host = host
         self.pid = pid
@@ -162,19 +208,12 @@ public struct KeyDocument: Codable, Sendable {
         self.lock = lock
     }
 
-    /// Whether the job counts as failed.
-    ///
-    /// It does if it has a `problem`, has reached its restart limit, is idle after a failed or
-    /// interrupted run, or has not become ready since a failed run.
-    public var hasFailed: Bool {
-        guard self.problem == nil, self.tasks == nil else { return self.problem != nil }
-        return switch self.state {
-        case .failed: true
-        case .scheduled, .pending, .backoff, .finished:
-            self.last?.failed == true || self.last?.interrupted == true
-        case .starting: self.last?.failed == true && self.restarts > 0
-        case .unknown, .stopped, .running, .locked, .frozen, .stopping: false
-        }
+    /// Whether the job or queue counts as failed.
+    public var hasFailed: Bool { self.state == .failed }
+
+    /// The state for messages, followed by the phase if that differs, as in "failed (backoff)".
+    package var stateText: String {
+        self.state.rawValue + (self.state == self.phase ? "" : " (\(self.phase.rawValue))")
     }
 
     /// Returns whether a move has a result: the job is ready, has failed or no longer runs.
@@ -182,12 +221,12 @@ public struct KeyDocument: Codable, Sendable {
     /// `token` is the key's fencing token before the move, and `host` is the destination if known.
     package func hasSettled(afterMoveOf token: UInt64, to host: String?) -> Bool {
         if let last = self.last, last.token > token, last.failed { return true }
-        if self.state == .running { return self.token ?? 0 > token || self.host == host }
-        return self.desiredState != .running || self.state == .finished || self.state == .failed
+        if self.phase == .running { return self.token ?? 0 > token || self.host == host }
+        return self.desiredState != .running || self.phase == .finished || self.phase == .failed
     }
 
     enum CodingKeys: String, CodingKey {
-        case key, state, reason, host, pid, token
+        case key, state, phase, failure, reason, host, pid, token
         case session
         case since
         case leaseRemainingSeconds = "lease_remaining_seconds"
@@ -203,7 +242,7 @@ public struct KeyDocument: Codable, Sendable {
         case waitingFor = "waiting_for"
         case inProgress = "in_progress"
         case untriedHosts = "untried_hosts"
-        case problem = "problem"
+        case warning
         case lock, withheld
     }
 }
@@ -225,6 +264,13 @@ public struct KeyList: Codable, Sendable {
 
 extension KeyDocument.State {
     /// Decodes a state, and maps a state that a later version added to ``unknown``.
+    ///
+    /// - Throws: `DecodingError` if the value is not a string.
+    public init(from decoder: any Decoder) throws { self = try decoder.decodeCase(or: .unknown) }
+}
+
+extension KeyDocument.Failure.Kind {
+    /// Decodes a kind, and maps a kind that a later version added to ``unknown``.
     ///
     /// - Throws: `DecodingError` if the value is not a string.
     public init(from decoder: any Decoder) throws { self = try decoder.decodeCase(or: .unknown) }

@@ -23,6 +23,11 @@ package enum ReservedKeyPrefixes {
             || key.utf8.reversed().starts(with: "/\(Self.renumbered)".utf8.reversed())
     }
 
+    /// Returns whether `key` belongs to the delivery of an alert, which is not shown as a job.
+    package static func isAlertDelivery(_ key: String) -> Bool {
+        key.utf8.starts(with: Self.alerts.utf8)
+    }
+
     package static func contains(_ key: String) -> Bool {
         key.hasPrefix(TaskAttempt.prefix) || Self.temporary.contains(where: key.hasPrefix)
     }

@@ -145,10 +145,10 @@ struct AlertTestCommand: ParsableCommand {
         if document.host != nil || document.last.map({ $0.exitReason != .failedToStart }) == true {
             try Self.printOutput(of: document, client)
         }
-        guard document.state == .finished, let last = document.last else {
+        guard document.phase == .finished, let last = document.last else {
             throw CommandFailure(
                 summary: "'\(field)' of '\(self.key)' has not finished",
-                why: document.reason ?? "its state is \(document.state.rawValue)",
+                why: document.reason ?? "its state is \(document.stateText)",
                 next: "follow it with 'holdfast logs \(document.key) --follow', or stop it with "
                     + "'holdfast delete \(document.key)'", exitStatus: .temporary)
         }

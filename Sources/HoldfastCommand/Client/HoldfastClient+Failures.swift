@@ -30,6 +30,10 @@ extension HoldfastClient {
     ) -> APIFailure {
         var why = failure.description
         switch failure {
+        case .connectFailed where SSHTunnel.isInUse:
+            return .agentFailure(
+                "cannot reach the agent", why: "the SSH connection has ended",
+                next: "run the command again")
         case .connectFailed(_, let isForbidden):
             return .agentFailure(
                 "cannot reach the agent at \(self.address)", why: why,

@@ -361,7 +361,7 @@ struct DrainCommand: ParsableCommand {
             let keys = try client.send(
                 EndpointRequest(.listKeys).with(.omitDefinitions, true)
                     .with(.keyStates, [.pending, .starting, .backoff, .failed])
-            ).keys
+            ).keys.filter { [.pending, .starting, .backoff, .failed].contains($0.phase) }
             for key in keys {
                 guard let last = key.last, last.failed, awaited.remove(key.key) != nil else {
                     continue
@@ -376,7 +376,7 @@ struct DrainCommand: ParsableCommand {
             guard ContinuousClock.now < deadline else {
                 throw CommandFailure(
                     summary: "\(host) is empty, but '\(first.key)' is not ready elsewhere",
-                    why: "its state is \(first.state.rawValue)"
+                    why: "its state is \(first.stateText)"
                         + (first.host.map { " on \($0)" } ?? "")
                         + (first.reason.map { ": \($0)" } ?? ""),
                     next: "run the command again with a longer --wait", exitStatus: .temporary)

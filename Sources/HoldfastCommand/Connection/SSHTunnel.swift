@@ -97,6 +97,9 @@ enum SSHTunnel {
     private static let temporaryDirectory = Mutex<String?>(nil)
     private static let process = Mutex<ChildProcess?>(nil)
 
+    /// Whether this process reaches its agent through a tunnel.
+    static var isInUse: Bool { Self.temporaryDirectory.withLock { $0 != nil } }
+
     private static func cleanUp() {
         // If the remote host hangs, ssh would keep the caller's standard error open.
         Self.process.withLock { $0?.send(signal: SIGTERM) }

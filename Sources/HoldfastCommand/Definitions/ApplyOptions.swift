@@ -78,7 +78,7 @@ struct ApplyOptions: ParsableArguments {
         // Applying an unchanged definition again must not report a failed rollout as successful.
         for (index, row) in result.results.enumerated() where row.outcome == .unchanged {
             guard let key = before?[row.key], key.timeZone == nil, key.hasFailed,
-                key.state != .running, let last = key.last, last.failed
+                key.phase != .running, let last = key.last, last.failed
             else { continue }
             (result.results[index].runs, result.results[index].note) = (
                 false, "is still not running: \(Formatting.outcome(last))"

@@ -83,7 +83,7 @@ package struct RolloutTracker {
             var outcome = document.flatMap { self.evaluate($0, &entry, now) }
             if let document { entry.reason = document.reason }
             // The timeout is for becoming ready, so it does not cut the healthy time short.
-            let isWatched = document?.state == .running && entry.ready?.token == document?.token
+            let isWatched = document?.phase == .running && entry.ready?.token == document?.token
             if entry.timeout.hasExpired(document, at: now), outcome == nil, !isWatched {
                 outcome = Self.timedOut(entry)
             }
@@ -126,7 +126,7 @@ package struct RolloutTracker {
             }
             return Outcome(key: key, isSuccess: true, text: text + (warning ?? ""))
         }
-        switch document.state {
+        switch document.phase {
         case .running:
             let token = document.token ?? 0
             if entry.ready?.token != token { entry.ready = (token, now) }
@@ -191,8 +191,8 @@ package struct RolloutTracker {
         }
         let isRetried =
             document.desiredState == .running && document.timeZone == nil
-            && document.state != .failed
-        guard isRetried, document.state != .finished, !wasWatched,
+            && document.phase != .failed
+        guard isRetried, document.phase != .finished, !wasWatched,
             run.failedBeforeReady || entry.job.hasReadinessCheck && run.cause == nil
         else { return Self.failed(entry.job.key, run) }
         // These failures are retried on the same host before the job moves, which takes a while.
@@ -201,7 +201,7 @@ package struct RolloutTracker {
         let isOnSecondHost = entry.failure.map { $0.host != run.host } ?? false
         let isElsewhere = document.host.map { $0 != run.host } ?? false
         guard !(isSlow && isOnSecondHost),
-            document.untriedHosts?.isEmpty == false || isElsewhere && document.state == .running
+            document.untriedHosts?.isEmpty == false || isElsewhere && document.phase == .running
         else { return Self.failed(entry.job.key, run) }
         entry.failure = run
         return nil

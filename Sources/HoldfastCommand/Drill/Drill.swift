@@ -67,7 +67,7 @@ final class Drill {
         }
         self.restore()
         let document = self.describe()
-        self.report.finalHost = document?.state == .running ? document?.host : nil
+        self.report.finalHost = document?.phase == .running ? document?.host : nil
         self.report.passed =
             self.report.finalHost != nil && !self.isInterrupted
             && self.report.steps.allSatisfy { $0.result == .ok || $0.result == .skipped }
@@ -97,7 +97,7 @@ final class Drill {
     /// Returns whether the job runs on a host, and has not been interrupted since it passed there.
     private func isKnownToRun(on host: String) -> Bool {
         let document = self.describe()
-        return self.downSince == nil && document?.state == .running && document?.host == host
+        return self.downSince == nil && document?.phase == .running && document?.host == host
     }
 
     private func restore() {
@@ -119,7 +119,7 @@ final class Drill {
         // A move resets the count of failures. Without one, only a restart does.
         guard self.plan.spec.restart.limit != nil, !self.hasJobEnded,
             let document = self.describe(),
-            document.state == .running, document.restarts > 0
+            document.phase == .running, document.restarts > 0
         else { return }
         let step = Step(action: .restart, host: document.host ?? "")
         self.record(
@@ -142,7 +142,7 @@ final class Drill {
         let before = self.describe()
         var token = before?.token ?? before?.last?.token ?? 0
         // After a failure elsewhere, the job may have come to this host by itself.
-        if before?.host == host, before?.state == .starting || before?.state == .running {
+        if before?.host == host, before?.phase == .starting || before?.phase == .running {
             token = max(token, 1) - 1
         }
         return self.perform(
@@ -172,7 +172,7 @@ final class Drill {
     private func freeze() -> Step {
         let document = self.describe()
         var step = Step(action: .freeze, host: document?.host ?? self.plan.origin)
-        guard let time = self.plan.freezeTime, document?.state == .running,
+        guard let time = self.plan.freezeTime, document?.phase == .running,
             let token = document?.token
         else {
             step.result = .skipped
@@ -273,7 +273,7 @@ final class Drill {
             let isNew = document.token ?? 0 > token
             guard isNew, step.action != .move || document.host == step.host else {
                 launchedAfter = polledAt
-                detourSince = isNew && document.state == .running ? detourSince ?? polledAt : nil
+                detourSince = isNew && document.phase == .running ? detourSince ?? polledAt : nil
                 if let detourSince, detourSince + Self.detourLimit < polledAt {
                     return step.fail(
                         "the job started on \(document.host ?? "another host") instead",
@@ -281,18 +281,18 @@ final class Drill {
                 }
                 if step.action == .kill {
                     self.skipLongDelay(document, &step)
-                    if document.state == .backoff { deadline = polledAt + self.timeout }
+                    if document.phase == .backoff { deadline = polledAt + self.timeout }
                 }
                 continue
             }
             step.host = document.host ?? step.host
-            guard document.state == .running else { continue }
+            guard document.phase == .running else { continue }
             step.timeToReadySeconds = Self.seconds(launchedAfter.duration(to: .now))
             step.downtimeSeconds = self.downSince.map { Self.seconds($0.duration(to: .now)) }
             self.downSince = nil
             return self.hold(&step, run: document.token ?? 0)
         }
-        let state = latest.map { $0.reason ?? "it is \($0.state.rawValue)" }
+        let state = latest.map { $0.reason ?? "it is \($0.stateText)" }
         step.fail(
             "not ready after \(DurationFormat.format(self.timeout)): "
                 + (state ?? "the cluster did not respond"),
@@ -310,11 +310,11 @@ final class Drill {
             usleep(Self.pollMicroseconds * 5)
             guard let document = self.describe() else { continue }
             if self.hasEnded(document, &step) { return }
-            guard document.token != token || document.state == .stopping else { continue }
+            guard document.token != token || document.phase == .stopping else { continue }
             self.downSince = .now
             guard let run = self.firstRun(of: step, above: token - 1, document) else {
                 return step.fail(
-                    "the run did not stay up: the job is \(document.state.rawValue)",
+                    "the run did not stay up: the job is \(document.stateText)",
                     hint: "see 'holdfast history \(self.quotedKey)'")
             }
             return self.fail(&step, with: run)
@@ -325,23 +325,23 @@ final class Drill {
 
     /// Starts a killed job that would otherwise stay down for long, and says so in the step.
     private func skipLongDelay(_ document: KeyDocument, _ step: inout Step) {
-        let delay = document.state == .backoff ? document.nextAttemptSeconds ?? 0 : 0
-        guard document.state == .failed || .seconds(delay) > DrillPlan.maxRestartDelay,
+        let delay = document.phase == .backoff ? document.nextAttemptSeconds ?? 0 : 0
+        guard document.phase == .failed || .seconds(delay) > DrillPlan.maxRestartDelay,
             (try? self.client.send(EndpointRequest(.startJob, self.key))) != nil
         else { return }
         step.message =
-            document.state == .failed
+            document.phase == .failed
             ? "started by the drill: a real crash would have reached the restart limit"
             : "a real crash adds a restart delay of \(Formatting.duration(delay))"
     }
 
     /// Cancels the step if the job is no longer meant to run.
     private func hasEnded(_ document: KeyDocument, _ step: inout Step) -> Bool {
-        guard document.desiredState != .running || document.state == .finished else { return false }
+        guard document.desiredState != .running || document.phase == .finished else { return false }
         self.hasJobEnded = true
         step.result = .canceled
         step.message =
-            document.state == .finished ? "the job has finished" : "the job was stopped or deleted"
+            document.phase == .finished ? "the job has finished" : "the job was stopped or deleted"
         return true
     }
 

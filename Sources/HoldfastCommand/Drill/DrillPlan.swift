@@ -51,10 +51,10 @@ struct DrillPlan {
                 "it has 'restart: never', so it runs at most once and does not fail over",
                 "set 'restart: on-failure' if the job may run again, or \(check)", .badData)
         }
-        guard document.state != .running || document.job == nil else { return }
+        guard document.phase != .running || document.job == nil else { return }
         throw refusal(
-            "it is not running: its state is \(document.state.rawValue)",
-            [.stopped, .finished, .failed].contains(document.state)
+            "it is not running: its state is \(document.stateText)",
+            [.stopped, .finished, .failed].contains(document.phase)
                 ? "start it with 'holdfast start \(name)', then try again"
                 : "wait with 'holdfast whereis \(name) --wait 5m', or see 'holdfast why \(name)'",
             .notRunning)
@@ -93,7 +93,7 @@ struct DrillPlan {
 
     /// Checks that a dependency will not keep the job from starting again.
     func checkDependency(_ document: KeyDocument) throws(CommandFailure) {
-        switch document.state {
+        switch document.phase {
         case .running, .scheduled: return
         case .finished where !document.hasFailed: return
         case .stopped where (try? document.job?.spec())?.start == .onDemand: return

@@ -12,6 +12,9 @@ struct PsCommand: ParsableCommand {
             The list comes from the queried host and can be out of date. 'holdfast whereis' reads \
             the state of one job from a quorum.
 
+            A job is failed while it has a condition that 'on_failure' reports, even if it runs \
+            again. NOTE gives the reason, and the port of a job that has one.
+
             EXIT STATUS:
               0   Success. With --failed, no job has failed.
               1   With --failed, at least one job has failed.
@@ -37,7 +40,7 @@ struct PsCommand: ParsableCommand {
     @Option(help: "List only jobs in this state. Can be repeated.")
     var state: [KeyStateArgument<KeyDocument.State>] = []
 
-    @Flag(help: "List only jobs that are failing, or that were killed after their grace period.")
+    @Flag(help: "List only failed jobs, like --state failed, and exit with 1 if there are any.")
     var failed = false
 
     @Flag(help: "Print the list as JSON.")
@@ -45,17 +48,21 @@ struct PsCommand: ParsableCommand {
 
     @OptionGroup var connection: ConnectionOptions
 
-    func validate() throws { try KeyStateArgument.validate(self.state, as: .jobState) }
+    func validate() throws {
+        try KeyStateArgument.validate(self.state, as: .jobState)
+        guard !self.failed || self.state.allSatisfy({ $0.value == .failed }) else {
+            throw ValidationError("--failed selects a state, so it cannot be used with --state")
+        }
+    }
 
     func run() throws {
-        let states = Set(self.state.compactMap(\.value))
+        let states = Set(self.state.compactMap(\.value) + (self.failed ? [.failed] : []))
         let client = try self.connection.client()
         var all: [KeyDocument] = []
         var table = Self.table
         var isEmpty = true
         var hints: [String] = []
-        try client.forEachPage(matching: self.pattern, in: states, withJobs: self.json) { page in
-            let keys = self.failed ? page.filter(\.hasFailed) : page
+        try client.forEachPage(matching: self.pattern, in: states, withJobs: self.json) { keys in
             guard !self.json else {
                 all += keys
                 isEmpty = isEmpty && keys.isEmpty
@@ -103,14 +110,22 @@ struct PsCommand: ParsableCommand {
 
     private static func note(_ key: KeyDocument) -> String {
         var notes = key.reason.map { [Formatting.localizingTimes($0)] } ?? []
-        switch key.state {
+        // The failure comes first, because a narrow terminal wraps the end of the note.
+        switch key.phase {
         case .scheduled, .pending, .backoff, .failed, .finished:
-            notes += key.last.map { [Formatting.outcome($0)] } ?? []
-        case .starting:
-            if key.hasFailed, let last = key.last, last.failed {
-                notes.append("last run: \(Formatting.outcome(last))")
+            let isCause = [.runFailed, .restarting, .lost].contains(key.failure?.kind)
+            if let last = key.last {
+                notes.insert(Formatting.outcome(last), at: isCause ? 0 : notes.count)
             }
-        case .unknown, .stopped, .running, .locked, .frozen, .stopping: break
+        case .starting, .running, .frozen, .stopping, .unknown:
+            guard let failure = key.failure else { break }
+            if let last = key.last, last.failed || last.interrupted == true {
+                notes.insert("last run: \(Formatting.outcome(last))", at: 0)
+            } else if key.reason?.contains(failure.message) != true {
+                notes.insert(failure.message, at: 0)
+            }
+            if key.phase == .running { notes.append("running now") }
+        case .stopped, .locked: break
         }
         if let idleReason = key.reasonAfterFailure, let last = key.last {
             notes = [Formatting.outcome(last)] + (key.nextAttemptSeconds == nil ? [idleReason] : [])
@@ -122,6 +137,7 @@ struct PsCommand: ParsableCommand {
         if let delay = key.nextAttemptSeconds {
             notes.append("next attempt in \(Formatting.duration(delay))")
         }
+        if let port = key.port { notes.append("port \(port)") }
         notes += [key.statusText, key.description].compactMap(\.self)
         return notes.joined(separator: "; ")
     }

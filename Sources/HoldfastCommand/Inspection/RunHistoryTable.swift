@@ -31,8 +31,8 @@ struct RunHistoryTable: Sendable {
         var ticksWithoutRun: [Row] = []
         if let key, let token = key.token, let since = key.since.flatMap(Timestamp.parse) {
             runs[token] = Row(
-                started: since, host: key.host ?? "", token: token, outcome: key.state.rawValue,
-                color: key.state.color)
+                started: since, host: key.host ?? "", token: token, outcome: key.phase.rawValue,
+                color: key.phase.color)
         }
         var lastLines: [Token: String] = [:]
         for run in [key?.last].compactMap(\.self) + (list?.runs ?? []) {

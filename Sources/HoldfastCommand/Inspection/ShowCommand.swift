@@ -184,7 +184,7 @@ struct ShowCommand: ParsableCommand {
         -> String
     {
         var text = TerminalSanitizer.shellQuote(document.key) + "  "
-        text += style.colorize(document.state.rawValue, document.state.color)
+        text += style.colorize(document.stateText, document.state.color)
         if let host = document.host {
             text +=
                 " on \(TerminalSanitizer.sanitize(host))"
@@ -218,15 +218,11 @@ struct ShowCommand: ParsableCommand {
 
     /// Throws the `ExitCode` that corresponds to a job's state, unless that code is 0.
     static func checkState(_ document: KeyDocument) throws {
-        if document.problem != nil || document.state == .starting && document.hasFailed {
-            throw ExitCode(ExitStatusCode.negative.rawValue)
-        }
         if document.isClusterAlerts, document.desiredState == .running { return }
         switch document.state {
         case .failed: throw ExitCode(ExitStatusCode.negative.rawValue)
         case .scheduled, .pending, .backoff, .finished:
-            if document.last?.failed == true { throw ExitCode(ExitStatusCode.negative.rawValue) }
-            if document.nextTickSeconds == nil, document.tasks == nil, document.state.isWaiting {
+            if document.nextTickSeconds == nil, document.tasks == nil, document.phase.isWaiting {
                 throw ExitCode(ExitStatusCode.notRunning.rawValue)
             }
         case .stopped, .unknown: throw ExitCode(ExitStatusCode.notRunning.rawValue)

@@ -82,8 +82,7 @@ struct StatusCommand: ParsableCommand {
                     switch name {
                     case "warning", "missing": .warning
                     case "problem": .failure
-                    case "jobs":
-                        status.jobs.failed + (status.jobs.lastFailed ?? 0) > 0 ? .failure : nil
+                    case "jobs": status.jobs.failed > 0 ? .failure : nil
                     default: nil
                     }
                 return style.colorize(title, .dim)
@@ -117,9 +116,6 @@ struct StatusCommand: ParsableCommand {
             (jobs.stopped, "stopped"), (jobs.finished ?? 0, "finished"), (jobs.failed, "failed"),
             (jobs.locked, "locked"),
         ].filter { $0.0 > 0 }.map { "\($0.0) \($0.1)" }
-        guard !counts.isEmpty else { return "none" }
-        let failed =
-            jobs.lastFailed.map { "; last run failed for \(Formatting.count($0, "job"))" } ?? ""
-        return counts.joined(separator: ", ") + failed
+        return counts.isEmpty ? "none" : counts.joined(separator: ", ")
     }
 }

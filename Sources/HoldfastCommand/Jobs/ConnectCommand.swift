@@ -132,12 +132,12 @@ struct ConnectCommand: ParsableCommand {
         }
         var document = try client.send(
             EndpointRequest(.getKey, self.key.text), timeout: Self.diagnosisTimeout)
-        if mayWait, document.state == .starting, CommandDeadline.remaining != .zero {
+        if mayWait, document.phase == .starting, CommandDeadline.remaining != .zero {
             document =
                 try CommandDeadline.remaining.map {
                     try client.waitUntilReady(self.key, above: 0, timeout: $0)
                 } ?? client.waitForCurrentRun(self.key, document)
-            if document.state == .running {
+            if document.phase == .running {
                 return try self.openConnection(client, to: document, mayWait: false)
             }
         }

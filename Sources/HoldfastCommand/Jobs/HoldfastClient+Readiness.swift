@@ -70,8 +70,8 @@ extension HoldfastClient {
                 // The job continues to start while the agent restarts.
                 case .failure(let failure): failure.exitStatus != .unavailable
                 case .success(let document):
-                    document.state == .running && document.token ?? 0 > token
-                        || [.finished, .failed, .stopped].contains(document.state)
+                    document.phase == .running && document.token ?? 0 > token
+                        || [.finished, .failed, .stopped].contains(document.phase)
                 }
             if isOver || timeout.hasExpired(document, at: start.duration(to: .now)) {
                 return try result.get()
@@ -92,14 +92,14 @@ extension HoldfastClient {
     /// Says why a job is not ready, or returns `nil` if there is nothing to say yet.
     static func progress(_ document: KeyDocument, after elapsed: Duration) -> String? {
         let key = TerminalSanitizer.shellQuote(document.key)
-        if document.state.isWaiting, let last = document.last, last.failedBeforeReady {
+        if document.phase.isWaiting, let last = document.last, last.failedBeforeReady {
             return "\(key) \(Formatting.outcome(last)); retrying"
                 + (last.message?.contains("cannot change to") == true
                     ? " ('run' uses the current directory unless you pass --directory)" : "")
         }
         guard elapsed >= Self.progressDelay, let reason = document.reason else { return nil }
         if document.waitingFor != nil { return "\(key) is \(reason)" }
-        guard document.state == .starting, let host = document.host else { return nil }
+        guard document.phase == .starting, let host = document.host else { return nil }
         return "\(key) is starting on \(host): \(reason)"
     }
 }

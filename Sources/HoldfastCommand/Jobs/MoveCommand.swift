@@ -92,12 +92,12 @@ struct MoveCommand: ParsableCommand {
         if let last = document.last, last.token > token, last.failed {
             throw CommandFailure(
                 summary: "cannot move job '\(self.key)'", why: Formatting.outcome(last),
-                next: document.state == .failed
+                next: document.phase == .failed
                     ? "fix the error, then run 'holdfast start \(key)'"
                     : "the job is restarted automatically; see 'holdfast history \(key)'",
                 exitStatus: .negative)
         }
-        guard document.state == .running, let host = document.host,
+        guard document.phase == .running, let host = document.host,
             self.host.map({ $0 != host }) ?? (host == before.host)
         else { return }
         guard document.token != token else {

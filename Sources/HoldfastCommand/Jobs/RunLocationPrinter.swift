@@ -13,14 +13,14 @@ enum RunLocationPrinter {
     static func show(_ document: KeyDocument, quiet: Bool = false, mustBeReady: Bool = true)
         throws(CommandFailure)
     {
-        if document.state == .locked, let lock = document.lock {
+        if document.phase == .locked, let lock = document.lock {
             guard !quiet else { return }
             for holder in lock.holders {
                 Output.line("\(TerminalSanitizer.shellQuote(holder.host)) \(holder.pid)")
             }
             return
         }
-        guard document.state == .running || document.state == .starting && !mustBeReady,
+        guard document.phase == .running || document.phase == .starting && !mustBeReady,
             document.pid != nil
         else { throw Self.notRunning(document) }
         if !quiet { Self.print(document) }
@@ -36,7 +36,7 @@ enum RunLocationPrinter {
     /// tick is due.
     static func showOutcome(_ document: KeyDocument, quiet: Bool) throws(CommandFailure) {
         let outcome: String
-        if document.state == .finished, let last = document.last {
+        if document.phase == .finished, let last = document.last {
             guard !last.failed else {
                 throw CommandFailure(
                     summary: "job '\(document.key)' failed", why: Formatting.outcome(last),
@@ -48,11 +48,11 @@ enum RunLocationPrinter {
                     exitStatus: .negative)
             }
             outcome = "has finished: \(Formatting.outcome(last))"
-        } else if document.state.isWaiting, let tasks = document.tasks {
+        } else if document.phase.isWaiting, let tasks = document.tasks {
             outcome = "accepts tasks" + (tasks.note.map { ", but \($0)" } ?? "")
         } else if document.isClusterAlerts, document.desiredState == .running {
             outcome = document.reason ?? "is started"
-        } else if document.state.isWaiting, let delay = document.nextTickSeconds {
+        } else if document.phase.isWaiting, let delay = document.nextTickSeconds {
             outcome = "is scheduled, next run in \(Formatting.duration(delay))"
         } else {
             return try Self.show(document, quiet: quiet)
@@ -63,22 +63,22 @@ enum RunLocationPrinter {
     private static func notRunning(_ document: KeyDocument) -> CommandFailure {
         let key = TerminalSanitizer.shellQuote(document.key)
         return CommandFailure(
-            summary: document.state == .unknown
+            summary: document.phase == .unknown
                 ? "cannot determine whether '\(document.key)' is running"
-                : "'\(document.key)' is not \(document.ready == false && document.state == .starting ? "ready" : "running")",
+                : "'\(document.key)' is not \(document.ready == false && document.phase == .starting ? "ready" : "running")",
             why: Self.cause(document),
             next: Self.hint(document, key),
-            exitStatus: document.state == .unknown ? .unavailable : .notRunning)
+            exitStatus: document.phase == .unknown ? .unavailable : .notRunning)
     }
 
     private static func cause(_ document: KeyDocument) -> String {
-        var why = "its state is \(document.state.rawValue)"
+        var why = "its state is \(document.stateText)"
         if let host = document.host {
             why =
-                document.state == .unknown ? "its last known host is \(host)" : why + " on \(host)"
+                document.phase == .unknown ? "its last known host is \(host)" : why + " on \(host)"
         }
         if let reason = document.reasonAfterFailure ?? document.reason { why += ": \(reason)" }
-        if document.state != .stopped, let last = document.last {
+        if document.phase != .stopped, let last = document.last {
             why += "; last run: \(Formatting.outcome(last))"
         }
         if let delay = document.nextAttemptSeconds {
@@ -88,14 +88,14 @@ enum RunLocationPrinter {
     }
 
     private static func hint(_ document: KeyDocument, _ key: String) -> String {
-        if document.hasFailed, document.state != .stopped,
+        if document.hasFailed, document.phase != .stopped,
             let hint = document.last?.hint(for: document.key)
         {
-            return document.state == .failed ? "\(hint); then run 'holdfast start \(key)'" : hint
+            return document.phase == .failed ? "\(hint); then run 'holdfast start \(key)'" : hint
         }
         // A job that failed to start has no log to check.
         let hasRun = document.last?.exitReason != .failedToStart
-        return switch document.state {
+        return switch document.phase {
         case .unknown: "try again in a few seconds, or run 'holdfast status'"
         case .stopped, .finished: "start it with 'holdfast start \(key)'"
         case .failed where !hasRun: "fix the error, then run 'holdfast start \(key)'"
@@ -104,7 +104,7 @@ enum RunLocationPrinter {
             "run 'holdfast queue ls \(key)' to list the queue's tasks"
         case .scheduled where document.isClusterAlerts:
             "run 'holdfast alert list' to list the cluster's problems"
-        case _ where document.state.isWaiting && !hasRun:
+        case _ where document.phase.isWaiting && !hasRun:
             "fix the error; the job is retried automatically"
         case .scheduled, .pending, .backoff:
             "wait with 'holdfast whereis \(key) --wait 1m', or check 'holdfast logs \(key)'"

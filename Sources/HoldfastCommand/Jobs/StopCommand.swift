@@ -87,14 +87,14 @@ struct StopCommand: ParsableCommand {
         }
         if self.waitOptions.json { try Output.json(document) }
         guard !self.waitOptions.noWait else { return }
-        switch document.state {
+        switch document.phase {
         case .stopped, .finished, .failed:
             return
         case .unknown, .scheduled, .pending, .backoff, .starting, .running, .locked, .frozen,
             .stopping:
             throw CommandFailure(
                 summary: "job '\(key)' has not stopped yet",
-                why: "its state is \(document.state.rawValue)"
+                why: "its state is \(document.stateText)"
                     + (document.host.map { " on \($0)" } ?? "")
                     + (later.isEmpty
                         ? "" : "; not stopped: \(later.map(\.text).joined(separator: ", "))"),

@@ -61,7 +61,7 @@ final class ForegroundRun: Sendable {
             EndpointRequest(.runJob, self.key.text, body: job).with(.attach, true))
         try self.checkDefinition(document, job)
         // A run that is stopping is an earlier run, not the requested one.
-        let isAlreadyRunning = document.state != .stopping && document.token != nil
+        let isAlreadyRunning = document.phase != .stopping && document.token != nil
         let baselineToken =
             isAlreadyRunning
             ? (document.token ?? 1) - 1 : document.token ?? document.last?.token ?? 0
@@ -74,7 +74,7 @@ final class ForegroundRun: Sendable {
             if let last = document.last, last.token > baselineToken,
                 last.exitReason != .neverStarted,
                 // A failed launch is repeated on other hosts before the job finishes.
-                last.exitReason != .failedToStart || document.state == .finished
+                last.exitReason != .failedToStart || document.phase == .finished
                     || document.desiredState != .running
             {
                 // Another client may have run a different command under this name in the meantime.
@@ -111,7 +111,7 @@ final class ForegroundRun: Sendable {
             let isInterrupted =
                 TerminationSignalRecorder.exitStatus != nil || status.failure != nil
                 || self.isCanceled.load(ordering: .relaxed)
-            if document.state == .stopped || isInterrupted && !(status.isOwner ?? isStartedHere) {
+            if document.phase == .stopped || isInterrupted && !(status.isOwner ?? isStartedHere) {
                 throw self.notAwaitedError(document)
             }
             let hasStarted = document.token != nil || status.isOwner != nil
@@ -173,7 +173,7 @@ final class ForegroundRun: Sendable {
     }
 
     private func notAwaitedError(_ document: KeyDocument) -> CommandFailure {
-        guard document.state == .stopped else {
+        guard document.phase == .stopped else {
             return CommandFailure(
                 summary: "job '\(self.key)' was left running", why: "another client started it",
                 next:

@@ -117,7 +117,7 @@ package struct AlertPolicy: Sendable {
     /// How long a new alert waits so that related failures can be grouped with it.
     private static let groupWaitMilliseconds: Int64 = 3000
     /// How long a job may wait to start before an alert is sent.
-    private static let startGrace = Duration.seconds(60)
+    private static let startGrace = ClusterCache.startGrace
     /// The minimum time between two alerts to one recipient.
     ///
     /// At most `maxRecipients` are notified in this interval.

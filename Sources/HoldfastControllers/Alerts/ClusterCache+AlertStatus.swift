@@ -17,9 +17,9 @@ extension ClusterCache {
             guard job.isWanted else { return self.closingStatuses(of: key, job.spec, "stopped") }
             return self.clusterStatuses(job.spec, at: time)
         }
-        let alert =
-            self.alert(of: key, record, at: time).map { settings.explain($0, key, record, self) }
-            ?? self.derivedAlert(of: key, record, candidates, at: now)
+        let alert = self.currentAlert(of: key, record, candidates, at: now).map {
+            settings.explain($0, key, record, self)
+        }
         var status = self.status(of: key, job.spec, alert, isHealthy: record.isHealthy(at: time))
         status.isWanted = job.isWanted || alert?.kind == .overdue
         status.isPaused = record.isPaused(at: time)

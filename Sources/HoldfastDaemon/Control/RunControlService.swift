@@ -143,14 +143,14 @@ final class RunControlService {
         guard let host = record.holder?.session.host, document.token != nil else {
             return APIFailure(
                 status: 409, summary: summary,
-                why: "the job is not running: its state is \(document.state.rawValue)",
-                next: document.state.isWaiting
+                why: "the job is not running: its state is \(document.stateText)",
+                next: document.phase.isWaiting
                     ? "see 'holdfast why \(name)'" : "start it with 'holdfast start \(name)'",
                 exit: .notRunning)
         }
-        if document.state == .frozen { return Self.failure(.frozen, document, summary) }
+        if document.phase == .frozen { return Self.failure(.frozen, document, summary) }
         if document.pid == nil { return Self.failure(.starting, document, summary) }
-        if action == .reload, document.state == .stopping {
+        if action == .reload, document.phase == .stopping {
             return Self.failure(.stopping, document, summary)
         }
         let node = self.context.node

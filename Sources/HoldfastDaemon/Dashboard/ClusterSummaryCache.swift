@@ -62,14 +62,15 @@ final class ClusterSummaryCache {
         let cache = builder.cache
         let keys = sorted.compactMap { key -> JobSummary? in
             // The runs of a queue's slots are shown as tasks.
-            guard let record = cache.keys[key]?.record, record.isInUse, record.task == nil
+            guard let record = cache.keys[key]?.record, record.isListed(key), record.task == nil
             else { return nil }
             guard record.lock != nil || !ClusterAlerts.owns(key.text) else { return nil }
             let holder = record.holder.flatMap { cache.isClosed($0.session) ? nil : $0 }
             return JobSummary(
                 key: key, kind: Self.kind(of: record),
-                state: builder.describe(key, record, basis: .cached, withJob: false).hasFailed
-                    ? .failed : builder.stateWithoutReason(key, record),
+                state: KeyDocument.State(
+                    phase: builder.phase(key, record),
+                    hasFailure: builder.failure(key, record) != nil),
                 host: holder?.session.host, description: record.job?.spec.summary)
         }
         let deletedQueues = cache.tasks.filter { !$1.isDone && !cache.queueKeys.contains($0) }

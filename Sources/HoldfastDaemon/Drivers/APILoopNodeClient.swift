@@ -289,7 +289,8 @@ package final class APILoopNodeClient {
                 // A record that is learned for the first time, as at startup, is not treated as a
                 // change.
                 let before = before ?? now.record
-                self.counters.recordRun(before: before, now.record, self.cache.calendars[key])
+                self.counters.recordRun(
+                    of: key, before: before, now.record, self.cache.calendars[key])
                 for handler in self.onKeyChange { handler(key, before, now.record) }
             case .session, .host, .nextConfiguration: break
             }

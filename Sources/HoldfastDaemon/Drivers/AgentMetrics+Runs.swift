@@ -1,10 +1,15 @@
+import HoldfastAPI
 import HoldfastCore
 import HoldfastRecords
 
 extension AgentMetrics {
     /// Updates the run and tick metrics if a run ended between two records of a key.
-    mutating func recordRun(before: KeyRecord, _ now: KeyRecord, _ calendar: TickCalendar?) {
-        guard let last = now.lastOutcome, last.token != before.lastOutcome?.token else { return }
+    mutating func recordRun(
+        of key: Key, before: KeyRecord, _ now: KeyRecord, _ calendar: TickCalendar?
+    ) {
+        guard let last = now.lastOutcome, last.token != before.lastOutcome?.token,
+            !ReservedKeyPrefixes.isAlertDelivery(key.text)
+        else { return }
         let outcome =
             switch last.status {
             case .succeeded: "succeeded"

@@ -27,7 +27,7 @@ final class ClusterService {
         let cache = self.node.cache
         let now = NodeDriver.now()
         var running: [HostName: Int] = [:]
-        for cached in cache.keys.values {
+        for (key, cached) in cache.keys where cached.record.isListed(key) {
             guard let holder = cached.record.holder, !cache.isClosed(holder.session) else {
                 continue
             }
@@ -124,14 +124,13 @@ final class ClusterService {
         var failures: [(Key, RunOutcome)] = []
         for (key, cached) in cache.keys
         where !isLocalOnly || cached.record.holder?.session.host == self.hostInfo.host {
-            guard !cached.record.isIdleSlot else { continue }
-            let state = builder.stateWithoutReason(key, cached.record)
+            guard cached.record.isListed(key) else { continue }
+            let phase = builder.phase(key, cached.record)
+            let hasFailure = builder.failure(key, cached.record) != nil
             // A frozen lock holder does not count as a paused job.
-            let isHeld = cached.record.lock != nil && state == .frozen
-            Self.count(isHeld ? .locked : state, in: &jobs)
-            guard Self.hasFailedLast(cached.record) || builder.alertText(key, cached.record) != nil
-            else { continue }
-            if state != .failed { jobs.lastFailed = (jobs.lastFailed ?? 0) + 1 }
+            let isHeld = cached.record.lock != nil && phase == .frozen
+            Self.count(isHeld ? .locked : .init(phase: phase, hasFailure: hasFailure), in: &jobs)
+            guard hasFailure || builder.warning(cached.record) != nil else { continue }
             if let last = cached.record.lastOutcome, Self.hasNotableCause(last) {
                 failures.append((key, last))
             }
@@ -173,7 +172,7 @@ final class ClusterService {
         let shown = failures.sorted { $0.0 < $1.0 }.prefix(Self.maxFailureWarnings)
         let rest = MembershipFormatter.count(failures.count - shown.count, "more job")
         return shown.map { "job '\($0)' ended on \($1.session.host): \($1.explanation ?? "")" }
-            + (failures.count > shown.count ? ["\(rest) failed; run 'holdfast ps --failed'"] : [])
+            + (failures.count > shown.count ? ["\(rest) ended abnormally; run 'holdfast ps'"] : [])
     }
 
     private static func count(
@@ -199,15 +198,6 @@ final class ClusterService {
     private static func isRepeatedlyLost(_ record: KeyRecord, at time: WallTime) -> Bool {
         guard record.losses >= 3, record.shouldRun else { return false }
         return record.holder.map { time.milliseconds - $0.since.milliseconds < 60_000 } ?? true
-    }
-
-    /// Returns whether the job's last run failed.
-    ///
-    /// A service that is ready again counts as healthy.
-    private static func hasFailedLast(_ record: KeyRecord) -> Bool {
-        record.job?.isWanted == true && record.task == nil && record.lastOutcome?.status == .failed
-            && (record.isScheduled || record.holder == nil
-                || record.holder?.isReady == false && record.restarts > 0)
     }
 
     private static func session(_ status: NodeStatus) -> StatusDocument.Session {
@@ -332,8 +322,9 @@ final class ClusterService {
     ) -> Int {
         guard !session.isOpen else { return 0 }
         let ended = SessionID(host: host, epoch: session.epoch)
-        return cache.keys.values.count { cached in
+        return cache.keys.count { key, cached in
             cached.record.lastOutcome?.session == ended && cached.record.holder != nil
+                && cached.record.isListed(key)
         }
     }
 

@@ -97,33 +97,16 @@ final class Dashboard {
             guard case .success(let status) = status else { return completion(nil) }
             self.services.cluster.hosts { hosts in
                 self.services.schedules.timers { timers in
-                    self.loadKeys([], after: nil) { keys in
-                        completion(
-                            CachedDashboard(
-                                of: DashboardSnapshot(
-                                    status: status, hosts: (try? hosts.get().hosts) ?? [],
-                                    keys: keys,
-                                    timers: (try? timers.get().timers) ?? [],
-                                    hostMetrics: self.node.metrics)))
+                    self.services.jobs.metrics { jobMetrics in
+                        var snapshot = DashboardSnapshot(
+                            status: status, hosts: (try? hosts.get().hosts) ?? [],
+                            timers: (try? timers.get().timers) ?? [],
+                            hostMetrics: self.node.metrics)
+                        snapshot.jobMetrics = jobMetrics
+                        completion(CachedDashboard(of: snapshot))
                     }
                 }
             }
-        }
-    }
-
-    private func loadKeys(
-        _ found: [KeyDocument], after last: Key?, _ completion: @escaping ([KeyDocument]) -> Void
-    ) {
-        let range = KeyPageBounds(prefix: "", after: last, limit: 1000)
-        self.services.jobs.list(range, includesDefinitions: false) { result in
-            guard case .success(let page) = result else { return completion(found) }
-            let all = found + page.keys
-            guard let next = page.next.flatMap({ try? Key($0) }),
-                all.count < DashboardSnapshot.maxLoadedKeys
-            else {
-                return completion(all)
-            }
-            self.loadKeys(all, after: next, completion)
         }
     }
 }

@@ -78,7 +78,7 @@ final class JobService {
     ) {
         guard case .chosen(let record?) = response, let host = record.holder?.session.host,
             self.node.cache.wasRecentlyDisconnected(host, at: NodeDriver.now()),
-            self.context.documentBuilder.stateWithoutReason(key, record) == .running
+            self.context.documentBuilder.phase(key, record) == .running
         else { return body() }
         self.node.loop.assumeIsolated().scheduleTask(in: .milliseconds(20)) {
             self.node.refresh { self.awaitHolderLiveness(key, response, body) }
@@ -137,7 +137,7 @@ final class JobService {
     }
 
     private static func isRunning(_ document: KeyDocument) -> Bool {
-        switch document.state {
+        switch document.phase {
         case .running, .locked, .failed, .finished: true
         case .scheduled, .pending, .backoff: document.tasks != nil || document.isClusterAlerts
         case .unknown, .stopped, .starting, .frozen, .stopping: false
@@ -145,6 +145,8 @@ final class JobService {
     }
 
     /// Replies with one page of jobs and locks.
+    ///
+    /// Alert deliveries are included only if the prefix selects nothing else.
     ///
     /// An empty `states` includes all states. Keys in other states do not count toward the limit,
     /// but a page examines a bounded number of keys, so it can be empty and still have a next page.
@@ -159,11 +161,12 @@ final class JobService {
             let builder = self.context.documentBuilder
             var list = KeyList(keys: [])
             var (count, last) = (0, Key?.none)
+            let listsDeliveries = ReservedKeyPrefixes.isAlertDelivery(range.prefix)
             let keys = self.node.sortedKeys().dropSortedPrefix { range.starts(after: $0) }
             for key in keys {
                 guard range.contains(key) else { break }
-                guard let record = builder.cache.keys[key]?.record, record.isInUse,
-                    !record.isIdleSlot
+                guard let record = builder.cache.keys[key]?.record,
+                    record.isListed(key) || listsDeliveries && record.isInUse
                 else {
                     continue
                 }
@@ -312,7 +315,7 @@ final class JobService {
             // Another client's run that is still starting is awaited too.
             if case .refused(.running, _) = response {
                 self.completeChange(
-                    key, response, "run", wait: wait, until: { $0.state != .starting }, completion)
+                    key, response, "run", wait: wait, until: { $0.phase != .starting }, completion)
                 return
             }
             if case .refused(.declared, let record) = response {

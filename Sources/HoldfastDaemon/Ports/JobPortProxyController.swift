@@ -334,7 +334,7 @@ final class JobPortProxyController {
         var route = PortProxy.Route(token: record.token + (isLost ? 1 : 0))
         guard let holder = record.holder, case .running(let processID) = holder.phase,
             let spec = record.job?.spec,
-            builder.stateWithoutReason(key, record) == .running
+            builder.phase(key, record) == .running
         else { return route }
         guard holder.session.host == self.node.host else {
             // A non-voter's cached record may be stale unless the host is polling the key.

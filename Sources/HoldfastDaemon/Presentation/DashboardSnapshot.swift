@@ -2,28 +2,22 @@ package import HoldfastAPI
 import HoldfastCore
 import HoldfastJSON
 
-/// A snapshot of the cluster's state, from which the status page and the Prometheus metrics are
-/// rendered.
+/// A snapshot of the cluster's state, from which the Prometheus metrics are rendered.
 ///
-/// The page needs no authentication, so the snapshot contains no job definitions or output.
+/// The metrics need no authentication, so the snapshot contains no job definitions or output.
 package struct DashboardSnapshot: Sendable {
-    /// The maximum number of keys that the server loads into a snapshot.
-    package static let maxLoadedKeys = 10_000
-
     package var status: StatusDocument
     package var hosts: [HostDocument]
-    /// The jobs and locks, sorted by key and without job definitions.
-    package var keys: [KeyDocument]
     package var timers: [ScheduledJobDocument]
     package var hostMetrics: AgentMetrics
+    package var jobMetrics = JobMetrics()
 
     package init(
-        status: StatusDocument, hosts: [HostDocument] = [], keys: [KeyDocument] = [],
+        status: StatusDocument, hosts: [HostDocument] = [],
         timers: [ScheduledJobDocument] = [], hostMetrics: AgentMetrics = AgentMetrics()
     ) {
         self.status = status
         self.hosts = hosts
-        self.keys = keys
         self.timers = timers
         self.hostMetrics = hostMetrics
     }
@@ -93,10 +87,33 @@ extension DashboardSnapshot {
                 ("stopped", jobs.stopped), ("finished", jobs.finished ?? 0),
                 ("failed", jobs.failed), ("locked", jobs.locked),
             ].map { (label("state", $0.0), "\($0.1)") })
+        let labeledJobs = self.jobMetrics.jobs.map { (label("key", $0.key), $0) }
+        func perJob(_ value: (JobMetrics.Job) -> String?) -> [(labels: String, value: String)] {
+            labeledJobs.compactMap { labels, job in value(job).map { (labels, $0) } }
+        }
         metric(
-            "jobs_last_failed",
-            "Number of jobs whose last run failed, excluding jobs in the failed state.",
-            [("", "\(jobs.lastFailed ?? 0)")])
+            "job_failed", "Whether the job or queue is in the failed state.",
+            perJob { $0.hasFailed ? "1" : "0" })
+        metric(
+            "job_up", "Whether the job has a run that is ready.",
+            perJob { $0.isUp.map { $0 ? "1" : "0" } })
+        metric(
+            "job_restarts_total",
+            "Number of automatic restarts, retries and failovers since the job was created.",
+            perJob { $0.restartCount.map { "\($0)" } }, type: "counter")
+        metric(
+            "job_last_duration_seconds", "Duration of the job's last run that has ended.",
+            perJob { $0.lastDurationSeconds.map { "\($0)" } })
+        metric(
+            "job_last_success_timestamp_seconds",
+            "Unix time at which the job's last successful run ended.",
+            perJob { $0.lastSuccessUnixSeconds.map { "\($0)" } })
+        metric(
+            "job_metrics_omitted",
+            "Number of jobs without metrics of their own, because there are more than "
+                + "\(JobMetrics.maxJobs).",
+            [("", "\(self.jobMetrics.omittedCount)")])
+        let measuredKeys = Set(self.jobMetrics.jobs.map { ByteEqualString($0.key) })
         metric(
             "host_up", "Whether the host has an active lease and is reachable.",
             self.hosts.filter { $0.state != .removed }
@@ -107,15 +124,11 @@ extension DashboardSnapshot {
                 .map { (label("host", $0.host), "\($0.running)") })
         metric(
             "schedule_next_run_timestamp_seconds", "Unix time of the next run of a scheduled job.",
-            self.timers.compactMap { timer in
+            self.timers.filter { measuredKeys.contains(ByteEqualString($0.key)) }.compactMap {
+                timer in
                 timer.next.flatMap(Timestamp.parse).map {
                     (label("key", timer.key), "\(Double($0.milliseconds) / 1000)")
                 }
-            })
-        metric(
-            "schedule_last_failed", "Whether the last run of a scheduled job failed or was lost.",
-            self.timers.compactMap { timer in
-                timer.outcome.map { (label("key", timer.key), $0.isFailure ? "1" : "0") }
             })
         metric(
             "loop_longest_wait_seconds",
@@ -159,16 +172,5 @@ extension DashboardSnapshot {
         out += "holdfast_tick_lateness_seconds_sum \(self.hostMetrics.latenessSumSeconds)\n"
         out += "holdfast_tick_lateness_seconds_count \(self.hostMetrics.lateness.last ?? 0)\n"
         return out
-    }
-}
-
-extension ScheduleTickDocument.Outcome {
-    fileprivate var isFailure: Bool {
-        switch self {
-        case .failed, .failedToStart, .lost, .held: true
-        case .ran, .running, .missed, .skipped, .pending, .queued, .rescheduled, .undecided,
-            .expired, .unknown, .none:
-            false
-        }
     }
 }

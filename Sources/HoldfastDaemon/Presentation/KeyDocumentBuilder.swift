@@ -40,7 +40,7 @@ struct KeyDocumentBuilder {
         guard let record else {
             return KeyDocument(key: key.text, state: .unknown, basis: basis, desiredState: .absent)
         }
-        let (state, reason) = self.state(key, record)
+        let (state, reason) = self.phaseAndReason(key, record)
         var document = KeyDocument(
             key: key.text, state: state, reason: reason, basis: basis,
             job: withJob ? record.job.map { JobDocument($0.spec) } : nil,
@@ -59,8 +59,14 @@ struct KeyDocumentBuilder {
         {
             (document.tasks, document.last) = (self.queue(key, record), nil)
         }
-        document.problem = self.alertText(key, record)
-        if let problem = document.problem {
+        document.failure = self.failure(key, record).map {
+            KeyDocument.Failure(self.cache.explain($0, of: key, record))
+        }
+        document.warning = self.warning(record)
+        // `last` already describes a failure that consists of the last run.
+        let isNewToReader =
+            document.tasks != nil || [.overdue, .notStarted].contains(document.failure?.kind)
+        if let problem = (isNewToReader ? document.failure?.message : nil) ?? document.warning {
             let isRedundant =
                 reason == problem
                 || reason?.hasSuffix(KeyDocument.noMatchingHostReason) == true
@@ -106,14 +112,14 @@ struct KeyDocumentBuilder {
 
     /// Adds the fields that tell a waiting client whether the job is still expected to start.
     private func describeProgress(_ record: KeyRecord, in document: inout KeyDocument) {
-        if document.state == .stopping
-            || document.state == .starting && record.job?.spec.needsRunner == true
+        if document.phase == .stopping
+            || document.phase == .starting && record.job?.spec.needsRunner == true
             || document.waitingFor != nil && self.isDependencyInProgress(of: record)
         {
             document.inProgress = true
         }
         guard let spec = record.job?.spec, spec.restart.moveAfter != nil, record.shouldRun,
-            record.lastOutcome?.status == .failed, document.state != .running,
+            record.lastOutcome?.status == .failed, document.phase != .running,
             record.hostFailures.triedCount < JobFailuresByHost.requiredHostCount
         else { return }
         let untried = self.candidates.filter {
@@ -143,27 +149,20 @@ struct KeyDocumentBuilder {
         self.cache.configuration?.voter(self.host) == nil ? nil : self.candidates
     }
 
-    /// Returns the text of an alert that no run of the key shows, such as an overdue job or a
-    /// failed task.
-    func alertText(_ key: Key, _ record: KeyRecord) -> String? {
-        let time = self.cache.clusterTime(at: self.now)
-        guard record.job?.spec.queue == nil else {
-            return self.cache.alert(of: key, record, at: time).map {
-                self.cache.explain($0, of: key, record).text
-            }
-        }
-        let derived = self.cache.derivedAlert(of: key, record, self.allCandidates, at: self.now)
-        return (record.overdueAlert(at: time) ?? derived)?.text ?? self.graceText(record, at: time)
+    /// Returns why a job or queue counts as failed, or `nil` if it does not.
+    func failure(_ key: Key, _ record: KeyRecord) -> KeyAlert? {
+        self.cache.failure(of: key, record, self.allCandidates, at: self.now)
     }
 
     /// Describes a last run that had to be killed when it was stopped or moved.
     ///
     /// Such a run does not fail, but it may have lost data. It is reported while the job stays
     /// stopped, and otherwise for a limited time.
-    private func graceText(_ record: KeyRecord, at time: WallTime) -> String? {
+    func warning(_ record: KeyRecord) -> String? {
         guard let job = record.job, record.task == nil, let last = record.lastOutcome,
             last.details.wasKilledAfterGrace, last.cause != .spontaneous, last.status != .failed
         else { return nil }
+        let time = self.cache.clusterTime(at: self.now)
         let age = Duration.milliseconds(time.milliseconds - last.endedAt.milliseconds)
         guard !job.isWanted || age < HostDiagnosis.reportingPeriod else { return nil }
         return "the last run on \(last.session.host) was \(RunOutcome.graceText)"
@@ -233,12 +232,12 @@ struct KeyDocumentBuilder {
         return record.delay - self.now.clocks.holderElapsed(since: cached.learnedAt)
     }
 
-    /// Returns a key's state without the reason, which is too expensive to compute for thousands of
+    /// Returns a key's phase without the reason, which is too expensive to compute for thousands of
     /// keys.
-    func stateWithoutReason(_ key: Key, _ record: KeyRecord) -> KeyDocument.State {
+    func phase(_ key: Key, _ record: KeyRecord) -> KeyDocument.State {
         let isUnheld = record.lock == nil && record.holder == nil
         guard isUnheld, record.idleReason == .none, record.job?.isWanted == true else {
-            return self.state(key, record).0
+            return self.phaseAndReason(key, record).0
         }
         if record.job?.spec.hasOwnProcess == false { return .scheduled }
         if let left = self.remainingBackoff(key, record), left > .zero { return .backoff }
@@ -249,7 +248,7 @@ struct KeyDocumentBuilder {
         record.isScheduled && (!record.shouldRun || !self.mayStart(record))
     }
 
-    func state(_ key: Key, _ record: KeyRecord) -> (KeyDocument.State, String?) {
+    private func phaseAndReason(_ key: Key, _ record: KeyRecord) -> (KeyDocument.State, String?) {
         if let lock = record.lock { return self.lockState(lock) }
         guard let holder = record.holder else { return self.unheldState(key, record) }
         if self.cache.isClosed(holder.session) {
@@ -397,6 +396,29 @@ struct KeyDocumentBuilder {
         return record.restarts > 0 || record.idleReason != .none
             ? "cannot \(stepDescription) \(location): \(error)"
             : "cannot \(stepDescription): \(error) (the current job definition uses \(location))"
+    }
+}
+
+extension KeyDocument.Failure {
+    fileprivate init(_ alert: KeyAlert) {
+        let kind: Kind =
+            switch alert.kind {
+            case .gaveUp: .restartLimit
+            case .failed: .runFailed
+            case .restarting: .restarting
+            case .lost: .lost
+            case .held: .held
+            case .overdue: .overdue
+            case .waiting: .notStarted
+            }
+        self.init(kind: kind, message: alert.text)
+    }
+}
+
+extension KeyRecord {
+    /// Returns whether lists and counts include this record as a job, queue or lock.
+    func isListed(_ key: Key) -> Bool {
+        self.isInUse && !self.isIdleSlot && !ReservedKeyPrefixes.isAlertDelivery(key.text)
     }
 }
 

@@ -50,7 +50,6 @@ package enum StatusFormatter {
         if jobs.backoff > 0 { parts.append("\(jobs.backoff) in backoff") }
         if jobs.scheduled > 0 { parts.append("\(jobs.scheduled) scheduled") }
         if jobs.failed > 0 { parts.append("\(jobs.failed) failed") }
-        if let count = jobs.lastFailed { parts.append("\(Self.count(count, "job")) failing") }
         if jobs.locked > 0 { parts.append("\(Self.count(jobs.locked, "lock")) held") }
         return parts.joined(separator: "; ")
     }

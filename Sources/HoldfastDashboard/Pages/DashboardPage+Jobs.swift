@@ -129,7 +129,7 @@ extension DashboardPage {
         let run = job.hasFailed && job.last?.failed == true ? job.last?.token : nil
         return [
             [
-                "tone": job.hasFailed ? StateTone.bad : StateTone(job.state), "text": text,
+                "tone": StateTone(job.state), "text": text,
                 "link": run.map { self.url.with("run", "\($0)").description },
             ]
         ]
@@ -231,12 +231,16 @@ extension DashboardPage {
     }
 
     static func badge(_ job: KeyDocument) -> TemplateFields {
-        let state = job.hasFailed ? .failed : job.state
-        return StateTone(state).badge(state.rawValue)
+        StateTone(job.state).badge(job.state.rawValue)
     }
 
     /// Returns why a job is in its state.
-    static func explanation(_ job: KeyDocument) -> String? { job.reason }
+    static func explanation(_ job: KeyDocument) -> String? {
+        guard let failure = job.failure?.message, job.reason?.contains(failure) != true else {
+            return job.reason
+        }
+        return failure + (job.reason.map { "; " + $0 } ?? "")
+    }
 
     static func link(to job: KeyDocument) -> String {
         DashboardURL(job.tasks == nil ? "job" : "queue", ["key": job.key]).description

@@ -13,6 +13,7 @@ extension KeyRecord {
         out.write(self.holder) { $0.write($1) }
         out.write(self.job) { $0.write($1) }
         out.write(self.lastOutcome) { $0.write($1) }
+        out.write(self.totals) { $0.write($1) }
         out.write(self.restarts)
         out.write(self.losses)
         out.write(self.delay)
@@ -47,6 +48,7 @@ extension KeyRecord {
         self.holder = try input.optional { (r) throws(WireFormatError) in try r.holder() }
         self.job = try input.bool() ? try input.jobDefinition(decodeSpec) : nil
         self.lastOutcome = try input.optional { (r) throws(WireFormatError) in try r.runOutcome() }
+        self.totals = try input.optional { (r) throws(WireFormatError) in try r.runTotals() }
         self.restarts = try input.integer(in: 0...1_000_000)
         self.losses = try input.integer()
         self.delay = try input.configuredDuration()

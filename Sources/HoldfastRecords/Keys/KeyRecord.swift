@@ -15,6 +15,8 @@ package struct KeyRecord: Hashable, Sendable {
     @Indirect package var job: JobDefinition?
     /// The outcome of the most recent holding that has ended.
     @Indirect package var lastOutcome: RunOutcome?
+    /// The summary of the job's runs, or `nil` before the first one has ended.
+    @Indirect package var totals: RunTotals?
     /// How long the key may not be claimed after this record is chosen (C3).
     ///
     /// Each host measures the delay from the time at which it learns the record, so no clocks are

@@ -423,7 +423,7 @@ extension KeyRecord {
     ///
     /// The deletion itself keeps the outcome for hosts and clients that have not seen it yet.
     mutating func clearOutcomeOfDeletedJob() {
-        if self.job == nil, self.holder == nil { self.lastOutcome = nil }
+        if self.job == nil, self.holder == nil { (self.lastOutcome, self.totals) = (nil, nil) }
     }
 
     /// Returns the `visibleRunFloor` for a new definition of a job that runs as `user`.

@@ -45,7 +45,7 @@ struct FastPathTests {
 
     private static func job(_ state: String) -> String {
         #"{"basis":"consistent","desired_state":"running","host":"h2","key":"k","pid":7,"#
-            + #""restarts":0,"state":"\#(state)"}"#
+            + #""phase":"\#(state)","restarts":0,"state":"\#(state)"}"#
     }
 
     private static let entry =

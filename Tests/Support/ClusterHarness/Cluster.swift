@@ -271,7 +271,7 @@ final class Cluster {
     ) throws -> KeyDocument {
         try MonotonicClock.wait(timeout, for: "'\(key)' to run with a token above \(token)") {
             guard let document = try? self.whereis(key, at: host ?? self.hosts[0]),
-                document.state == .running, document.pid != nil,
+                document.phase == .running, document.pid != nil,
                 let found = document.token, found > token
             else { return nil }
             return document
@@ -299,7 +299,7 @@ final class Cluster {
     ) throws -> KeyDocument {
         try MonotonicClock.wait(timeout, for: "'\(key)' to be \(state)") {
             let document = try? self.whereis(key, at: host ?? self.hosts[0])
-            return document?.state == state ? document : nil
+            return document?.phase == state ? document : nil
         }
     }
 

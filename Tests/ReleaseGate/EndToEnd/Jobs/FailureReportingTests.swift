@@ -38,6 +38,29 @@ extension EndToEndTests {
             }
         }
 
+        @Test("Every view agrees on a failed scheduled run, and none counts its alert as a job")
+        func oneDefinition() throws {
+            try Cluster.runFormed(.init(size: 1)) { cluster in
+                try cluster.apply(
+                    """
+                      report: {shell: exit 1, schedule: {cron: "@yearly"}, on_failure: "true"}
+                      other: {shell: id, schedule: {cron: "@yearly"}}
+                    """)
+                try cluster.expectCommand("holdfast run-now report")
+                try cluster.retryUntilSuccess("holdfast ps 'alerts/*' | grep finished", within: 60)
+                let failed = try cluster.expectCommand("holdfast ps --failed", status: 1)
+                #expect(failed.contains("report  failed") && !failed.contains("other"))
+                try cluster.expectCommand("holdfast ps --state failed", prints: "report  failed")
+                #expect(
+                    try !cluster.expectCommand("holdfast ps --state scheduled").contains("report"))
+                #expect(try !cluster.expectCommand("holdfast ps").contains("alerts/"))
+                try cluster.expectCommand(
+                    "holdfast status | grep -x 'jobs  *1 scheduled, 1 failed'")
+                try cluster.expectCommand(
+                    "holdfast show report", status: 1, prints: "failed (scheduled)")
+            }
+        }
+
         @Test("An overdue job, a missing directory and a moved log file are reported")
         func missingRunsAndFiles() throws {
             try Cluster.runFormed(.init(size: 1)) { cluster in

@@ -222,7 +222,7 @@ extension EndToEndTests {
                 try #require(again.desiredState == .running)
                 let after = try MonotonicClock.wait(10, for: "new attempts after start") {
                     let current = try cluster.whereis("failing", at: cluster.hosts[0])
-                    return current.state == .failed && current.last?.token != failing.last?.token
+                    return current.phase == .failed && current.last?.token != failing.last?.token
                         ? current : nil
                 }
                 try #require(after.restarts == 3)

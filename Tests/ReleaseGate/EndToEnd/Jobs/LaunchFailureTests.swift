@@ -56,7 +56,7 @@ extension EndToEndTests {
                 var failed: [String: Double] = [:]
                 try MonotonicClock.wait(30, every: 0.03, until: "all jobs to fail permanently") {
                     for key in try cluster.hosts[0].api.send(.listKeys).keys {
-                        if key.state == .failed, failed[key.key] == nil {
+                        if key.phase == .failed, failed[key.key] == nil {
                             failed[key.key] = MonotonicClock.now() - start
                         }
                         try #require(key.pid == nil)

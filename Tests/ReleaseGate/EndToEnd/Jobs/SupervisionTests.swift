@@ -128,8 +128,9 @@ extension EndToEndTests {
                 try cluster.expectCommand(
                     "holdfast whereis stubborn --wait 10s; holdfast stop stubborn")
                 try cluster.expectCommand(
-                    "holdfast ps --failed stubborn", status: 1,
-                    prints: "killed after its grace period", "stop.signal")
+                    "holdfast ps --state stopped stubborn", prints: "killed after its grace period")
+                try cluster.expectCommand(
+                    "holdfast show stubborn", status: 3, prints: "stop.signal")
                 try cluster.expectCommand(
                     "holdfast history stubborn", prints: "CPU", "MEM", "stopped: killed after its")
                 try cluster.retryUntilSuccess(

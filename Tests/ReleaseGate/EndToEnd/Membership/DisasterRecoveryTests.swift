@@ -207,7 +207,7 @@ extension EndToEndTests {
                     "holdfast queue retry pay p1 && holdfast queue ls pay", prints: "pending", "due"
                 )
                 try cluster.expectCommand(
-                    "holdfast start once; holdfast ps once", prints: "pending")
+                    "holdfast start once; holdfast show once; :", prints: "pending")
             }
         }
 

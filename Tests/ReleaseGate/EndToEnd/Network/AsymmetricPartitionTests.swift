@@ -108,7 +108,7 @@ extension EndToEndTests.NetworkTests {
                     try #require(status.missing.allSatisfy { $0.downSeconds == nil })
                 }
                 let location = try cluster.whereis("web", at: third)
-                try #require(location.state == .running)
+                try #require(location.phase == .running)
                 try #require(location.pid == before[0].processID)
 
                 // Changes that the third host makes reach the holder through the second host.

@@ -48,7 +48,7 @@ final class ChaosJobWorkload: ChaosWorkload {
                 MonotonicClock.now() - newest.lastSeconds < 1
             else { return "job '\(action)' makes no progress" }
             guard let document = try? self.cluster.whereis(action, at: self.cluster.hosts[0]),
-                document.state == .running, document.token == newest.token
+                document.phase == .running, document.token == newest.token
             else { return "job '\(action)' executes, but is not reported as running" }
             guard action == Self.tree || document.pid == newest.processID else {
                 throw HarnessError(

@@ -1,0 +1,50 @@
+package import HoldfastCore
+import HoldfastNode
+package import HoldfastRecords
+
+/// The definition of "failed", which alerts, the API, the dashboard and the metrics share.
+extension ClusterCache {
+    /// How long a job may wait to start before it counts as failed.
+    static let startGrace = Duration.seconds(60)
+
+    /// Returns the condition that `on_failure` reports for a job or queue.
+    ///
+    /// `candidates` are the hosts that accept jobs, or `nil` if this host does not know them all.
+    func currentAlert(
+        of key: Key, _ record: KeyRecord, _ candidates: [PlacementOrder.Candidate]?,
+        at now: EventTime
+    ) -> KeyAlert? {
+        self.alert(of: key, record, at: self.clusterTime(at: now))
+            ?? self.derivedAlert(of: key, record, candidates, at: now)
+    }
+
+    /// Returns why a job or queue counts as failed, or `nil` if it does not.
+    ///
+    /// This is the current alert, unless it is one that resolves by itself: a service that is back
+    /// after a single failure, or a job that has only just been asked to start.
+    package func failure(
+        of key: Key, _ record: KeyRecord, _ candidates: [PlacementOrder.Candidate]?,
+        at now: EventTime
+    ) -> KeyAlert? {
+        // A task that fails is reported by its queue.
+        guard record.task == nil,
+            let alert = self.currentAlert(of: key, record, candidates, at: now)
+        else { return nil }
+        switch alert.kind {
+        case .gaveUp, .failed, .held, .overdue: return alert
+        case .restarting:
+            return record.holder?.isReady == true && record.restarts <= 1 ? nil : alert
+        case .lost:
+            guard !record.isScheduled, record.shouldRun, record.losses <= 1 else { return alert }
+            // The service is failing over, which is a start like any other.
+            if record.holder?.isReady == true { return nil }
+            fallthrough
+        case .waiting:
+            if let obstacle = self.derivedAlert(of: key, record, candidates, at: now) {
+                return obstacle
+            }
+            let waited = self.keys[key].map { now.clocks.voterElapsed(since: $0.learnedAt) }
+            return waited ?? .zero >= record.delay + Self.startGrace ? alert : nil
+        }
+    }
+}
