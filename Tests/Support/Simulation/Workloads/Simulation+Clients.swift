@@ -100,6 +100,7 @@ extension Simulation {
         case .change(let key, .restart): "restart \(key)"
         case .change(let key, .move(let host)): "move \(key) to \(host)"
         case .change(let key, .schedule(let change)): "\(change) of \(key)"
+        case .change(let key, .pauseQueue(let pause)): "\(pause == nil ? "resume" : "pause") \(key)"
         case .listKeys: "list the keys"
         case .syncAll: "learn everything"
         case .createCluster(let name): "form \(name)"
