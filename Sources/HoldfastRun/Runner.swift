@@ -214,6 +214,7 @@ final class Runner {
         self.command?.release(sparingGroup: true)
         self.awaitDyingGroups()
         self.log.finish()
+        self.attachment?.pipes.keepInputOpenAfterExit()
         _exit(0)
     }
 

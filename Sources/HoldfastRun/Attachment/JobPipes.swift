@@ -1,3 +1,4 @@
+import CHoldfastLinux
 import CHoldfastRun
 import Glibc
 import HoldfastCore
@@ -132,5 +133,21 @@ final class JobPipes {
             self.consumedInput += 1
         }
         self.input?.watch(writing: !self.pendingInput.isEmpty)
+    }
+
+    /// Leaves an unfinished input to a process that holds it open until its last reader has gone.
+    ///
+    /// The guard stops the job's remaining processes only after the runner has exited. If the pipe
+    /// closed with the runner, they would take a part of the input for the whole.
+    func keepInputOpenAfterExit() {
+        self.closeJobEnds()
+        guard let input = self.input else { return }
+        // A pipe without readers reports POLLERR, whichever events are requested.
+        var request = pollfd(fd: input.number, events: 0, revents: 0)
+        guard poll(&request, 1, 0) == 0, holdfast_run_fork() == 0 else { return }
+        // The child inherits the blocked signals, so the stop signal does not end it.
+        holdfast_close_others(input.number, input.number)
+        while poll(&request, 1, -1) < 0, errno == EINTR {}
+        _exit(0)
     }
 }
