@@ -450,6 +450,14 @@ final class JobService {
                         status: 409, summary: "cannot \(verb) '\(key)'",
                         why: "this job is managed by a queue and runs its tasks",
                         next: "see 'holdfast queue --help'; nothing was changed", exit: .badData)))
+        case .refused(.declared, let record) where record?.job?.spec.plan.attachSecret != nil:
+            completion(
+                .failure(
+                    APIFailure(
+                        status: 409, summary: "cannot \(verb) '\(key)'",
+                        why: "this job needs a client for its input and output",
+                        next: "run it again with 'holdfast run --attach'; nothing was changed",
+                        exit: .badData)))
         case .refused(.conflict, let record):
             completion(
                 .failure(

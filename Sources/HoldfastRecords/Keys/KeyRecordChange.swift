@@ -179,6 +179,8 @@ package enum KeyRecordChange: Hashable, Sendable {
             else {
                 return .keep(.already)
             }
+            // An attached job cannot run without a client, and its client waits for only one run.
+            guard job.spec.plan.attachSecret == nil else { return .keep(.declared) }
             if !job.isWanted { next.schedule?.restart(at: now) }
             job.isWanted = true
             return Self.write(job, request, &next)
@@ -202,6 +204,7 @@ package enum KeyRecordChange: Hashable, Sendable {
             return Self.write(job, request, &next)
         case .restart(let request, let now):
             guard var job = next.job else { return .keep(.unknownKey) }
+            guard job.spec.plan.attachSecret == nil else { return .keep(.declared) }
             if !job.isWanted { next.schedule?.restart(at: now) }
             job.isWanted = true
             job.generation += 1
