@@ -143,7 +143,10 @@ struct RunCommand: ParsableCommand {
                 outcome.wasLost && retries > 0 && TerminationSignalRecorder.exitStatus == nil
             let obstacle = mayRetry ? Self.retryObstacle(after: task) : nil
             let willRetry = mayRetry && obstacle == nil
-            if outcome.wasLost || outcome.exitReason != .exited || outcome.cause != nil {
+            // Like any command in a pipeline, this one ends silently when its reader has exited.
+            if TerminationSignalRecorder.exitStatus != 128 + SIGPIPE,
+                outcome.wasLost || outcome.exitReason != .exited || outcome.cause != nil
+            {
                 let next =
                     willRetry
                     ? "; retrying"

@@ -107,10 +107,14 @@ enum Output {
     }
 
     /// Writes a job's output to the same stream of this process, without escaping it.
+    ///
+    /// A closed pipe ends the command on either stream.
     static func write(_ bytes: [UInt8], to channel: OutputChannel) {
         switch channel {
         case .standardOutput: Self.write(bytes)
-        case .standardError: _ = Self.write(bytes, to: STDERR_FILENO)
+        case .standardError:
+            guard Self.write(bytes, to: STDERR_FILENO) == EPIPE else { return }
+            if !TerminationSignalRecorder.requestExit(128 + SIGPIPE) { Self.exitWithSIGPIPE() }
         }
     }
 

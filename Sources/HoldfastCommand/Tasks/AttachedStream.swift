@@ -68,12 +68,14 @@ final class AttachedStream: Sendable {
 
     /// Stops reconnecting, and waits until the output that has arrived is delivered.
     ///
-    /// Repeated calls have no effect.
+    /// After an interrupt, it gives up on a reader that has stalled. Repeated calls have no effect.
     func finish() {
         guard !self.state.withLock({ exchange(&$0.isRunOver, with: true) }) else { return }
         self.runEnded.signal()
         self.inputWindowOpened.signal()
-        self.outputFinished.wait()
+        while self.outputFinished.wait(timeout: .now() + .seconds(2)) == .timedOut {
+            if TerminationSignalRecorder.exitStatus != nil { return }
+        }
     }
 
     private var threadFailure: CommandFailure {
@@ -147,7 +149,8 @@ final class AttachedStream: Sendable {
             guard isFirst else { return }
             guard isOwner else {
                 return Output.error(
-                    "holdfast: another client is attached to '\(self.key)'; this one is read-only")
+                    "holdfast: another client is attached to '\(self.key)'; this one is read-only "
+                        + "and sends no input")
             }
             guard let input = self.input else { return self.sendInput([], on: .end) }
             if !DetachedThread.start({ self.forwardInput(from: input) }) {

@@ -45,7 +45,8 @@ final class ForegroundRun: Sendable {
     ///   - job: The job definition, whose restart policy must be `never`.
     ///   - input: The descriptor that supplies the job's standard input, or `nil` for no input.
     ///   - output: Receives each byte of the run's output once. It is called on another thread, and
-    ///     never after this method returns. The job waits while it blocks.
+    ///     the job waits while it blocks. This method waits for it too, unless the process has been
+    ///     interrupted.
     /// - Returns: The outcome of the run.
     /// - Throws: `CommandFailure` with the status `notRunning` if the job is certain never to
     ///   start. Any other `CommandFailure` or `APIFailure` means that the job was rejected or that
@@ -92,6 +93,7 @@ final class ForegroundRun: Sendable {
                 {
                     throw failure
                 }
+                try self.checkForUnsentInput(input)
                 self.warnIfOutputIsMissing(outcome)
                 return outcome
             }
@@ -108,6 +110,7 @@ final class ForegroundRun: Sendable {
             }
             let status = self.status
             if let failure = status.failure, status.isOwner != true { throw failure }
+            try self.checkForUnsentInput(input)
             let isInterrupted =
                 TerminationSignalRecorder.exitStatus != nil || status.failure != nil
                 || self.isCanceled.load(ordering: .relaxed)
@@ -140,6 +143,21 @@ final class ForegroundRun: Sendable {
             summary: "cannot run '\(self.key)'",
             why: "a job with this name already exists with a different command or options",
             next: "use another name, or wait until that job has finished", exitStatus: .badData)
+    }
+
+    /// Fails if this client is read-only and data is waiting in a file or pipe at its input.
+    ///
+    /// The status of the other client's run would otherwise report success for that data.
+    private func checkForUnsentInput(_ input: CInt?) throws(CommandFailure) {
+        var count: CInt = 0
+        guard let input, self.status.isOwner == false, isatty(input) == 0,
+            ioctl(input, UInt(FIONREAD), &count) == 0, count != 0
+        else { return }
+        throw CommandFailure(
+            summary: "cannot send standard input to '\(self.key)'",
+            why: "the run takes its input from another client",
+            next: "try again after that run, use another name, or add '< /dev/null' to wait for it",
+            exitStatus: .temporary)
     }
 
     /// Looks up the outcome of a run that is no longer the job's last one.

@@ -31,7 +31,15 @@ extension EndToEndTests {
                       (dd bs=1 count=1 status=none >/dev/null; sleep 3; test ! -e written && wc -c)
                     """, prints: "19999999")
                 try cluster.expectCommand(
-                    "set -o pipefail; \(Self.run) yes </dev/null | head -n 1", status: 141)
+                    "set -o pipefail; \(Self.run) yes </dev/null 2>err | head -n 1", status: 141)
+                try cluster.expectCommand("! grep . err")
+                try cluster.expectCommand(
+                    "set -o pipefail; \(Self.run) sh -c 'yes >&2' </dev/null 2>&1 | head -n 1",
+                    status: 141)
+                for verb in ["start", "restart"] {
+                    try cluster.expectCommand(
+                        "holdfast \(verb) a", status: 65, prints: "needs a client")
+                }
             }
         }
 
@@ -64,17 +72,20 @@ extension EndToEndTests {
         @Test("A second client is read-only, and the death of the first ends the run")
         func ownership() throws {
             try Cluster.runFormed { cluster in
-                let command = "\(Self.run) sh -c 'cat; touch ended'"
+                // The reader outlives the main process, and must not see the end of the input.
+                let script = "exec 4<&0; (trap \"\" TERM; cat <&4; touch ended) & wait"
+                let command = "\(Self.run) sh -c '\(script)'"
                 try cluster.expectCommand(
                     """
                     mkfifo input; exec 3<>input; echo one >&3
                     \(command) <input >first & owner=$!
                     \(Self.wait("grep -q one first"))
-                    echo other | \(command) &>second & observer=$!
+                    echo other >data; \(command) <data &>refused; echo "with input $?"
+                    \(command) </dev/null &>second & observer=$!
                     \(Self.wait("grep -q one second")); echo two >&3; \(Self.wait("grep -q two second"))
                     kill -KILL $owner; SECONDS=0; wait $observer; echo status $?
                     cat second; test ! -e ended -a $SECONDS -lt 30 && ! grep -x other first
-                    """, prints: "read-only", "client disconnected", "status 143")
+                    """, prints: "with input 75", "read-only", "client disconnected", "status 143")
             }
         }
 

@@ -65,7 +65,7 @@ extension EndToEndTests {
                     holdfast run b --attach -- sh -c 'seq 100000; touch written; sleep 1000' >pipe 3<&- &
                     until test -e written || [ $SECONDS -gt 60 ]; do sleep 0.1; done; sleep 1; kill $!
                     until holdfast ps b | grep stopped || [ $SECONDS -gt 90 ]; do sleep 0.1; done
-                    exec 3<&-; wait $!
+                    wait $!
                     """, status: 143, prints: "stopped")
             }
         }
