@@ -33,6 +33,7 @@ struct CommonPitfallTests {
             ("container: {image: a}\ncommand: [serve, $PORT]", "'$PORT' is not expanded"),
             ("shell: id\nenv: {SHELL: /bin/bash}", "[/bin/bash, -c, …]"),
             ("command: [id]\nenv: {MAILTO: a@b}", "'MAILTO' sends no mail"),
+            ("shell: id\nenv: {CRON_TZ: CET}\nschedule: {every: 1h}", "'CRON_TZ' does not"),
             ("shell: id\nschedule: {cron: '* 2 * * *'}", "did you mean 0 2 * * *?"),
             ("shell: id\nschedule: {cron: '* */6 * * *'}", "did you mean 0 */6 * * *?"),
             ("shell: id\nschedule: {cron: '0 * 2 * * *'}", "did you mean 0 0 2 * * *?"),

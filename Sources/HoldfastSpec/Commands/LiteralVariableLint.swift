@@ -34,7 +34,7 @@ package enum LiteralVariableLint {
         return nil
     }
 
-    /// Returns the notes about `SHELL` and `MAILTO` in a job's environment.
+    /// Returns the notes about `SHELL`, `MAILTO` and `CRON_TZ` in a job's environment.
     package static func cronVariableNotes(for spec: JobSpec) -> [String] {
         spec.environment.compactMap { variable in
             switch variable.name {
@@ -49,6 +49,8 @@ package enum LiteralVariableLint {
                 guard !words.contains(where: { $0.contains("MAILTO") }) else { return nil }
                 return "'MAILTO' sends no mail; to get mail after a failure, set 'on_failure' to "
                     + "a command such as: mail -s \"$HOLDFAST_ALERT_SUBJECT\" \"$MAILTO\""
+            case "CRON_TZ" where spec.schedule != nil:
+                return "'CRON_TZ' does not affect the schedule; set 'timezone' under 'schedule'"
             default: return nil
             }
         }
