@@ -148,6 +148,7 @@ struct EachCommand: TimeLimitedCommand, Sendable {
             // Invalid options are reported once, not for each line.
             _ = try self.options.makeJob(self.command)
             Output.warnOfDaemon(in: self.command)
+            Output.noteLiteralVariables(in: self.command, self.options.environment)
             let log = try self.joblog.map { try EachJobLog($0, resumes: self.resume) }
             let runner = try EachRunner(self, self.connection.client(), log: log)
             // From here on, each line has its own timeout.

@@ -125,6 +125,7 @@ struct QueueAddCommand: ParsableCommand {
 
     func run() throws {
         Output.warnOfDaemon(in: self.command)
+        Output.noteLiteralVariables(in: self.command)
         var request = TaskRequest(command: self.command)
         if self.command[0].contains("/") {
             request.command[0] = try JobOptions.absolutePath(self.command[0])
