@@ -16,6 +16,7 @@ package import HoldfastTransport
 package import Logging
 package import NIOCore
 import NIOPosix
+import SystemPackage
 
 /// The agent of one host.
 ///
@@ -164,7 +165,9 @@ package final class Agent: Sendable {
                 logger: self.logger, loop: apiLoop)
             node.lockClients = self.lockClients
             node.rejectedConfiguration = self.source.rejection.map {
-                .init(file: ConfigurationFile.absolutePath(self.source.file), reason: $0)
+                .init(
+                    file: ConfigurationFile.absolutePath(self.source.file),
+                    copy: ConfigurationFile.absolutePath(self.source.lastGood.path), reason: $0)
             }
             node.addresses = self.addressPlan.map { AdvertisedAddressManager(node: node, plan: $0) }
             // The node client and the API state live as long as the process.
@@ -206,9 +209,11 @@ package final class Agent: Sendable {
         guard let cluster = durable.configuration.flatMap({ try? ClusterConfiguration(bytes: $0) }),
             cluster.leaseDuration != self.configuration.lease.leaseDuration
         else { return }
-        let difference = "lease.term was \(DurationFormat.format(cluster.leaseDuration))"
-        throw self.startupAdvice.explain(
-            FatalNodeError.changedConfiguration(difference), members: [])
+        throw DataDirectoryAdvice.Failure(
+            summary: "cannot use 'lease.term'",
+            why: "the term is fixed when the cluster is created",
+            hints: ["set 'term: \(DurationFormat.format(cluster.leaseDuration))'"],
+            exitStatus: .configuration)
     }
 
     /// Saves the last good configuration, or warns in `holdfast status` that there is none.
@@ -607,7 +612,10 @@ extension APILoopState {
         listen().assumeIsolated().recover { error in
             let warning = "cannot serve '\(field)' of the host configuration: "
             guard ListenAddressConflictDetector.isCause(of: error) else {
-                return self.node.setWarnings([warning + "\(error)"], about: field)
+                let cause = (error as? IOError).map { Errno(rawValue: $0.errnoCode).fragment }
+                return self.node.setWarnings(
+                    [warning + "\(cause ?? "\(error)"). See 'holdfast doctor'"],
+                    about: field)
             }
             let cause = "the address is in use. Stop the process that uses it (see 'ss -tanp')"
             self.node.setWarnings([warning + cause], about: field)

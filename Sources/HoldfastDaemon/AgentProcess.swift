@@ -1,3 +1,4 @@
+import CHoldfastLinux
 import Glibc
 import HoldfastCore
 import HoldfastLinux
@@ -23,6 +24,8 @@ package enum AgentProcess {
             return log
         }
         if exitWithParent { CurrentProcess.exitWithParent() }
+        // A re-exec through /proc/self/exe names the process "exe".
+        holdfast_set_process_name("holdfastd")
         signal(SIGPIPE, SIG_IGN)
         // Exceeding the file size limit then makes `write` fail instead of killing the process
         // (D2).

@@ -3,11 +3,11 @@ internal import HoldfastAPI
 internal import HoldfastCore
 internal import HoldfastSpec
 
-/// `holdfast check`: validates a jobs file and reports all of its errors.
+/// `holdfast check`: validates jobs files or a host configuration, and reports all errors.
 struct CheckCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "check",
-        abstract: "Validate a jobs file without applying it.",
+        abstract: "Validate jobs files or a host configuration.",
         discussion: """
             All errors are reported at once. Users, directories and programs that are missing on \
             this machine are only notes, because the jobs may run on other hosts. Use --host to \
@@ -17,6 +17,9 @@ struct CheckCommand: ParsableCommand {
             A warning is printed for a command that visibly hands work to a daemon or another \
             machine, such as 'docker run', 'systemd-run' or 'ssh'. Holdfast cannot stop that \
             work, so two copies can run at once. Warnings do not change the exit status.
+
+            A host configuration is recognized by its fields. Check it as root on its own host, \
+            where its users, directories, addresses and certificates are also tried.
 
             EXIT STATUS:
               0   The file is valid.
@@ -35,6 +38,9 @@ struct CheckCommand: ParsableCommand {
 
               # Check every host that may run its jobs.
               holdfast check jobs.yaml --cluster
+
+              # Validate the host configuration before you restart the agent.
+              holdfast check /etc/holdfast/holdfast.yaml
             """)
 
     @Argument(help: JobsFileInputs.argumentHelp, completion: .file(extensions: ["yaml", "yml"]))

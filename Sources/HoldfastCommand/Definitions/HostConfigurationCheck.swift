@@ -19,8 +19,14 @@ struct HostConfigurationCheck: Equatable {
 
     /// Checks the file at `path` on this machine.
     ///
-    /// - Returns: `nil` if `holdfastd` is not installed with this program, or cannot be started.
+    /// - Returns: `nil` if this user may not read the file, or if `holdfastd` cannot be started.
     static func run(_ path: String) -> Self? {
+        guard access(path, R_OK) == 0 else {
+            let cause = Errno.last
+            let line = "cannot read \(path): \(cause.fragment)"
+            return cause == .permissionDenied
+                ? nil : Self(file: path, lines: [line], isUsable: false)
+        }
         guard let agent = try? DevExecutables.find().agent, let pipe = try? FileDescriptor.pipe()
         else { return nil }
         defer { try? pipe.readEnd.close() }

@@ -40,6 +40,8 @@ package struct HostDiagnosis {
     /// A configuration file that the agent could not use.
     struct RejectedConfiguration: Hashable, Sendable {
         var file: String
+        /// The path of the last good copy.
+        var copy: String
         var reason: String
     }
 
@@ -164,7 +166,8 @@ package struct HostDiagnosis {
             "this host runs with its last good configuration: \(rejected.reason). No later change "
                 + "is in effect, so access that the file revokes is still granted",
             "fix the file until 'holdfast check \(rejected.file)' passes, then restart the agent "
-                + "(with systemd: 'systemctl restart holdfast-agent')."
+                + "(with systemd: 'systemctl restart holdfast-agent'). The last good copy is "
+                + "\(rejected.copy)."
         )
     }
 

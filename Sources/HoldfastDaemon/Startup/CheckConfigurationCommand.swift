@@ -11,6 +11,10 @@ import SystemPackage
 /// Implements `holdfastd --check`, which validates a host configuration and tries its settings on
 /// this machine, without disturbing a running agent.
 struct CheckConfigurationCommand {
+    private static let packagedFile = "/etc/holdfast/holdfast.yaml"
+    /// The directories that systemd creates when it first starts the packaged agent.
+    private static let packagedDirectories = ["/var/lib/holdfast", "/var/log/holdfast"]
+
     private let file: String
     private let settings: HostConfiguration
     /// The last good settings of this host, if they are known.
@@ -19,6 +23,8 @@ struct CheckConfigurationCommand {
     private let agentUser: uid_t?
     private let isRunning: Bool
     private var problems: [ConfigurationProblem] = []
+    /// The errors in the owner and mode of the file.
+    private var fileErrors: [String] = []
     private var notes: [String] = []
 
     /// Checks a file.
@@ -43,12 +49,17 @@ struct CheckConfigurationCommand {
             let change = ConfigurationChange(
                 from: previous, to: check.settings, isRunning: check.isRunning)
             check.problems += change.silentHazards + change.refusals
+            if check.settings.socket != previous.socket {
+                check.notes.append(
+                    "'socket' has changed, so clients need HOLDFAST_SOCKET=\(check.settings.socket)"
+                )
+            }
         }
         // A file for another machine is expected to name users and addresses that are not here.
         let isLocal = check.agentUser != nil
-        let lines = check.problems.map {
-            "\(file): \(isLocal ? "" : "note: ")\($0.summary): \($0.why); \($0.next)"
-        }
+        let errors =
+            check.fileErrors + check.problems.map { "\($0.summary): \($0.why); \($0.next)" }
+        let lines = errors.map { "\(file): \(isLocal ? "" : "note: ")\($0)" }
         return (check.notes.map { "\(file): note: \($0)" } + lines, !isLocal || lines.isEmpty)
     }
 
@@ -72,14 +83,19 @@ struct CheckConfigurationCommand {
                 paths.dataDirectory, paths.socket, ConfigurationFile.directory(of: paths.socket),
             ]
         let agentUser = candidates.lazy.compactMap(Self.owner).first
-        if let agentUser, agentUser != 0, geteuid() == 0 {
+        // The owner and mode of a draft may change when it is installed, so they are only notes.
+        let isPackagedFile = Self.isSameFile(file, Self.packagedFile)
+        let isInstalled = isPackagedFile || access(file + ".last-good", F_OK) == 0
+        let isEnforced = isPackagedFile || access(file + ".guard-last-good", F_OK) == 0
+        if let agentUser, agentUser != 0, geteuid() == 0 || isEnforced {
             do {
                 try PrintPolicyCommand.checkOwnership(of: file, acceptsAnyDirectoryOwner: true)
             } catch let refusal as PrintPolicyCommand.Refusal {
-                self.notes.append(
-                    "the guard starts no jobs with this file: \(refusal.why); \(refusal.next)")
+                let text =
+                    "the guard starts no jobs with this file: \(refusal.why); \(refusal.next)"
+                if isEnforced { self.fileErrors.append(text) } else { self.notes.append(text) }
             }
-            try Self.become(agentUser)
+            if geteuid() == 0 { try Self.become(agentUser) }
         }
         // The agent can write its copy, so root reads it only after the switch.
         let saved = copies.lazy.compactMap { $0.peek() }.first
@@ -100,9 +116,12 @@ struct CheckConfigurationCommand {
             self.notes.append(
                 "permissions and certificates were not checked; run the check as root")
         } else if access(file, R_OK) != 0 {
-            self.notes.append(
-                "the agent's user, \(Self.userName), cannot read the file at this path; install it "
-                    + "with mode 644")
+            let text = "the agent's user, \(Self.userName), cannot read the file"
+            if isInstalled {
+                self.fileErrors.append("\(text); run 'chmod 644 \(file)', and check its directory")
+            } else {
+                self.notes.append("\(text) at this path; install it with mode 644")
+            }
         }
     }
 
@@ -112,6 +131,12 @@ struct CheckConfigurationCommand {
     private static func owner(of path: String) -> uid_t? {
         var status = stat()
         return stat(path, &status) == 0 ? status.st_uid : nil
+    }
+
+    private static func isSameFile(_ first: String, _ second: String) -> Bool {
+        var (one, other) = (stat(), stat())
+        return stat(first, &one) == 0 && stat(second, &other) == 0
+            && (one.st_dev, one.st_ino) == (other.st_dev, other.st_ino)
     }
 
     private static func become(_ user: uid_t) throws {
@@ -173,14 +198,21 @@ struct CheckConfigurationCommand {
         ]
         for (field, path, isCreated) in directories {
             let isMissing = access(path, F_OK) != 0 && errno == ENOENT
+            if isMissing, Self.userName == "holdfast", Self.packagedDirectories.contains(path) {
+                continue
+            }
             let needed = isMissing && isCreated ? ConfigurationFile.directory(of: path) : path
             guard access(needed + "/.", W_OK | X_OK) != 0 else { continue }
-            let cause = Errno.last.fragment
+            let cause = Errno.last
+            let remedy =
+                cause == .readOnlyFileSystem
+                ? "add it to ReadWritePaths= with 'systemctl edit holdfast-agent'"
+                : "run 'install -d -o \(Self.userName) \(path)'"
             self.report(
                 field,
                 "user \(Self.userName) cannot \(needed == path ? "write to" : "create") \(path): "
-                    + cause,
-                next: "correct the path, or run 'install -d -o \(Self.userName) \(path)'")
+                    + cause.fragment,
+                next: "correct the path, or \(remedy)")
         }
     }
 
@@ -236,6 +268,11 @@ struct CheckConfigurationCommand {
             self.report(
                 field, "port \(port) is in use by \(users.first ?? "another process")",
                 next: "choose another port, or stop that process (see 'ss -tanp sport = :\(port)')")
+        case .permissionDenied? where getenv("MAINPID") != nil:
+            // A reload runs the check with the capabilities of the agent's unit.
+            self.report(
+                field, "port \(port) requires CAP_NET_BIND_SERVICE",
+                next: "choose a port above 1023, or grant the capability to the agent's unit")
         case .permissionDenied?:
             // The agent's unit may grant the capability, which this process does not inherit.
             self.notes.append(

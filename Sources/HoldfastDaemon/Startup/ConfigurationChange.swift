@@ -1,10 +1,13 @@
 import Glibc
+import HoldfastAPI
 import HoldfastAddresses
 import HoldfastCore
+import HoldfastJSON
 import HoldfastNode
 import HoldfastSpec
 import HoldfastStorage
 import HoldfastSystem
+import NIOCore
 import SystemPackage
 
 /// Finds the changes of a valid host configuration that would cost the host its jobs.
@@ -17,12 +20,14 @@ struct ConfigurationChange {
 
     /// Compares two configurations.
     ///
-    /// A running agent locks its store. Its host is then assumed to belong to a cluster.
+    /// A running agent locks its store, so it is asked instead. Without an answer, its host is
+    /// assumed to belong to a cluster.
     init(from old: HostConfiguration, to new: HostConfiguration, isRunning: Bool) {
         (self.old, self.new) = (old, new)
         if isRunning {
             let book = AddressBook(text: HintFile.addresses.read(in: old.dataDirectory) ?? "")
-            (self.isMember, self.hasPeers) = (true, !book.peers.isEmpty)
+            self.isMember = Self.status(at: old.socket)?.cluster != ""
+            self.hasPeers = self.isMember && !book.peers.isEmpty
         } else {
             let members = StoreSummary(directory: old.dataDirectory)?.members
                 .flatMap { try? Member.list(bytes: $0) }
@@ -83,6 +88,26 @@ struct ConfigurationChange {
                     next: "set 'term: \(DurationFormat.format(old.lease.leaseDuration))'"))
         }
         return problems
+    }
+
+    /// Returns the status of the agent at a Unix socket, or `nil` if it is silent for 5 seconds.
+    private static func status(at path: String) -> StatusDocument? {
+        guard let address = try? SocketAddress(unixDomainSocketPath: path) else { return nil }
+        let connection = FileDescriptor(rawValue: socket(AF_UNIX, CInt(SOCK_STREAM.rawValue), 0))
+        defer { try? connection.close() }
+        var limit = timeval(tv_sec: 5, tv_usec: 0)
+        for option in [SO_SNDTIMEO, SO_RCVTIMEO] {
+            setsockopt(
+                connection.rawValue, SOL_SOCKET, option, &limit,
+                socklen_t(MemoryLayout<timeval>.size))
+        }
+        let request = "GET /v1/status HTTP/1.0\r\n\r\n"
+        guard address.withSockAddr({ connect(connection.rawValue, $0, socklen_t($1)) }) == 0,
+            send(connection.rawValue, request, request.utf8.count, CInt(MSG_NOSIGNAL)) > 0,
+            let response = try? connection.read(upTo: 1 << 20)
+        else { return nil }
+        return try? JSON.decode(
+            StatusDocument.self, from: response.drop { $0 != UInt8(ascii: "{") })
     }
 
     /// Returns whether a process has bound the Unix socket at `path`.

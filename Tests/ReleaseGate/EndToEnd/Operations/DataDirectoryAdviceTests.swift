@@ -101,7 +101,7 @@ extension EndToEndTests {
                 advice: "set 'name: h1'", repair: "sed -i 's/^name: h9/name: h1/' holdfast.yaml"),
             StartupFailure(
                 "changed lease", damage: "sed -i 's/term: 3000ms/term: 9s/' holdfast.yaml",
-                advice: "lease.term was 3", repair: "sed -i 's/term: 9s/term: 3s/' holdfast.yaml"),
+                advice: "set 'term: 3s'", repair: "sed -i 's/term: 9s/term: 3s/' holdfast.yaml"),
             StartupFailure(
                 "disk not mounted",
                 damage: "mkdir away; mv data away; echo 'data: disk/data' >> holdfast.yaml",

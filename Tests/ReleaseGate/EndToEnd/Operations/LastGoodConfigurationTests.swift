@@ -103,6 +103,31 @@ extension EndToEndTests {
             }
         }
 
+        @Test("A running host may change its name and its data directory once it has left")
+        func afterLeaving() throws {
+            try Cluster.runFormed(.init(size: 1, leaseSeconds: 10)) { cluster in
+                let host = cluster.hosts[0]
+                let check = "holdfast check \(host.configurationPath)"
+                try host.configure("name", "h9")
+                try cluster.expectCommand(check, status: 1, prints: "cannot be renamed")
+                try host.configure("name", "h1")
+                let offset = TestFile.size(host.agentLog)
+                let name = try host.api.send(.status).cluster
+                try cluster.expectCommand("holdfast leave --destroy \(name)")
+                try MonotonicClock.wait(20, until: "the agent to serve again") {
+                    TestFile.read(host.agentLog, from: offset).contains("serving")
+                }
+                let pid = try #require(host.agent).processID
+                #expect(TestFile.read("/proc/\(pid)/comm") == "holdfastd\n")
+                try host.configure("name", "h9")
+                try host.configure("data", "elsewhere")
+                try cluster.expectCommand(check, prints: "no errors")
+                try Self.restart(host)
+                #expect(try Self.problem(of: host) == nil)
+                #expect(try host.api.send(.status).host == "h9")
+            }
+        }
+
         @Test("The copy does not start an empty host where the data used to be")
         func movedData() throws {
             try Cluster.runFormed(.init(size: 1, leaseSeconds: 10)) { cluster in
