@@ -83,7 +83,7 @@ extension JobSpec {
     /// Every command of the job, each with its field.
     var allCommands: [(field: JobField, command: [String])] {
         var commands: [(field: JobField, command: [String])] = [
-            (.command, self.container?.command ?? self.command),
+            (.command, self.command), (.container, self.container?.command ?? []),
             (.onFailure, self.alertHooks.onFailure), (.onRecovery, self.alertHooks.onRecovery),
         ]
         if case .run(let command) = self.number?.onRenumber {

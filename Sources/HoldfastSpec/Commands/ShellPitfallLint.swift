@@ -63,8 +63,9 @@ struct ShellPitfallLint {
     private static func hookWarnings(for job: JobParser) -> [(SourcePosition, String)] {
         job.spec.allCommands.compactMap { field, command in
             guard let position = job.fieldPositions[field] else { return nil }
+            let isMain = field == .command || field == .container
             if let script = JobFieldCodec.shellScript(of: command) {
-                guard field != .command, let word = Self.bashism(in: script) else { return nil }
+                guard !isMain, let word = Self.bashism(in: script) else { return nil }
                 return (
                     position,
                     "'\(field.rawValue)' runs with /bin/sh, where '\(word)' may not work as in "
@@ -77,7 +78,7 @@ struct ShellPitfallLint {
             return (
                 position,
                 "\(quoted(variable)) is not expanded in a list of arguments; "
-                    + (field == .command ? "use 'shell'" : "write the command as one string")
+                    + (isMain ? "use 'shell'" : "write the command as one string")
             )
         }
     }
