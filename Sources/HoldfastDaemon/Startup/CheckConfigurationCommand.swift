@@ -90,10 +90,12 @@ struct CheckConfigurationCommand {
         if let agentUser, agentUser != 0, geteuid() == 0 || isEnforced {
             do {
                 try PrintPolicyCommand.checkOwnership(of: file, acceptsAnyDirectoryOwner: true)
-            } catch let refusal as PrintPolicyCommand.Refusal {
+            } catch let refusal as PrintPolicyCommand.Refusal where isEnforced || isPackaged {
                 let text =
                     "the guard starts no jobs with this file: \(refusal.why); \(refusal.next)"
                 if isEnforced { self.fileErrors.append(text) } else { self.notes.append(text) }
+            } catch is PrintPolicyCommand.Refusal {
+                // The guard of a user service runs as the owner of the file.
             }
             if geteuid() == 0 { try Self.become(agentUser) }
         }
@@ -200,6 +202,14 @@ struct CheckConfigurationCommand {
             let isMissing = access(path, F_OK) != 0 && errno == ENOENT
             if isMissing, Self.userName == "holdfast", Self.packagedDirectories.contains(path) {
                 continue
+            }
+            let writable = Self.packagedDirectories + ["/run/holdfast"]
+            if Self.userName == "holdfast", getenv("MAINPID") == nil,
+                !writable.contains(where: { (path + "/").hasPrefix($0 + "/") })
+            {
+                self.notes.append(
+                    "'\(field)' uses \(path), so holdfast-agent.service needs that directory in "
+                        + "ReadWritePaths=")
             }
             let needed = isMissing && isCreated ? ConfigurationFile.directory(of: path) : path
             guard access(needed + "/.", W_OK | X_OK) != 0 else { continue }

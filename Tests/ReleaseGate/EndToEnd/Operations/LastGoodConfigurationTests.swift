@@ -16,6 +16,9 @@ extension EndToEndTests {
         /// Restarts the agent, and waits until it has saved its configuration or rejected it.
         private static func restart(_ host: TestHost) throws {
             let offset = TestFile.size(host.agentLog)
+            // An agent that is killed would be reported as a crash.
+            host.agent?.signal(SIGTERM)
+            try #require(host.agent?.waitForExit(20) == .exited(0))
             try host.restartAgent()
             try MonotonicClock.wait(20, until: "the agent to serve") {
                 TestFile.read(host.agentLog, from: offset).contains("serving")
