@@ -47,11 +47,11 @@ struct HTMLTemplateTests {
         #expect(templates.count > 10)
         for (name, text) in templates {
             _ = try DashboardFiles.template(String(name.dropLast(5)))
-            // An unquoted attribute would defeat the escaping.
-            for forbidden in ["style=", "<style", "<script>", " onclick", "//", "={{"] {
-                let unquoted = text.replacing(/="[^"]*"/, with: "=")
-                #expect(!(forbidden == "={{" ? unquoted : text).contains(forbidden), "\(name)")
+            for forbidden in ["style=", "<style", "<script>", " onclick", "//"] {
+                #expect(!text.contains(forbidden), "\(name)")
             }
+            // An unquoted attribute would defeat the escaping.
+            #expect(!text.replacing(/="[^"]*"/, with: "").contains("="), "\(name)")
         }
     }
 }
