@@ -157,7 +157,8 @@ package struct DashboardPage: Sendable {
             let prefix = showsKeys && !isLinked ? event.key.map { $0 + " " } : nil
             return [
                 "time": Timestamp.parse(event.at).map(self.absolute), "kind": event.kind,
-                "tone": StateTone(eventKind: event.kind), "text": (prefix ?? "") + event.text,
+                "tone": StateTone(eventKind: event.kind),
+                "text": (prefix ?? "") + self.readable(event.text),
                 "key": showsKeys && isLinked ? event.key : nil,
             ]
         }
@@ -181,6 +182,20 @@ package struct DashboardPage: Sendable {
     func text(_ time: WallTime) -> String {
         let text = RelativeTimeFormatter(zone: .utc, now: self.now).format(time, isAligned: true)
         return text.hasSuffix(" today") ? Self.clock(time) : text
+    }
+
+    /// Replaces the timestamps in a sentence of the API with times in UTC, such as `02:30 today`.
+    func readable(_ sentence: String) -> String {
+        RelativeTimeFormatter(zone: .utc, now: self.now).replacingTimestamps(in: sentence)
+    }
+
+    /// Formats the timestamp of a tick in its own time zone, such as `Mon 2026-07-06 04:30:00`.
+    static func tickText(_ timestamp: String) -> String {
+        let (date, clock) = (timestamp.prefix(10), timestamp.dropFirst(11).prefix(8))
+        guard let day = Timestamp.parse("\(date)T00:00:00Z") else { return timestamp }
+        // The epoch was a Thursday.
+        let weekdays = ["Thu", "Fri", "Sat", "Sun", "Mon", "Tue", "Wed"]
+        return "\(weekdays[Int(max(0, day.milliseconds) / 86_400_000 % 7)]) \(date) \(clock)"
     }
 
     func seconds(since timestamp: String) -> Double? {

@@ -3,8 +3,9 @@ package enum OutputExcerpt: Sendable {
     case text([UInt8])
     case unavailable(String)
 
-    /// Decodes output as UTF-8, without carriage returns before line feeds and without the escape
-    /// sequences that color it in a terminal.
+    /// Decodes output as UTF-8, without the escape sequences that color it in a terminal.
+    ///
+    /// A carriage return ends a line, so that each step of a progress bar has its own.
     static func plainText(_ bytes: [UInt8]) -> String {
         var (plain, rest) = ([UInt8](), bytes[...])
         while let byte = rest.popFirst() {
@@ -13,7 +14,7 @@ package enum OutputExcerpt: Sendable {
                 rest = rest.dropFirst().drop { (0x20...0x3F).contains($0) }
                 if case 0x40...0x7E = rest.first ?? 0 { rest.removeFirst() }
             } else if byte != 0x0D || rest.first != 0x0A {
-                plain.append(byte)
+                plain.append(byte == 0x0D ? 0x0A : byte)
             }
         }
         return String(decoding: plain, as: UTF8.self)

@@ -75,7 +75,7 @@ extension DashboardPage {
 
     private func durationChart(_ runs: [DisplayedRun]) -> TemplateFields? {
         let sorted = runs.map(\.seconds).sorted()
-        guard let longest = sorted.last else { return nil }
+        guard let longest = sorted.last, longest > 0 else { return nil }
         let top = Self.axisLimit(above: longest)
         let slot = 1 / Double(max(runs.count, 12))
         let bars = runs.enumerated().map { index, run in

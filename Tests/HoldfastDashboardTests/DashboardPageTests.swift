@@ -99,9 +99,23 @@ struct DashboardPageTests {
         #expect(html.contains(#"y="50.0%" height="50.0%""#))
     }
 
+    @Test("A tick is shown with its weekday, in its own time zone")
+    func tickText() {
+        #expect(DashboardPage.tickText("2026-07-06T00:30:00+02:00") == "Mon 2026-07-06 00:30:00")
+    }
+
+    @Test("Routine events do not displace the others from the overview")
+    func routineEvents() {
+        let events = (["host-down"] + Array(repeating: "claimed", count: 20)).map {
+            EventDocument(index: 1, at: Timestamp.format(Self.now), kind: $0, text: "")
+        }
+        let html = Self.text(Self.page().overview(events: events, Self.document))
+        #expect(html.contains("host-down") && !html.contains("claimed"))
+    }
+
     @Test("Output loses its terminal colors")
     func plainOutput() {
-        let bytes = Array("\u{1B}[1;31mred\u{1B}[0m\r\nnext\u{1B}[".utf8)
-        #expect(OutputExcerpt.plainText(bytes) == "red\nnext")
+        let bytes = Array("\u{1B}[1;31mred\u{1B}[0m\r\n5%\rnext\u{1B}[".utf8)
+        #expect(OutputExcerpt.plainText(bytes) == "red\n5%\nnext")
     }
 }

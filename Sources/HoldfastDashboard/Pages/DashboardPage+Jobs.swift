@@ -85,7 +85,7 @@ extension DashboardPage {
         return Self.badge(job) + [
             "key": job.key, "link": Self.link(to: job), "description": job.description,
             "type": Self.kind(of: job).rawValue, "host": job.host, "last": last,
-            "details": Self.explanation(job) ?? job.statusText ?? uptime,
+            "details": self.explanation(job) ?? job.statusText ?? uptime,
         ]
     }
 
@@ -109,7 +109,7 @@ extension DashboardPage {
         let fields: TemplateFields = [
             "key": job.key, "type": Self.kind(of: job).rawValue, "description": job.description,
             "buttons": self.buttons(for: job, timer: details.timer),
-            "messages": self.messages(job) + self.messages(details.silence),
+            "messages": self.messages(details) + self.messages(details.silence),
             "facts": self.facts(details),
             "charts": self.charts(runs), "runs": self.rows(listed) { _ in true },
             "runCount": runs.count,
@@ -119,27 +119,38 @@ extension DashboardPage {
         ]
         return self.render(
             "job", title: job.key, section: "jobs", refreshSeconds: 2,
-            Self.badge(job) + output + Self.ticks(details) + fields)
+            Self.badge(job, timer: details.timer) + output + Self.ticks(details) + fields)
     }
 
-    private func messages(_ job: KeyDocument) -> [TemplateFields] {
+    private func messages(_ details: JobDetails) -> [TemplateFields] {
+        let job = details.job
+        let pause = details.timer.flatMap { $0.state == .paused ? $0.note ?? "paused" : nil }
+        var messages = pause.map { [self.message(.warn, $0)] } ?? []
+        var withoutPause = job
+        if job.reason == pause { withoutPause.reason = nil }
         // The facts already show the next tick of a healthy schedule.
-        guard let text = Self.explanation(job), job.hasFailed || !text.hasPrefix("next tick in")
-        else { return [] }
-        let run = job.hasFailed && job.last?.failed == true ? job.last?.token : nil
-        return [
-            [
-                "tone": StateTone(job.state), "text": text,
-                "link": run.map { self.url.with("run", "\($0)").description },
-            ]
-        ]
+        guard let text = self.explanation(withoutPause),
+            job.hasFailed || !text.hasPrefix("next tick in")
+        else { return messages }
+        var link: DashboardURL?
+        if case .text = details.output, job.hasFailed, let run = job.last, run.failed,
+            run.exitReason != .failedToStart
+        {
+            link = self.url.with("run", "\(run.token)")
+        }
+        messages.insert(self.message(StateTone(job.state), text, output: link), at: 0)
+        return messages
+    }
+
+    /// Returns the fields of a message below the heading, with an optional link to a run's output.
+    func message(_ tone: StateTone, _ text: String, output: DashboardURL? = nil) -> TemplateFields {
+        ["tone": tone, "text": self.readable(text), "link": output?.description]
     }
 
     func messages(_ silence: SilenceDocument?) -> [TemplateFields] {
         guard let end = silence?.until.flatMap(Timestamp.parse) else { return [] }
         let note = silence?.note.map { ": \($0)" } ?? "."
-        let text = "Alerts are silenced until \(self.text(end)) UTC\(note)"
-        return [["tone": StateTone.idle, "text": text, "link": ""]]
+        return [self.message(.idle, "Alerts are silenced until \(self.text(end)) UTC\(note)")]
     }
 
     private func facts(_ details: JobDetails) -> [TemplateFields] {
@@ -164,7 +175,7 @@ extension DashboardPage {
     private static func ticks(_ details: JobDetails) -> TemplateFields {
         let next = details.nextTicks.map { tick -> TemplateFields in
             [
-                "tick": tick.runs ?? tick.tick, "note": tick.note,
+                "tick": Self.tickText(tick.runs ?? tick.tick), "note": tick.note,
                 "remaining": "in \(Self.age(tick.remainingSeconds))",
             ]
         }
@@ -173,7 +184,8 @@ extension DashboardPage {
         }
         .suffix(5).reversed().map { tick -> TemplateFields in
             [
-                "tick": tick.tick + (tick.count > 1 ? " and \(tick.count - 1) more" : ""),
+                "tick": Self.tickText(tick.tick)
+                    + (tick.count > 1 ? " and \(tick.count - 1) more" : ""),
                 "text": tick.text,
             ]
         }
@@ -215,10 +227,10 @@ extension DashboardPage {
                     "time": self.relative(timer.last),
                 ]
             }
-            let isPaused = timer.state == .paused && !job.hasFailed
             let buttons = self.buttons(for: job, timer: timer)
-            return (isPaused ? StateTone.warn.badge("paused") : Self.badge(job)) + [
-                "key": job.key, "note": timer.note ?? job.description, "schedule": timer.schedule,
+            return Self.badge(job, timer: timer) + [
+                "key": job.key, "note": timer.note.map(self.readable) ?? job.description,
+                "schedule": timer.schedule,
                 "next": self.relative(timer.next), "last": last,
                 "typical": timer.typicalDurationSeconds.map(Self.duration),
                 // A job is stopped from its own page.
@@ -230,16 +242,18 @@ extension DashboardPage {
             ["rows": rows, "hasRows": !rows.isEmpty, "pager": window.pager(self.url)])
     }
 
-    static func badge(_ job: KeyDocument) -> TemplateFields {
-        StateTone(job.state).badge(job.state.rawValue)
+    static func badge(_ job: KeyDocument, timer: ScheduledJobDocument? = nil) -> TemplateFields {
+        job.state == .scheduled && timer?.state == .paused
+            ? StateTone.warn.badge("paused") : StateTone(job.state).badge(job.state.rawValue)
     }
 
     /// Returns why a job is in its state.
-    static func explanation(_ job: KeyDocument) -> String? {
+    func explanation(_ job: KeyDocument) -> String? {
         guard let failure = job.failure?.message, job.reason?.contains(failure) != true else {
-            return job.reason
+            return job.reason.map(self.readable)
         }
-        return failure + (job.reason.map { "; " + $0 } ?? "")
+        let present = job.reason ?? (job.phase == .running ? "running now" : nil)
+        return self.readable(failure + (present.map { "; " + $0 } ?? ""))
     }
 
     static func link(to job: KeyDocument) -> String {

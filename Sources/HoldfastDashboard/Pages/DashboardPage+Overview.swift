@@ -5,7 +5,12 @@ extension DashboardPage {
     /// The maximum number of rows in each list of the overview.
     package static let overviewRowCount = 10
 
-    /// Returns the page that shows what needs attention.
+    /// The kinds of events that the overview omits, because every run, task or lock causes them.
+    private static let routineEventKinds: Set = [
+        "claimed", "ready", "finished", "queued", "locked", "unlocked", "audit", "audit-data",
+    ]
+
+    /// Returns the page that shows what needs attention, and the newest notable `events`.
     ///
     /// Here and on the other pages, `describe` returns `nil` for a key that no longer exists.
     package func overview(events: [EventDocument], _ describe: (Key) -> KeyDocument?) -> Response {
@@ -25,6 +30,7 @@ extension DashboardPage {
             .prefix(Self.overviewRowCount).compactMap { describe($0.key) }
         let members = self.cluster.hosts.hosts.filter { $0.state != .removed }
         let hosts = members.filter { $0.state != .up } + members.filter { $0.state == .up }
+        let events = events.filter { !Self.routineEventKinds.contains($0.kind) }
         let troubles = self.troubles(failed: failed.count)
         let tone: StateTone = !troubles.isEmpty ? .bad : findings.isEmpty ? .good : .warn
         let verdict =
@@ -37,9 +43,9 @@ extension DashboardPage {
                 "tone": tone, "isHealthy": tone == .good, "quorum": self.quorumText,
                 "verdict": verdict.prefix(1).uppercased() + verdict.dropFirst(),
                 "tiles": self.tiles(members), "attention": findings.isEmpty ? nil : attention,
-                "events": self.rows(events, showsKeys: true),
+                "events": self.rows(events.suffix(Self.overviewRowCount), showsKeys: true),
                 "hosts": hosts.prefix(Self.overviewRowCount).map(self.row),
-                "hasQueues": !queues.isEmpty, "queues": queues.map(Self.queueRow),
+                "hasQueues": !queues.isEmpty, "queues": queues.map(self.queueRow),
             ])
     }
 
@@ -58,7 +64,7 @@ extension DashboardPage {
     var quorumText: String {
         let (status, quorum) = (self.cluster.status, self.cluster.status.quorum)
         guard !status.cluster.isEmpty else { return status.summary }
-        return "Voters reachable: \(quorum.have) of \(quorum.of). A quorum needs \(quorum.need)."
+        return "Voters: \(quorum.have) of \(quorum.of) reachable, \(quorum.need) needed"
     }
 
     private func tiles(_ hosts: [HostDocument]) -> [TemplateFields] {
@@ -78,7 +84,7 @@ extension DashboardPage {
         let up = hosts.count { $0.state == .up }
         let tile: TemplateFields = [
             "label": "Hosts up", "count": "\(up)/\(hosts.count)", "link": "hosts",
-            "tone": up == hosts.count ? StateTone.good : StateTone.bad,
+            "tone": up == hosts.count && up > 0 ? StateTone.good : StateTone.bad,
         ]
         return tiles + [tile]
     }
@@ -94,10 +100,12 @@ extension DashboardPage {
     }
 
     private func finding(_ job: KeyDocument) -> TemplateFields {
-        Self.badge(job) + [
-            "subject": job.key, "link": Self.link(to: job), "text": Self.explanation(job),
+        // A queue, or a schedule that is running again, has no action that retries the failure.
+        let canRetry = job.tasks == nil && (job.timeZone == nil || job.host == nil)
+        return Self.badge(job) + [
+            "subject": job.key, "link": Self.link(to: job), "text": self.explanation(job),
             "hint": job.last?.lastLine, "time": self.relative(job.last?.at),
-            "buttons": job.tasks == nil ? Array(self.buttons(for: job, timer: nil).prefix(1)) : [],
+            "buttons": canRetry ? Array(self.buttons(for: job, timer: nil).prefix(1)) : [],
         ]
     }
 

@@ -21,7 +21,7 @@ extension DashboardPage {
     package func queues(_ describe: (Key) -> KeyDocument?) -> Response {
         let matches = JobSummary.filter(self.cluster.queues, by: self.url)
         let window = ListWindow(total: matches.count, self.url)
-        let rows = matches[window.range].compactMap { describe($0.key) }.map(Self.queueRow)
+        let rows = matches[window.range].compactMap { describe($0.key) }.map(self.queueRow)
         return self.render(
             "queues", title: "Queues", section: "queues",
             ["rows": rows, "hasRows": !rows.isEmpty, "pager": window.pager(self.url)])
@@ -35,7 +35,7 @@ extension DashboardPage {
         ]
     }
 
-    static func queueRow(_ queue: KeyDocument) -> TemplateFields {
+    func queueRow(_ queue: KeyDocument) -> TemplateFields {
         let tasks = queue.tasks ?? QueueDocument(queue: queue.key)
         let counts = Self.counts(tasks)
         let total = Double(max(1, counts.map(\.1).reduce(0, +)))
@@ -45,8 +45,14 @@ extension DashboardPage {
             defer { x += width }
             return ["tone": tone, "x": Self.percent(x), "width": Self.percent(width)]
         }
-        return Self.badge(queue) + [
-            "key": queue.key, "note": tasks.note, "segments": segments, "pending": tasks.pending,
+        // The state `scheduled` only means that the queue accepts tasks.
+        let activity =
+            tasks.paused == true
+            ? StateTone.warn.badge("paused")
+            : tasks.isIdle ? StateTone.idle.badge("idle") : StateTone.good.badge("active")
+        return (queue.state == .scheduled ? activity : Self.badge(queue)) + [
+            "key": queue.key, "note": (tasks.note ?? tasks.rateLimitText).map(self.readable),
+            "segments": segments, "pending": tasks.pending,
             "running": tasks.running, "done": tasks.done, "failed": tasks.failed,
             "held": tasks.held,
         ]
@@ -71,8 +77,13 @@ extension DashboardPage {
             "next": next.map { "\(self.url.with("after", $0))#tasks" },
         ]
         let empty = isFirst ? "The queue has no tasks." : "The queue has no more tasks."
+        let notes: [(tone: StateTone, text: String?)] = [
+            (.bad, queue.failure?.message), (.warn, counts.note), (.idle, counts.rateLimitText),
+        ]
+        let messages = notes.compactMap { note in note.text.map { self.message(note.tone, $0) } }
         let fields: TemplateFields = [
-            "messages": self.messages(details.silence), "tiles": tiles,
+            "messages": messages + self.messages(details.silence), "tiles": tiles,
+            "description": queue.description,
             "buttons": self.buttons(forQueue: queue),
             "failedTasks": table(tasks?.failed ?? [], pager: tasks?.failedWindow.pager(self.url)),
             "tasks": table(tasks?.all.tasks ?? [], pager: next == nil ? nil : pager),
@@ -82,14 +93,19 @@ extension DashboardPage {
             "definitionNote": queue.desiredState == .absent ? "Deleted." : details.denial,
         ]
         return self.render(
-            "queue", title: queue.key, section: "queues", Self.queueRow(queue) + fields)
+            "queue", title: queue.key, section: "queues", self.queueRow(queue) + fields)
     }
 
     private func buttons(forQueue queue: KeyDocument) -> [TemplateFields] {
-        switch queue.desiredState {
+        let pause =
+            queue.tasks?.paused == true
+            ? self.button("resume-queue", "Resume", for: queue.key)
+            : self.button("pause-queue", "Pause", for: queue.key)
+        return switch queue.desiredState {
         case .absent: []
         case .stopped: self.button("start", "Start", for: queue.key)
-        case .running: self.button("stop", "Stop", for: queue.key, question: "Stop \(queue.key)?")
+        case .running:
+            pause + self.button("stop", "Stop", for: queue.key, question: "Stop \(queue.key)?")
         }
     }
 
