@@ -2,9 +2,12 @@ import Glibc
 import HoldfastAPI
 import HoldfastAPISupport
 import HoldfastCore
+import HoldfastNode
 import HoldfastServer
 import HoldfastSpec
 import Testing
+
+@testable import HoldfastDaemon
 
 @Suite("Dashboard")
 struct DashboardTests {
@@ -35,10 +38,10 @@ struct DashboardTests {
         server.fakeGuard.exit(Self.name, code: 3)
         try server.apply(["nightly"], #"{"command":["/bin/x"],"schedule":{"cron":"0 0 29 2 *"}}"#)
         var task = TaskRequest(command: ["/bin/x", "secret-task"])
-        task.key = "t1"
+        (task.key, task.create) = ("t1", true)
         try server.call(EndpointRequest(.addTask, "mail", body: task))
-        try TestServer.poll(for: "the task") { server.fakeGuard.isRunning(".queue/mail/0") }
-        server.fakeGuard.exit(".queue/mail/0", code: 1)
+        try TestServer.poll(for: "the task") { server.fakeGuard.isRunning(".queue/mail/1") }
+        server.fakeGuard.exit(".queue/mail/1", code: 1)
         try TestServer.poll(for: "the failures") {
             try server.call(.listKeys).keys.count(where: \.hasFailed) == 2
         }
@@ -76,6 +79,12 @@ struct DashboardTests {
         let server = try TestServer()
         defer { server.stop() }
         try Self.populate(server)
+        let lock = try Key("deploy")
+        try server.withState {
+            $0.node.events.append(
+                ClusterEventLogEntry(kind: .locked, key: lock, text: "locked by user alice"),
+                at: WallTime(milliseconds: 0))
+        }
         func everyPage(_ prefix: String, on socket: String?) throws -> String {
             try Self.pages.map { page in
                 let query = (page.contains("?") ? "&" : "?") + "controls=1&notice=forged"
@@ -102,14 +111,41 @@ struct DashboardTests {
             for control in [#"<form method="post""#, #"value="retry""#, "forged"] {
                 #expect(text.contains(control) == buttons, "\(client): \(control)")
             }
+            #expect(text.contains("Show the output") == secrets, "\(client)")
             #expect(text.contains("nightly") == (client != "nothing"), "\(client)")
-            #expect(
-                text.contains(">audit<") == !["state", "nothing"].contains(client), "\(client)")
+            let seesUsers = !["state", "nothing"].contains(client)
+            for part in [">audit<", "alice"] {
+                #expect(text.contains(part) == seesUsers, "\(client): \(part)")
+            }
         }
         #expect(try !Self.get(server, "/ui/job?key=nightly").text.contains(#"method="post""#))
         #expect(try Self.get(server, "/", on: closed).status == 403)
         #expect(try Self.get(server, "/metrics", on: closed).status == 200)
         #expect(try server.send("POST /ui/action").status == 405)
+    }
+
+    @Test("The page of a queue says why it has failed, and pauses or resumes it")
+    func queue() throws {
+        let server = try TestServer()
+        defer { server.stop() }
+        try Self.populate(server)
+        func page() throws -> String { try Self.get(server, "/ui/queue?key=mail&controls=1").text }
+        #expect(try page().contains(#"class="message bad">task &#39;t1&#39; failed"#))
+        #expect(try page().contains(#"value="pause-queue""#))
+        try server.call(EndpointRequest(.pauseQueue, "mail"))
+        #expect(try page().contains(#"value="resume-queue""#))
+        #expect(try page().contains("paused until resumed"))
+    }
+
+    @Test("The link of an event leads to the events of a job that no longer exists")
+    func deletedJob() throws {
+        let server = try TestServer()
+        defer { server.stop() }
+        try server.apply(["gone"], #"{"command":["/bin/x"],"schedule":{"cron":"0 0 29 2 *"}}"#)
+        try server.call(EndpointRequest(.deleteJobs, body: BulkJobDeletionRequest(keys: ["gone"])))
+        try TestServer.poll(for: "the event") {
+            try Self.get(server, "/ui/job?key=gone").text.contains("job deleted")
+        }
     }
 
     @Test("A user who has no access to the API has none to the dashboard")

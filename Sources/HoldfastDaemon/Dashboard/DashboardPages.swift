@@ -93,8 +93,8 @@ final class DashboardPages {
     // MARK: Lists
 
     private func overview(_ request: DashboardRequest) {
-        let events = self.node.events.recent(request.eventQuery(nil, count: Self.eventCount))
-        request.send { $0.overview(events: events, self.describer(for: request)) }
+        let events = self.node.events.recent(request.eventQuery(nil, count: Self.eventsPerPage))
+        request.send { $0.overview(events: request.visible(events), self.describer(for: request)) }
     }
 
     private func jobs(_ request: DashboardRequest) {
@@ -148,7 +148,9 @@ final class DashboardPages {
         // one.
         guard query.before != nil, recent.count < query.count else {
             let older = recent.first?.index ?? self.node.events.nextIndex
-            return request.send { $0.events(recent, older: older > 1 ? older : nil) }
+            return request.send {
+                $0.events(request.visible(recent), older: older > 1 ? older : nil)
+            }
         }
         let user = request.api.peer.userID
         guard self.archiveSearchers.insert(user).inserted else {
@@ -159,7 +161,7 @@ final class DashboardPages {
         self.node.events.find(query) { list in
             self.archiveSearchers.remove(user)
             let older = list.events.count < Self.eventsPerPage ? nil : list.events.first?.index
-            request.send { $0.events(list.events, older: older) }
+            request.send { $0.events(request.visible(list.events), older: older) }
         }
     }
 
@@ -174,7 +176,11 @@ final class DashboardPages {
         }
         if record?.job?.spec.queue != nil { return try self.queue(request) }
         guard let record, record.isInUse, record.task == nil else {
-            throw self.context.unknownKey(key)
+            // A released lock or a deleted job has only its events.
+            guard !self.recentEvents(of: key, request).isEmpty else {
+                throw self.context.unknownKey(key)
+            }
+            return try self.events(request.showing(DashboardURL("events", ["key": key.text])))
         }
         var details = try self.details(of: key, request)
         if let ticks = self.ticks(of: key), record.isScheduled {
@@ -209,7 +215,7 @@ final class DashboardPages {
             throw self.context.unknownKey(key)
         }
         var details = DashboardPage.JobDetails(job: job)
-        details.events = self.node.events.recent(request.eventQuery(key, count: Self.eventCount))
+        details.events = self.recentEvents(of: key, request)
         details.denial = request.denial
         let time = self.node.cache.clusterTime(at: NodeDriver.now())
         details.silence = AlertService.describe(
@@ -224,6 +230,13 @@ final class DashboardPages {
             details.definition = JobsFile.serializeFields(of: spec)
         }
         return details
+    }
+
+    private func recentEvents(of key: Key, _ request: DashboardRequest) -> [EventDocument] {
+        var query = request.eventQuery(key, count: Self.eventCount)
+        // A record for each added task would displace all other events of a queue.
+        query.includesData = false
+        return request.visible(self.node.events.recent(query))
     }
 
     private func ticks(of key: Key) -> ScheduleTickDocumentBuilder? {

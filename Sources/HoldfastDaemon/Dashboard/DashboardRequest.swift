@@ -63,6 +63,11 @@ struct DashboardRequest {
         return query
     }
 
+    /// Removes the events of locks, which name users, if those are hidden from the client.
+    func visible(_ events: [EventDocument]) -> [EventDocument] {
+        events.filter { !self.hidesUsers || !["queued", "locked", "unlocked"].contains($0.kind) }
+    }
+
     /// Renders and sends a page in the time slice of the client's user.
     func send(_ render: @escaping (DashboardPage) -> DashboardPage.Response) {
         self.api.whenScheduled {
