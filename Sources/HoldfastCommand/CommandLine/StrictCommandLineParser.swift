@@ -29,6 +29,7 @@ struct StrictCommandLineParser {
         {
             throw ValidationError("the command has more than \(Limits.argumentCount) words")
         }
+        let words = Self.separatingCounts(in: words)
         let parser = Self(words)
         if parser.needsStrictCheck, let failure = parser.findUsageError() { throw failure }
         do {
@@ -96,6 +97,15 @@ struct StrictCommandLineParser {
         if Set(names).count < names.count { return true }
         // A short name and a long name may refer to the same option.
         return names.count > 1 && names.contains { !$0.hasPrefix("--") }
+    }
+
+    /// Splits `-j4` and `-n20` into the option and its value.
+    private static func separatingCounts(in words: [String]) -> [String] {
+        let options = words.prefix { $0 != "--" }
+        return options.flatMap { word in
+            ["-j", "-n"].contains(word.prefix(2)) && UInt(word.dropFirst(2)) != nil
+                ? [String(word.prefix(2)), String(word.dropFirst(2))] : [word]
+        } + words.dropFirst(options.count)
     }
 
     private static func looksLikeOption(_ word: String) -> Bool {

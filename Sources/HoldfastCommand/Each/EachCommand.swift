@@ -17,8 +17,8 @@ struct EachCommand: TimeLimitedCommand, Sendable {
 
             In the command, {} is replaced by the line, {.} by the line without its extension, \
             {/} by its file name, {//} by its directory, {/.} by its file name without the \
-            extension, and {#} by its number. Without a placeholder, the line is appended as the \
-            last argument.
+            extension, {#} by its number, and {%} by its slot on the host, from 1 to -j. Without \
+            a placeholder, the line is appended as the last argument.
 
             No shell is involved unless you name one. In the script of 'sh -c SCRIPT', a \
             placeholder is inserted as data. Any other interpreter, such as 'python -c', 'eval' \
@@ -29,7 +29,7 @@ struct EachCommand: TimeLimitedCommand, Sendable {
             'each' ends. For work that must outlive your terminal, use 'holdfast queue add'.
 
             Exit status: 0 all commands succeeded; 1 to 100 the number of failed lines; 101 \
-            more than 100 failed; 255 any other error.
+            more than 100 failed; 64 invalid command line; 255 any other error.
 
             EXAMPLES:
               # Compress the files in a list, four at a time on each host.
@@ -68,8 +68,6 @@ struct EachCommand: TimeLimitedCommand, Sendable {
     ///
     /// More would exhaust the agent's quota for one user.
     static let maxConcurrency = 256
-    /// The time between the stop signal and `SIGKILL` for a command with a timeout.
-    private static let stopGrace = Duration.seconds(1)
 
     @Option(
         name: .shortAndLong,
@@ -128,6 +126,9 @@ struct EachCommand: TimeLimitedCommand, Sendable {
 
     var timeLimit: Duration? { self.timeout }
 
+    /// The time between the stop signal and `SIGKILL`.
+    var stopGrace: Duration { self.timeout == nil ? StopPolicy().grace : .seconds(1) }
+
     func validate() throws {
         guard !self.command.isEmpty else {
             throw ValidationError("missing command after '--'")
@@ -149,13 +150,18 @@ struct EachCommand: TimeLimitedCommand, Sendable {
             _ = try self.options.makeJob(self.command)
             Output.warnOfDaemon(in: self.command)
             Output.noteLiteralVariables(in: self.command, self.options.environment)
+            if let column = EachTemplate(self.command).columnPlaceholder {
+                Output.error("warning: \(column) is not replaced; use {} for the line")
+            }
             let log = try self.joblog.map { try EachJobLog($0, resumes: self.resume) }
             let runner = try EachRunner(self, self.connection.client(), log: log)
             // From here on, each line has its own timeout.
             CommandDeadline.set(nil)
             TerminationSignalRecorder.install()
             let failed = try runner.run()
-            throw ExitCode(TerminationSignalRecorder.exitStatus ?? Int32(min(failed, 101)))
+            // The usual status for a write error would read as a number of failed lines.
+            let interrupt = TerminationSignalRecorder.exitStatus.map { $0 > 128 ? $0 : 255 }
+            throw ExitCode(interrupt ?? Int32(min(failed, 101)))
         } catch let failure as any UserFacingError {
             Output.report(failure)
             throw ExitCode(255)
@@ -175,7 +181,7 @@ struct EachCommand: TimeLimitedCommand, Sendable {
     /// Returns the job that runs a line on a host.
     ///
     /// - Throws: `InvalidLine` if the line cannot be part of a command.
-    func makeJob(_ bytes: [UInt8], number: Int, on host: String) throws -> JobDocument {
+    func makeJob(_ bytes: [UInt8], number: Int, slot: Int, on host: String) throws -> JobDocument {
         guard bytes.count <= EachInput.maxLineBytes else {
             throw InvalidLine(reason: "the line is longer than \(EachInput.maxLineBytes) bytes")
         }
@@ -187,10 +193,10 @@ struct EachCommand: TimeLimitedCommand, Sendable {
         }
         do {
             var spec = try self.options.makeJob(
-                EachTemplate(self.command).command(for: line, number: number),
+                EachTemplate(self.command).command(for: line, number: number, slot: slot),
                 Placement(require: [Label(name: "host", value: host)])
             ).spec()
-            if self.timeout != nil { spec.stop.grace = Self.stopGrace }
+            spec.stop.grace = self.stopGrace
             return JobDocument(spec)
         } catch let failure as JobDocumentError {
             throw InvalidLine(reason: failure.why)

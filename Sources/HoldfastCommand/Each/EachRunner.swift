@@ -20,21 +20,34 @@ final class EachRunner: Sendable {
 
     private struct Attempt {
         var number: Int
+        var text: [UInt8]
         var run: ForegroundRun
+        let start = ContinuousClock.now
         /// The start of the attempt, plus the time that it has waited for earlier lines.
         var clockStart = ContinuousClock.now
         /// Whether the command waits until the output of earlier lines is printed.
         var isBlocked = false
-        var isCanceled = false
+        var canceledAt: ContinuousClock.Instant?
         var hasTimedOut = false
         var hasDroppedOutput = false
-        /// Whether the attempt only has its result left to log.
+        /// Whether the result of the attempt is decided.
         var hasEnded = false
 
         mutating func cancel() {
-            self.isCanceled = true
+            self.canceledAt = self.canceledAt ?? .now
             self.run.cancel()
         }
+    }
+
+    /// The end of an attempt, before timeouts and cancellation are taken into account.
+    private struct Ending {
+        var outcome: EachWindow.Outcome
+        /// The exit status for the job log.
+        var status = ExitStatusCode.inputOutput.rawValue
+        /// The reason not to use the host for a while.
+        var hostFailure: String?
+        /// Whether the command was asked to stop, and its end was not confirmed in time.
+        var isAbandoned = false
     }
 
     private struct State {
@@ -42,7 +55,10 @@ final class EachRunner: Sendable {
         var hosts: [String]
         /// The time until which each host that has failed is not used.
         var excludedUntil: [String: ContinuousClock.Instant] = [:]
+        var lastHostFailure: String?
         var attempts: [Slot: Attempt] = [:]
+        /// The slots of abandoned attempts, whose hosts are not used until the attempts end.
+        var abandoned: Set<Slot> = []
         var usedSlots: Set<Slot> = []
         var hasInputEnded = false
         var isPrinting = false
@@ -60,12 +76,16 @@ final class EachRunner: Sendable {
         }
 
         var usableHosts: [String] {
-            self.hosts.filter { self.excludedUntil[$0].map { $0 < .now } ?? true }
+            self.hosts.filter { host in
+                self.excludedUntil[host].map { $0 < .now } ?? true
+                    && !self.abandoned.contains { $0.host == host }
+            }
         }
     }
 
     private enum Step {
         case start(Slot, number: Int, text: [UInt8], ForegroundRun)
+        case abandon(Slot)
         case end
     }
 
@@ -111,7 +131,14 @@ final class EachRunner: Sendable {
                         _ = $0.window.finish(number, .notStarted)
                     }
                 }
-            case nil: try self.checkAgent()
+            case .abandon(let slot):
+                let reason = "the stop was not confirmed, so it may still run on \(slot.host)"
+                self.finish(
+                    slot,
+                    Ending(
+                        outcome: .failed(reason, mayRetry: false),
+                        hostFailure: "\(slot.host) or the agent does not respond", isAbandoned: true))
+            case nil: break
             }
             if refreshedAt.duration(to: .now) > Self.hostRefreshInterval {
                 refreshedAt = .now
@@ -136,7 +163,7 @@ final class EachRunner: Sendable {
     private func nextStep(_ state: inout State) -> Step? {
         if let timeout = self.command.timeout {
             for (slot, attempt) in state.attempts
-            where !attempt.isCanceled && !attempt.isBlocked && !attempt.hasEnded
+            where attempt.canceledAt == nil && !attempt.isBlocked && !attempt.hasEnded
                 && attempt.clockStart.duration(to: .now) >= timeout
             {
                 state.attempts[slot]?.hasTimedOut = true
@@ -144,6 +171,10 @@ final class EachRunner: Sendable {
             }
         }
         if TerminationSignalRecorder.exitStatus != nil { state.cancelAll() }
+        let limit = self.command.stopGrace + CommandDeadline.gracePeriod
+        for (slot, attempt) in state.attempts where !attempt.hasEnded {
+            if let time = attempt.canceledAt, time + limit < .now { return .abandon(slot) }
+        }
         guard let number = state.window.pending.first else {
             return state.attempts.isEmpty && (state.hasInputEnded || state.window.isClosed)
                 ? .end : nil
@@ -156,7 +187,8 @@ final class EachRunner: Sendable {
             state.fail(
                 CommandFailure(
                     summary: "line \(number) and later lines did not run",
-                    why: "no matching host is available", next: "see 'holdfast hosts'",
+                    why: state.lastHostFailure ?? "no matching host is available",
+                    next: "see 'holdfast hosts'",
                     exitStatus: .unavailable))
             return state.attempts.isEmpty ? .end : nil
         }
@@ -167,7 +199,7 @@ final class EachRunner: Sendable {
                 guard let key = try? Key(self.key(of: slot)), let line = state.window.startNext()
                 else { return nil }
                 let run = ForegroundRun(key, self.client, startsWithin: Self.startTimeout)
-                state.attempts[slot] = Attempt(number: number, run: run)
+                state.attempts[slot] = Attempt(number: number, text: line.text, run: run)
                 state.usedSlots.insert(slot)
                 return .start(slot, number: number, text: line.text, run)
             }
@@ -183,31 +215,14 @@ final class EachRunner: Sendable {
         if !hosts.isEmpty { self.state.update { $0.hosts = hosts } }
     }
 
-    /// Throws if a command has timed out and the agent that must stop it does not respond.
-    private func checkAgent() throws {
-        guard
-            let number = self.state.update({
-                $0.attempts.values.filter(\.hasTimedOut).map(\.number).min()
-            })
-        else { return }
-        do {
-            try self.client.send(EndpointRequest(.listHosts), timeout: CommandDeadline.gracePeriod)
-        } catch {
-            guard error.status == 502 else { return }
-            self.state.update { $0.cancelAll() }
-            throw CommandFailure(
-                summary: "line \(number) timed out, and the agent does not respond", why: error.why,
-                next: "check 'holdfast status'; the commands that were running may have partly "
-                    + "completed", exitStatus: .unavailable)
-        }
-    }
-
     /// Deletes the jobs of the slots.
     ///
     /// The cluster deletes any that remain after a day.
     private func deleteJobs() {
         var client = self.client
-        if self.command.timeout != nil { client.timeout = CommandDeadline.gracePeriod }
+        if self.command.timeout != nil || self.state.update({ !$0.abandoned.isEmpty }) {
+            client.timeout = CommandDeadline.gracePeriod
+        }
         for key in self.state.update({ $0.usedSlots }).map(self.key) {
             do {
                 _ = try client.wait { try await $0.deleteJob(key) }
@@ -226,63 +241,78 @@ final class EachRunner: Sendable {
     // MARK: Attempts
 
     private func attempt(_ text: [UInt8], _ number: Int, in slot: Slot, _ run: ForegroundRun) {
-        let start = ContinuousClock.now
-        var outcome = EachWindow.Outcome.succeeded
-        var (status, isHostUsable) = (ExitStatusCode.inputOutput.rawValue, true)
+        var ending = Ending(outcome: .succeeded)
         do {
-            let job = try self.command.makeJob(text, number: number, on: slot.host)
+            let job = try self.command.makeJob(
+                text, number: number, slot: slot.index, on: slot.host)
             let end = try run.run(job) { self.receive(.output($0, $1), of: number, in: slot) }
             if end.wasLost {
-                (outcome, isHostUsable) = (
-                    .failed("lost with its host \(slot.host)", mayRetry: true), false
-                )
+                ending.outcome = .failed("lost with its host \(slot.host)", mayRetry: true)
+                ending.hostFailure = "\(slot.host) was lost"
             } else if end.shellExitStatus != 0 {
-                (outcome, status) = (
-                    .failed(Formatting.outcome(end), mayRetry: true), end.shellExitStatus
-                )
+                ending.outcome = .failed(Formatting.outcome(end), mayRetry: true)
+                ending.status = end.shellExitStatus
             } else if !run.isOutputComplete {
-                outcome = .failed("some of its output is missing", mayRetry: true)
+                ending.outcome = .failed("some of its output is missing", mayRetry: true)
             } else {
-                status = 0
+                ending.status = 0
             }
         } catch let failure as EachCommand.InvalidLine {
-            (outcome, status) = (
-                .failed(failure.reason, mayRetry: false), ExitStatusCode.badData.rawValue
-            )
+            ending.outcome = .failed(failure.reason, mayRetry: false)
+            ending.status = ExitStatusCode.badData.rawValue
         } catch let failure as CommandFailure where failure.exitStatus == .notRunning {
-            (outcome, isHostUsable) = (.notStarted, false)
+            ending.outcome = .notStarted
+            ending.hostFailure = "\(slot.host) did not start a command in time"
+        } catch let failure as APIFailure where failure.exitStatus == .notPermitted {
+            // Every other line would be refused too.
+            self.state.update { $0.fail(failure) }
+            ending.outcome = .canceled
         } catch {
-            // The command may still be running, so neither the line nor the slot is used again.
-            (outcome, isHostUsable) = (.failed("\(error)", mayRetry: false), false)
+            // The command may still be running, so the line is not repeated.
+            ending.outcome = .failed("\(error)", mayRetry: false)
+            ending.hostFailure = "\(error)"
         }
-        let isFinal = self.state.update { state in
-            let attempt = state.attempts[slot]
+        self.finish(slot, ending)
+    }
+
+    /// Records and logs the result of the attempt in `slot`, unless it already has one.
+    private func finish(_ slot: Slot, _ ending: Ending) {
+        var ending = ending
+        let result = self.state.update { state -> (attempt: Attempt, isFinal: Bool)? in
+            // The late end of an abandoned attempt only shows that its host responds again.
+            if !ending.isAbandoned, state.abandoned.remove(slot) != nil { return nil }
+            guard let attempt = state.attempts[slot], !attempt.hasEnded else { return nil }
             state.attempts[slot]?.hasEnded = true
-            if attempt?.hasTimedOut == true, let timeout = self.command.timeout {
-                let mayRetry = isHostUsable || outcome == .notStarted
-                isHostUsable = mayRetry
-                outcome = .failed(
-                    "timed out after \(DurationFormat.format(timeout))", mayRetry: mayRetry)
-                status = Self.timeoutStatus
-            } else if attempt?.isCanceled == true || TerminationSignalRecorder.exitStatus != nil,
-                status != 0 || attempt?.hasDroppedOutput == true
+            if attempt.hasTimedOut {
+                self.applyTimeout(
+                    to: &ending, hasOtherHost: state.usableHosts.contains { $0 != slot.host })
+            } else if attempt.canceledAt != nil || TerminationSignalRecorder.exitStatus != nil,
+                ending.status != 0 || attempt.hasDroppedOutput, !ending.isAbandoned
             {
-                outcome = .canceled
+                ending.outcome = .canceled
             }
-            if !isHostUsable { state.excludedUntil[slot.host] = .now + Self.hostExclusionTime }
-            let isFinal = state.window.finish(number, outcome)
+            if let failure = ending.hostFailure { state.lastHostFailure = failure }
+            if ending.isAbandoned {
+                state.abandoned.insert(slot)
+            } else if ending.hostFailure != nil {
+                state.excludedUntil[slot.host] = .now + Self.hostExclusionTime
+            }
+            let isFinal = state.window.finish(attempt.number, ending.outcome)
             if let halt = self.command.halt, state.window.failedCount >= halt.failures {
                 if !state.window.isClosed {
-                    state.window.append(.notice("halting; no further line is started"), to: number)
+                    state.window.append(
+                        .notice("halting; no more lines are started"), to: attempt.number)
                 }
                 if halt.stopsRunningCommands { state.cancelAll() } else { state.window.close() }
             }
-            return isFinal
+            return (attempt, isFinal)
         }
+        guard let (attempt, isFinal) = result else { return }
         do {
             if isFinal {
                 try self.log?.record(
-                    text, number: number, host: slot.host, duration: .now - start, status: status)
+                    attempt.text, number: attempt.number, host: slot.host,
+                    duration: .now - attempt.start, status: ending.status)
             }
         } catch {
             self.state.update { $0.fail(error) }
@@ -290,13 +320,30 @@ final class EachRunner: Sendable {
         self.state.update { $0.attempts[slot] = nil }
     }
 
+    /// Changes the ending of an attempt whose timeout has expired.
+    private func applyTimeout(to ending: inout Ending, hasOtherHost: Bool) {
+        let text = "timed out after \(DurationFormat.format(self.command.timeout ?? .zero))"
+        switch ending.outcome {
+        // A host that is down must not fail a line that another host can run.
+        case .notStarted where hasOtherHost: return
+        case .notStarted:
+            ending.outcome = .failed("\(text), before it started", mayRetry: true)
+            ending.hostFailure = nil
+        case .failed(let reason, mayRetry: false):
+            ending.outcome = .failed("\(text); \(reason)", mayRetry: false)
+        case .failed, .succeeded, .canceled: ending.outcome = .failed(text, mayRetry: true)
+        }
+        ending.status = Self.timeoutStatus
+    }
+
     /// Buffers a command's output, and blocks while there is no room for it.
     private func receive(_ chunk: EachWindow.Chunk, of number: Int, in slot: Slot) {
         var blockedAt: ContinuousClock.Instant?
         self.state.wait { state -> Void? in
+            guard let attempt = state.attempts[slot], !attempt.hasEnded else { return () }
             let hasRoom = state.window.hasRoomForOutput(of: number)
             if let since = blockedAt.take() { state.attempts[slot]?.clockStart += .now - since }
-            let isCanceled = state.attempts[slot]?.isCanceled ?? true
+            let isCanceled = attempt.canceledAt != nil
             if !hasRoom, !isCanceled, number != state.window.first { blockedAt = .now }
             state.attempts[slot]?.isBlocked = blockedAt != nil
             if hasRoom { return state.window.append(chunk, to: number) }

@@ -11,12 +11,13 @@ struct EachTemplate {
         case directory = "{//}"
         case nameWithoutExtension = "{/.}"
         case number = "{#}"
+        case slot = "{%}"
 
         static func at(_ text: Bytes) -> Placeholder? {
             Self.allCases.first { text.starts(with: $0.rawValue.utf8) }
         }
 
-        func value(_ line: Bytes, _ number: Int) -> Bytes {
+        func value(_ line: Bytes, _ number: Int, _ slot: Int) -> Bytes {
             let slash = line.lastIndex(of: UInt8(ascii: "/"))
             let name = line[(slash.map { $0 + 1 } ?? line.startIndex)...]
             // The leading dot of a hidden file does not start an extension.
@@ -28,6 +29,7 @@ struct EachTemplate {
             case .directory: slash.map { line[..<max($0, line.startIndex + 1)] } ?? Bytes(".".utf8)
             case .nameWithoutExtension: name[..<dot]
             case .number: Bytes(String(number).utf8)
+            case .slot: Bytes(String(slot).utf8)
             }
         }
     }
@@ -53,10 +55,18 @@ struct EachTemplate {
         self.scriptIndex = script.flatMap { words[$0] == Placeholder.line.rawValue ? nil : $0 }
     }
 
-    /// Returns the command for a line, whose `number` counts from 1.
+    /// GNU parallel's placeholder for the first column, if the command has it and no other.
+    var columnPlaceholder: String? {
+        let hasPlaceholder = self.command(for: "", number: 1).count == self.words.count
+        return ["{1}", "{1.}", "{1/}", "{1//}", "{1/.}"].first { column in
+            !hasPlaceholder && self.words.contains { $0.utf8.firstRange(of: column.utf8) != nil }
+        }
+    }
+
+    /// Returns the command for a line, whose `number` and `slot` count from 1.
     ///
     /// If the command has no placeholder, the line is appended as the last argument.
-    func command(for line: String, number: Int) -> [String] {
+    func command(for line: String, number: Int, slot: Int = 1) -> [String] {
         var hasPlaceholder = false
         let words = self.words.enumerated().map { index, word in
             var (rest, result, script) = (Bytes(word.utf8), [UInt8](), ShellScript())
@@ -68,7 +78,7 @@ struct EachTemplate {
                 }
                 hasPlaceholder = true
                 rest = rest.dropFirst(placeholder.rawValue.utf8.count)
-                let value = placeholder.value(Bytes(line.utf8), number)
+                let value = placeholder.value(Bytes(line.utf8), number, slot)
                 result += index == self.scriptIndex ? script.reference(to: value) : value
             }
             return String(decoding: script.assignments + result, as: UTF8.self)

@@ -17,6 +17,16 @@ struct EachTests {
         #expect(EachTemplate(["a", "{x}"]).command(for: line, number: 7) == ["a", "{x}", line])
     }
 
+    @Test("The forms of GNU parallel work, or are reported")
+    func parallelForms() throws {
+        #expect(EachTemplate(["a", "{%}"]).command(for: "x", number: 7, slot: 2) == ["a", "2"])
+        #expect(EachTemplate(["convert", "{1.}.png"]).columnPlaceholder == "{1.}")
+        #expect(EachTemplate(["grep", "-E", "a{1}", "{}"]).columnPlaceholder == nil)
+        let each = try StrictCommandLineParser.parse(["each", "-j4", "--", "make", "-j8"])
+        #expect((each as? EachCommand)?.jobs == 4)
+        #expect((each as? EachCommand)?.command == ["make", "-j8"])
+    }
+
     @Test(
         "A shell script receives a line as data, within any quotes",
         arguments: [
