@@ -151,7 +151,9 @@ struct KeyDocumentBuilder {
 
     /// Returns why a job or queue counts as failed, or `nil` if it does not.
     func failure(_ key: Key, _ record: KeyRecord) -> KeyAlert? {
-        self.cache.failure(of: key, record, self.allCandidates, at: self.now)
+        // `holdfast each` reports its own failures, and leaves its jobs behind if it is killed.
+        guard !key.text.utf8.starts(with: ReservedKeyPrefixes.each.utf8) else { return nil }
+        return self.cache.failure(of: key, record, self.allCandidates, at: self.now)
     }
 
     /// Describes a last run that had to be killed when it was stopped or moved.

@@ -25,6 +25,7 @@ extension EndToEndTests {
                     until [ -s pid -o $SECONDS -gt 60 ]; do sleep 0.1; done; kill -KILL $!
                     """)
                 try cluster.retryUntilSuccess("test -s pid && ! test -e /proc/$(cat pid)")
+                try cluster.retryUntilSuccess("holdfast ps | grep '^.each/.* finished '")
             }
         }
 
