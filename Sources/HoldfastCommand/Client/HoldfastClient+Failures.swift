@@ -44,7 +44,7 @@ extension HoldfastClient {
                 exit: isForbidden ? .notPermitted : .unavailable)
         case .malformed:
             return .agentFailure(
-                "invalid response from the agent at \(self.address)", why: why,
+                "invalid response from the agent at \(SSHTunnel.address ?? self.address)", why: why,
                 next: "check that the address belongs to holdfastd, and that holdfastd has the "
                     + "same version as holdfast")
         case .timedOut(let limit):
@@ -63,7 +63,7 @@ extension HoldfastClient {
                 "the outcome of the request is unknown", why: why, checkWith: command)
         }
         return .agentFailure(
-            "no response from the agent at \(self.address)", why: why,
+            "no response from the agent at \(SSHTunnel.address ?? self.address)", why: why,
             next: "check that holdfastd is running, then try again")
     }
 }

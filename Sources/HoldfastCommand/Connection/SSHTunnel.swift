@@ -70,6 +70,7 @@ enum SSHTunnel {
             decoding: template.dropLast().map(UInt8.init(bitPattern:)), as: UTF8.self)
         let path = directory + "/agent.sock"
         Self.temporaryDirectory.withLock { $0 = directory }
+        Self.remoteAddress.withLock { $0 = "ssh://" + address.destination }
         atexit { SSHTunnel.cleanUp() }
         let process = try Self.spawnSSH(address, path)
         Self.process.withLock { $0 = process }
@@ -96,6 +97,11 @@ enum SSHTunnel {
     /// It is removed when this process exits.
     private static let temporaryDirectory = Mutex<String?>(nil)
     private static let process = Mutex<ChildProcess?>(nil)
+
+    private static let remoteAddress = Mutex<String?>(nil)
+
+    /// The address of the remote agent for messages, or `nil` if no tunnel is in use.
+    static var address: String? { Self.remoteAddress.withLock { $0 } }
 
     /// Whether this process reaches its agent through a tunnel.
     static var isInUse: Bool { Self.temporaryDirectory.withLock { $0 != nil } }

@@ -152,6 +152,7 @@ struct ApplyOptions: ParsableArguments {
             result.results.enumerated().map { (ByteEqualString($1.key), $0) },
             uniquingKeysWith: { $1 })
         let start = ContinuousClock.now
+        var hasReportedSilence = false
         while !rollout.pendingKeys.isEmpty {
             let elapsed = start.duration(to: .now)
             let isLate = CommandDeadline.remaining == .zero
@@ -160,7 +161,8 @@ struct ApplyOptions: ParsableArguments {
             defer {
                 if isLate, !rollout.pendingKeys.isEmpty { CommandDeadline.extend(toLeave: .zero) }
             }
-            if documents.isEmpty, CommandDeadline.isOverdue {
+            if documents.isEmpty, CommandDeadline.isOverdue, !hasReportedSilence {
+                hasReportedSilence = true
                 Output.error("holdfast: the agent did not respond before the timeout")
             }
             for outcome in rollout.update(documents, at: elapsed) {

@@ -104,7 +104,7 @@ struct RunNowCommand: ParsableCommand {
                 guard [.pending, .running].contains(tick.outcome) else { return tick }
                 (answeredAt, state) = (.now, "it is " + Formatting.localizingTimes(tick.text))
             } catch {
-                state = error.why
+                state = "\(error.summary): \(error.why)"
                 // The run continues while the agent restarts.
                 guard [.unavailable, .temporary].contains(error.exitStatus),
                     answeredAt.duration(to: .now) < Self.outageTimeout
@@ -113,9 +113,10 @@ struct RunNowCommand: ParsableCommand {
             guard CommandDeadline.remaining != .zero else { break }
             usleep(useconds_t(Self.pollInterval / .microseconds(1)))
         }
-        throw .outcomeUnknown(
-            "the outcome of the run of '\(self.key)' is not known", why: state,
-            checkWith: "holdfast history \(self.quotedKey)")
+        throw APIFailure(
+            status: 504, summary: "stopped waiting for the run of '\(self.key)'", why: state,
+            next: "the run was not canceled; see 'holdfast history \(self.quotedKey)' for its "
+                + "result", exit: .temporary)
     }
 
     /// Returns the exit status for a run that has an outcome, which is 0 only after a success.
