@@ -137,7 +137,8 @@ final class EachRunner: Sendable {
                     slot,
                     Ending(
                         outcome: .failed(reason, mayRetry: false),
-                        hostFailure: "\(slot.host) or the agent does not respond", isAbandoned: true))
+                        hostFailure: "\(slot.host) or the agent does not respond", isAbandoned: true
+                    ))
             case nil: break
             }
             if refreshedAt.duration(to: .now) > Self.hostRefreshInterval {

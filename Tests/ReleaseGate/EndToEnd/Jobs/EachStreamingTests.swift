@@ -1,3 +1,4 @@
+import Glibc
 import Testing
 
 @testable import ClusterHarness
@@ -46,6 +47,28 @@ extension EndToEndTests {
                 try cluster.expectCommand(resume, status: 1)
                 try cluster.expectCommand(
                     "touch go; \(resume) && printf '%s\\n' 1 2 3 2 | cmp - ran")
+                try cluster.expectCommand(
+                    "echo 1 | holdfast each -- echo > /dev/full", status: 255, prints: "no space")
+            }
+        }
+
+        @Test("The timeout of each holds if the agent of another host hangs")
+        func survivesFrozenHost() throws {
+            // The lease outlasts the test, so only the timeout can end a line.
+            try Cluster.runFormed(.init(leaseSeconds: 60)) { cluster in
+                try cluster.expectCommand(
+                    "(seq 6 | holdfast each --timeout 5s --retries 1 -- sh -c '[ $HOLDFAST_HOST != h3 ] || { touch hit; sleep 1000; }; echo {}' > results; echo status $?) &> told &"
+                )
+                try cluster.retryUntilSuccess("test -e hit")
+                cluster.hosts[2].agent?.signal(SIGSTOP)
+                defer { cluster.hosts[2].agent?.signal(SIGCONT) }
+                // The line that h3 does not start runs elsewhere.
+                try cluster.expectCommand(
+                    "seq 3 | holdfast each --timeout 5s -- echo | cmp - <(seq 3)")
+                try cluster.retryUntilSuccess("grep status told")
+                try cluster.expectCommand(
+                    "[ $(wc -l < results) = 5 ] && cat told", prints: "may still run on h3",
+                    "status 1")
             }
         }
     }
