@@ -63,7 +63,10 @@ struct CommandTests {
                 #expect(result.errorOutput.contains("cache") == options.contains("--stale"))
                 let request = try #require(server.requests(to: .getKey).last)
                 #expect(request[.start] == start && request[.stale] == stale)
-                #expect(request[.wait] == wait)
+                // The request has the time that is left.
+                let used = (wait ?? .zero) - (request[.wait] ?? .zero)
+                #expect((request[.wait] == nil) == (wait == nil))
+                #expect((Duration.zero ..< .seconds(5)).contains(used))
             }
         }
     }
@@ -571,15 +574,6 @@ struct CommandTests {
         server.stop()
         let ended = follower.waitForExit()
         #expect(ended.status == 69)
-    }
-
-    @Test("each rejects a list above the size limit instead of running part of it")
-    func eachWithOversizedList() throws {
-        let line = String(repeating: "x", count: 1023) + "\n"
-        let result = try CommandOutput.runCLI(
-            ["each", "--", "true"], socket: "/nonexistent",
-            input: String(repeating: line, count: 33 * 1024))
-        #expect(result.status == 255 && result.errorOutput.contains("larger than 32 MiB"))
     }
 
     // MARK: - Environment

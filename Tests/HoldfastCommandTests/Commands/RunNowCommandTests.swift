@@ -26,7 +26,8 @@ struct RunNowCommandTests {
     @Test("The command follows its own run until the run ends or the timeout expires")
     func followsRun() throws {
         try CommandTests.withServer { server in
-            try server.apply(["k"], #"{"command":["/bin/sleep","600"],"schedule":"@yearly"}"#)
+            try server.apply(
+                ["k"], #"{"command":["/bin/sleep","600"],"schedule":{"cron":"@yearly"}}"#)
             let arguments = ["run-now", "k", "--wait"]
             let waiting = try TestProcess(
                 [CommandOutput.programDirectory + "/holdfast"] + arguments

@@ -72,8 +72,9 @@ struct TimeoutTests {
         defer { server.stop() }
         let lines = try Self.commandLines()
         for first in stride(from: 0, to: lines.count, by: 8) {
+            try server.apply(["k"], #"{"command":["/bin/sleep","600"],"port":8080}"#)
+            try server.apply(["l", "m"], #"{"command":["/bin/sleep","600"]}"#)
             let (timeLimit, start) = (TimeLimit(), ContinuousClock.now)
-            try server.apply(["k", "l", "m"], #"{"command":["/bin/sleep","600"],"port":8080}"#)
             let runs = try lines.dropFirst(first).prefix(8).map { line in
                 let agent = try UnresponsiveServer()
                 let address =
