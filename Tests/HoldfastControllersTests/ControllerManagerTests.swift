@@ -155,6 +155,16 @@ struct ControllerManagerTests {
             kept.map(\.number) == (size == 1 ? Array((7...15).reversed()) : [15, 14, 13]) + [1])
     }
 
+    @Test("A restored definition replaces its stored copy, whose fields are sorted")
+    func fieldOrder() {
+        let fields: [JSON.Field] = [.init("command", .null), .init("user", .null)]
+        let stored = JobRevision(number: 1, status: .good, applied: "", job: .object(fields))
+        let restored = JobRevision(
+            number: 3, status: .untested, applied: "", job: .object(fields.reversed()))
+        let merged = [stored].merging(restored)
+        #expect(merged.map(\.number) == [3] && merged.map(\.status) == [.good])
+    }
+
     @Test("Rollbacks displace no revision, and a definition that ran well stays good")
     func repeatedRollbacks() throws {
         let full = (1...10).map { ("\($0)", JobRevision.Status.good, "") }

@@ -57,8 +57,10 @@ package struct JobRevision: Hashable, Sendable {
     }
 
     /// Returns whether this revision has the definition `job`, byte for byte.
+    ///
+    /// The texts are compared, because a stored definition has its fields in another order.
     func hasDefinition(_ job: JSON?) -> Bool {
-        job != nil && self.job == job && self.job?.serialized() == job?.serialized()
+        job != nil && self.job?.serialized() == job?.serialized()
     }
 }
 
