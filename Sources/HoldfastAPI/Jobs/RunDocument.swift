@@ -26,6 +26,8 @@ public struct RunDocument: Codable, Hashable, Sendable {
         case stopped
         /// The job was handed over to another host.
         case moved
+        /// The job had no connection for its `idle_timeout`.
+        case idle
         /// The run was stopped or moved, and was killed because it outlived `stop.grace`.
         case killedAfterGrace = "killed-after-grace"
         /// The run exceeded the `timeout` of its schedule or queue.

@@ -180,6 +180,11 @@ package struct RolloutTracker {
     private static func evaluate(
         end run: RunDocument, _ document: KeyDocument, _ entry: inout PendingJob
     ) -> Outcome? {
+        guard run.cause != .idle else {
+            return Outcome(
+                key: entry.job.key, isSuccess: true,
+                text: "ran on \(run.host) until its idle timeout")
+        }
         let wasWatched = entry.ready.map { run.token >= $0.token } ?? false
         guard run.failed else {
             // A drain or a rebalance is no fault of the job, so the next run is watched instead.

@@ -30,7 +30,8 @@ extension KeyRecord {
         let runs = (runs + [self.lastOutcome].compactMap(\.self)).filter {
             $0.token > self.definitionToken
         }
-        if runs.contains(where: { $0.status == .succeeded }) { return .good }
+        // Only a ready run is stopped for being idle.
+        if runs.contains(where: { $0.status == .succeeded || $0.cause == .idle }) { return .good }
         let mustExit =
             job.spec.schedule != nil || job.spec.restart.condition == .never && !job.spec.isService
         if !mustExit, self.hasStayedUp(job.spec, runs, at: now) { return .good }

@@ -10,7 +10,7 @@ extension RunDocument {
         self.init(
             token: run.token, host: run.session.host.text, exitReason: .lost,
             at: Timestamp.format(run.endedAt), durationSeconds: run.duration.inSeconds)
-        let wasStopped = run.cause == .stopped || run.cause == .moved
+        let wasStopped = [.stopped, .moved, .idle].contains(run.cause)
         switch run.termination {
         case .exited(let code):
             self.exitReason = wasStopped ? .stopped : .exited
@@ -55,6 +55,7 @@ extension RunDocument.Cause {
         case .spontaneous: return nil
         case .stopped: self = details.wasKilledAfterGrace ? .killedAfterGrace : .stopped
         case .moved: self = details.wasKilledAfterGrace ? .killedAfterGrace : .moved
+        case .idle: self = .idle
         case .fenced: self = termination == .lost ? .hostLost : .quorumLost
         case .outOfMemory: self = .outOfMemory
         case .hostShutdown: self = .hostShutdown

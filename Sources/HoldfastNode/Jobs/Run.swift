@@ -21,6 +21,8 @@ package struct Run: Hashable, Sendable {
         case timedOut
         /// The service is being handed over to another host (C9).
         case moving
+        /// The job had no connection for its `idle_timeout`.
+        case idle
     }
 
     package let token: Token

@@ -161,8 +161,10 @@ package struct Runs: Hashable, Sendable {
             // responds.
             return []
         case .running:
-            let isCurrent = record.shouldRun && record.job?.generation == holder.generation
-            if !isCurrent { self.stop(key, .requested, &outbox) }
+            let job = record.job?.generation == holder.generation ? record.job : nil
+            if job == nil || !record.shouldRun {
+                self.stop(key, job?.canStartOnDemand == true ? .idle : .requested, &outbox)
+            }
             return []
         }
     }
@@ -265,6 +267,7 @@ package struct Runs: Hashable, Sendable {
             case .notRequested, .requested: break
             case .timedOut: runExit.cause = .timedOut
             case .moving: runExit.cause = .moved
+            case .idle: runExit.cause = .idle
             }
         }
         run.phase = .ended(runExit)

@@ -92,9 +92,10 @@ extension Node {
         case (let old?, let new?):
             if old.spec != new.spec { self.outbox.logEvent(.applied, key: key, "job updated") }
             guard old.isWanted != new.isWanted else { return }
+            let stop = new.canStartOnDemand ? "stopping until it is needed" : "stop requested"
             self.outbox.logEvent(
                 new.isWanted ? .startRequested : .stopRequested, key: key,
-                new.isWanted ? "start requested" : "stop requested")
+                new.isWanted ? "start requested" : stop)
         }
     }
 

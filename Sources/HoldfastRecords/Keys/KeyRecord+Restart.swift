@@ -61,7 +61,7 @@ extension KeyRecord {
                 // A later `start` begins on another host.
                 self.hostFailures.avoidLatest()
             }
-        case .stopped, .moved:
+        case .stopped, .moved, .idle:
             self.delay = .zero
         case .fenced, .hostShutdown:
             self.handleInterruption(job)

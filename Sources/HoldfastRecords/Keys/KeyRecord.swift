@@ -264,6 +264,8 @@ package struct RunOutcome: Hashable, Sendable {
         case preStartFailed = 10
         /// The job's command left a daemon behind, which could not be supervised or has died.
         case daemonExited = 11
+        /// The job had no connection for its `idle_timeout`.
+        case idle = 12
     }
 
     /// The classification of a finished run as successful, failed or interrupted.
@@ -313,7 +315,7 @@ extension RunOutcome.Termination {
         }
         return switch cause {
         case .fenced, .hostShutdown: .interrupted
-        case .stopped, .moved: .none
+        case .stopped, .moved, .idle: .none
         case .timedOut, .outOfMemory, .notReady, .unhealthy, .preStartFailed, .daemonExited: .failed
         case .spontaneous:
             (self == .exited(code: 0)) != details.isExitCodeOverridden ? .succeeded : .failed

@@ -5,7 +5,8 @@ extension RunOutcome.Cause {
     package var isSupervisionFailure: Bool {
         switch self {
         case .notReady, .unhealthy, .preStartFailed, .daemonExited: true
-        case .spontaneous, .stopped, .fenced, .outOfMemory, .hostShutdown, .timedOut, .moved: false
+        case .spontaneous, .stopped, .fenced, .outOfMemory, .hostShutdown, .timedOut, .moved, .idle:
+            false
         }
     }
 
@@ -24,6 +25,7 @@ extension RunOutcome.Cause {
         case .fenced: name = "host lost quorum"
         case .stopped: name = "stopped on request"
         case .moved: name = "moved to another host"
+        case .idle: name = "idle timeout"
         case .hostShutdown: name = "host shut down"
         case .timedOut: name = "timed out"
         case .outOfMemory: name = "out of memory"

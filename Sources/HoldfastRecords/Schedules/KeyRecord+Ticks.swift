@@ -138,7 +138,7 @@ extension KeyRecord {
             }
         }
         switch attempt.cause {
-        case .stopped: return isRestarted ? .retry(after: .zero) : .finish
+        case .stopped, .idle: return isRestarted ? .retry(after: .zero) : .finish
         case .moved: return .retry(after: .zero)
         case .spontaneous, .outOfMemory, .timedOut, .fenced, .hostShutdown, .notReady, .unhealthy,
             .preStartFailed, .daemonExited:

@@ -53,6 +53,17 @@ struct RolloutTrackerTests {
         #expect(Self.firstOutcome(Array(running.prefix(9)) + next).after == 19)
     }
 
+    @Test("A run that is stopped for being idle is a success, unlike one that a user stops")
+    func idleTimeout() {
+        var stopped = Self.document(.stopped)
+        stopped.last = Self.finishedRun(5, .stopped, failed: false)
+        for cause in [RunDocument.Cause.idle, .stopped] {
+            stopped.last?.cause = cause
+            let (outcome, _) = Self.firstOutcome([Self.document(.running, token: 5), stopped])
+            #expect(outcome?.isSuccess == (cause == .idle))
+        }
+    }
+
     @Test("A failure of the new run counts, but a failure of the previous run does not")
     func ignoresPreviousRun() {
         var backingOff = Self.document(.backoff)

@@ -62,6 +62,9 @@ extension EndToEndTests {
                         try cluster.whereis("lazy", at: host).state == .stopped
                     }
                 }
+                #expect(try cluster.whereis("lazy", at: host).last?.cause == .idle)
+                let list = try host.api.send(EndpointRequest(.listRevisions, "lazy"))
+                #expect(list.revisions.map(\.status) == [.good])
                 _ = try host.api.send(EndpointRequest(.stopJob, "lazy"))
                 #expect(try !isServed())
                 let found = try host.api.send(EndpointRequest(.getKey, "lazy").with(.start, true))
