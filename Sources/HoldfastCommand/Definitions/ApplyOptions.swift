@@ -95,7 +95,19 @@ struct ApplyOptions: ParsableArguments {
                 hints = self.wait(for: rollout, &result, of: jobs, action, &table, client)
             }
         }
+        if action != .report, let row = result.results.first(where: { $0.runs == false }),
+            row.outcome == .unchanged, Self.isUndoAdvisable(row.key, client)
+        {
+            let key = TerminalSanitizer.shellQuote(row.key)
+            hints[row.key] =
+                "run 'holdfast show \(key)' for the cause, or roll back with 'holdfast undo \(key)'"
+        }
         return (result, hints)
+    }
+
+    /// Returns whether `undo` has a revision to restore that is safe to run again.
+    private static func isUndoAdvisable(_ key: String, _ client: HoldfastClient) -> Bool {
+        (try? client.revisionList(of: key))?.undoTarget?.job?.runsAtMostOnce == false
     }
 
     private static func waitText(_ minHealthyTime: Duration) -> String {
@@ -176,7 +188,7 @@ struct ApplyOptions: ParsableArguments {
                 let advisesUndo =
                     action == .adviseUndo && !self.json && row.runs == false
                     && row.outcome == .changed
-                    && (try? client.revisionList(of: row.key))?.undoTarget != nil
+                    && Self.isUndoAdvisable(row.key, client)
                 table.add(Self.cells(row, advisesUndo: advisesUndo))
             }
             if !self.json { Output.lines(of: &table) }

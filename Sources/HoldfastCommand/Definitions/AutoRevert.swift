@@ -19,8 +19,9 @@ struct AutoRevert {
         // The rollback has its own timeout, unless the agent has stopped responding.
         if !CommandDeadline.isOverdue { CommandDeadline.restart() }
         var (restored, created) = ([ApplyRequest.Job](), [JobRemovalPlan.Job]())
-        for (row, job) in zip(result.results, jobs) where row.isModified && row.runs == false {
+        for (row, job) in zip(result.results, jobs) where row.runs == false {
             Self.attempt([row.key]) {
+                guard row.isModified else { throw Obstacle("this command did not change the job") }
                 guard let revision = row.revision else { throw Obstacle(Self.changedText) }
                 try Self.requireRepeatable(job.job)
                 if row.outcome == .created {
@@ -66,10 +67,7 @@ struct AutoRevert {
 
     /// Rejects a job that runs at most once, because restoring a migration would run it again.
     private static func requireRepeatable(_ job: JobDocument) throws {
-        let spec = try job.spec()
-        guard spec.restart.condition == .never, spec.schedule == nil, spec.queue == nil else {
-            return
-        }
+        guard job.runsAtMostOnce else { return }
         throw Obstacle("a job with 'restart: never' is never run again automatically")
     }
 
@@ -112,5 +110,13 @@ struct AutoRevert {
             Output.error("holdfast: deleted the new job \(TerminalSanitizer.shellQuote(key))")
         }
         return deleted
+    }
+}
+
+extension JobDocument {
+    /// Whether the job runs once for each definition, as a migration does.
+    var runsAtMostOnce: Bool {
+        guard let spec = try? self.spec() else { return false }
+        return spec.restart.condition == .never && spec.schedule == nil && spec.queue == nil
     }
 }

@@ -51,7 +51,7 @@ struct RevisionsCommand: ParsableCommand {
         var table = Table(["REVISION", "STATUS", "APPLIED", "CHANGES"])
         var previous: JobSpec?
         for revision in list.revisions.reversed() {
-            let spec = try? revision.job?.spec()
+            let spec = try? revision.job?.spec(of: self.key)
             var changes = revision.job == nil ? "(too large to keep)" : ""
             if let previous, let spec {
                 changes = JobDifference(from: previous, to: spec).fields.map(\.name)

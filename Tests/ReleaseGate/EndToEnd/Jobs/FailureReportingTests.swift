@@ -166,6 +166,9 @@ extension EndToEndTests {
                         apply("web: {command: [\(program)]}"), status: 1,
                         prints: "holdfast undo web")
                 }
+                try cluster.expectCommand(
+                    apply("web: {command: [/no/2]}", "--auto-revert"), status: 1,
+                    prints: "did not change the job", "holdfast undo web")
                 try cluster.expectCommand("holdfast undo web", prints: "revision 1 of web (good)")
                 try cluster.expectCommand("holdfast undo web", status: 4, prints: "--to REVISION")
 
@@ -177,6 +180,11 @@ extension EndToEndTests {
                     prints: "3 jobs failed, and 2 were reverted", "once was not reverted")
                 try cluster.expectCommand("holdfast get web fine once", prints: "sleep 1001")
                 try cluster.expectCommand("holdfast get new", status: 4)
+                try cluster.expectCommand(apply("once: {shell: exit 0, restart: never}"))
+                let migration = try cluster.expectCommand(
+                    apply("once: {shell: exit 2, restart: never}", "--min-healthy-time 30s"),
+                    status: 1)
+                #expect(!migration.contains("undo"))
 
                 // The first rollout fails only after a second one has replaced its job.
                 let slow = apply(
