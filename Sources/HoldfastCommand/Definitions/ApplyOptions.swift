@@ -58,7 +58,23 @@ struct ApplyOptions: ParsableArguments {
         if action == .revert { AutoRevert(options: self, client: client).run(&result, of: jobs) }
         if self.json { try Output.json(result) }
         try Self.checkResult(result, of: jobs, hints)
-        if !self.noWait { client.warnOfMissingPrerequisites(of: jobs) }
+        guard !self.noWait else { return }
+        client.warnOfMissingPrerequisites(of: jobs)
+        Self.warnOfListenErrors(of: jobs, client)
+    }
+
+    /// Repeats the warnings of `status` about hosts that cannot open the ports of these jobs.
+    private static func warnOfListenErrors(of jobs: [ApplyRequest.Job], _ client: HoldfastClient) {
+        let subjects = jobs.filter { job in
+            [JobField.port, .socket].contains { job.job.fields[$0.rawValue] != nil }
+        }.map { " for job '\($0.key)': " }
+        guard !subjects.isEmpty, let status = try? client.send(EndpointRequest(.status)) else {
+            return
+        }
+        let warnings = status.warnings.filter { text in subjects.contains { text.contains($0) } }
+        for text in warnings.prefix(Self.maxProgressLines) {
+            Output.error("warning: \(TerminalSanitizer.sanitize(text))")
+        }
     }
 
     /// Applies job definitions, watches the changed jobs, and prints the table of outcomes.
