@@ -236,6 +236,11 @@ final class ScheduleService {
         let summary = "cannot \(verb) '\(key)'"
         return switch refusal {
         case .unknownKey: .unknownKey(key)
+        case .notScheduled where verb == "pause":
+            APIFailure(
+                status: 409, summary: "'\(key)' is not a scheduled job",
+                why: "the job has no schedule",
+                next: "to keep it from running, use 'holdfast stop \(key)'", exit: .badData)
         case .notScheduled: Self.notScheduled(key)
         case .running:
             APIFailure(
