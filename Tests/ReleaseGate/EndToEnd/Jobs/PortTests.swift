@@ -74,6 +74,8 @@ extension EndToEndTests {
                 try cluster.retryUntilSuccess(
                     "holdfast status | grep \"h1 cannot listen on .* for job 'echo'\"",
                     at: cluster.hosts[1])
+                try cluster.expectCommand(
+                    "holdfast get echo | holdfast apply -", prints: "warning: h1 cannot listen on")
                 try cluster.expectCommand("holdfast connect echo", prints: "bye")
                 other.kill()
                 try cluster.retryUntilSuccess("\(peer) ask 1 \(port) | grep '^[0-9]'")
