@@ -264,13 +264,16 @@ package struct AlertPolicy: Sendable {
         -> AlertState?
     {
         let state = job.state.flatMap { $0.isOver ? nil : $0 }
+        let taskCause = job.spec.queue == nil ? nil : job.state?.cause
         guard let alert else {
             // mutant c14RecoveryIsReported: if job.isWanted { return nil }
             guard job.isHealthy || !job.isWanted, let state else { return nil }
+            // Without a successful run, the job's user or directory may still be unusable.
+            let cause = job.spec.hasOwnProcess && !job.isWanted ? state.reason : taskCause
             return AlertState(
                 kind: state.kind, token: state.token, reason: job.recoveryReason, at: now,
                 count: state.count, isOver: true, relapses: job.isWanted ? state.relapses : nil,
-                reportedTasks: state.reportedTasks)
+                reportedTasks: state.reportedTasks, cause: cause)
         }
         let isWorse =
             [.gaveUp, .held].contains(alert.kind) && state?.kind != alert.kind.rawValue
@@ -290,7 +293,7 @@ package struct AlertPolicy: Sendable {
             kind: alert.kind.rawValue, token: alert.token, host: alert.host?.text,
             reason: alert.text, at: now, count: hasNewTasks ? 1 : (state?.count ?? 0) + 1,
             relapses: isRelapse ? (job.state?.relapses ?? 0) + 1 : state?.relapses,
-            reportedTasks: job.state?.reportedTasks, taskCause: state?.taskCause)
+            reportedTasks: job.state?.reportedTasks, cause: taskCause)
     }
 
     /// Returns the messages that the hosts agreed on but have not marked as sent.

@@ -23,8 +23,11 @@ package struct AlertState: Codable, Hashable, Sendable {
     package var tasks: TaskBatch?
     /// The task failures that this and earlier notifications about a queue have reported.
     package var reportedTasks: ReportedTaskFailures?
-    /// The reason why the task of the latest batch failed, without the name of the task.
-    package var taskCause: String?
+    /// Why the run failed, where `reason` does not say exactly that.
+    ///
+    /// For a queue, it is the cause of the latest batch without the name of the task. For a job that
+    /// was stopped or deleted, it is the reason of the resolved failure.
+    package var cause: String?
 }
 
 extension AlertState {
@@ -55,6 +58,6 @@ extension AlertState {
         reported.add(failures.map(\.id))
         let cause = first.alert.text.utf8.dropFirst("task '\(first.task)' ".utf8.count)
         (self.tasks, self.reportedTasks) = (batch, reported)
-        self.taskCause = first.alert.kind == .failed ? String(decoding: cause, as: UTF8.self) : nil
+        self.cause = first.alert.kind == .failed ? String(decoding: cause, as: UTF8.self) : nil
     }
 }

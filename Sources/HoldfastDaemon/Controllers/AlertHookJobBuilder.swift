@@ -111,7 +111,7 @@ struct AlertHookJobBuilder {
         }
         let spec = first.spec
         // The name of a task or the text of a cluster problem must not change how the hook runs.
-        let cause = spec.hasOwnProcess ? first.state.reason : first.state.taskCause ?? ""
+        let cause = first.state.cause ?? (spec.hasOwnProcess ? first.state.reason : "")
         // `Limits.alertCommandBytes` leaves room for the added variables.
         var environment =
             spec.environment.filter { !$0.name.hasPrefix("HOLDFAST_ALERT") } + alertVariables

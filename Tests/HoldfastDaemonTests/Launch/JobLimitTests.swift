@@ -276,6 +276,27 @@ struct JobLimitTests {
         #expect(try user(task: "a", cause: "failed to start: unknown user 'ops'") == nil)
     }
 
+    @Test(
+        "The recovery command avoids a missing user, unless the job has run since",
+        arguments: [(false, false, nil), (false, true, "ops"), (true, true, nil)]
+            as [(Bool, Bool, String?)])
+    func recoveryWithMissingUser(isQueue: Bool, isWanted: Bool, user: String?) throws {
+        var spec = JobSpec(command: ["/a"], user: "ops")
+        (spec.queue, spec.alertHooks.onRecovery) = (isQueue ? QueuePolicy() : nil, ["/resolve"])
+        let cause = "failed to start: unknown user 'ops'"
+        var state = AlertState(kind: 2, token: 1, reason: cause, at: 0, count: 1)
+        if isQueue { state.cause = cause }
+        let job = AlertPolicy.JobStatus(
+            key: Self.key, spec: spec, alert: nil, isHealthy: isWanted, isWanted: isWanted,
+            state: state)
+        var policy = AlertPolicy()
+        let updates = [0, 5000].flatMap {
+            policy.updates([job], at: WallTime(milliseconds: $0), isFirst: true)
+        }
+        try #require(updates.map(\.state.isOver) == [true])
+        #expect(AlertHookJobBuilder.job(.init(id: "", updates: updates), id: "", [:]).user == user)
+    }
+
     // MARK: Helpers
 
     private static func record(of spec: JobSpec) -> KeyRecord {
