@@ -47,7 +47,7 @@ package struct HostDiagnosis {
 
     /// How long `holdfast status` reports a slow commit or a crash after it occurred.
     package static let reportingPeriod = Duration.seconds(600)
-    /// How long the cluster alerts count a disk as slow after a slow commit.
+    /// The minimum time for which the cluster alerts count a disk as slow after a slow commit.
     private static let slowDiskAlertPeriod = Duration.seconds(60)
     /// The number of crashes within `reportingPeriod` that counts as a crash loop.
     private static let crashLoopCount = 3
@@ -113,13 +113,14 @@ package struct HostDiagnosis {
     /// The problems of this host that the cluster alerts report.
     ///
     /// Low disk space counts as a full disk, because a host cannot report anything once its writes
-    /// fail. A slow write counts for a while, so that fast writes in between do not hide it.
+    /// fail. A slow write counts for a while, so that fast writes in between do not hide it. It also
+    /// counts until the next write, because an idle host writes too rarely to stay slow otherwise.
     var alertProblems: [HostProblem] {
         func text(_ problem: Description?) -> String? {
             problem.map { "\($0.text); \($0.hint)" }
         }
         let slowWrite = self.slowCommit.flatMap {
-            $0.age < Self.slowDiskAlertPeriod
+            $0.isLatest || $0.age < Self.slowDiskAlertPeriod
                 ? "the disk of \(self.dataDirectory) is too slow: a write took "
                     + Self.text($0.duration) : nil
         }

@@ -41,7 +41,7 @@ struct HostDiagnosisTests {
         #expect(diagnosis.problems.count == problems && diagnosis.warnings.count == warnings)
     }
 
-    @Test("Cluster alerts cover low disk space, and a slow write for a minute")
+    @Test("Cluster alerts cover low disk space, and a write that is slow and recent or the last")
     func alertProblems() throws {
         var diagnosis = try self.diagnosis()
         diagnosis.diskSpace = .init(
@@ -50,6 +50,8 @@ struct HostDiagnosisTests {
         #expect(diagnosis.alertProblems.map(\.kind) == [.diskFull, .diskSlow])
         (diagnosis.diskSpace, diagnosis.slowCommit?.age) = (nil, .seconds(60))
         #expect(diagnosis.alertProblems.isEmpty)
+        diagnosis.slowCommit = .init(duration: .seconds(2), age: .seconds(3600), isLatest: true)
+        #expect(diagnosis.alertProblems.map(\.kind) == [.diskSlow])
     }
 
     @Test("The crash history keeps reasons across restarts until an orderly exit")
