@@ -156,15 +156,18 @@ struct AlertTestCommand: ParsableCommand {
             throw CommandFailure(
                 summary: "'\(field)' of '\(self.key)' failed",
                 why: Formatting.explainExecFailure(Formatting.outcome(last), document.job),
-                next: "fix the command, and install what it needs on every host",
+                next: "fix the command. It needs its programs and the job's user and directory "
+                    + "on every host",
                 exitStatus: .negative)
         }
         Output.line("'\(field)' of '\(self.key)' succeeded on \(last.host)")
     }
 
     private static func printOutput(of document: KeyDocument, _ client: HoldfastClient) throws {
+        // A test runs once, so no other host has output.
+        let host = (document.host ?? document.last?.host).flatMap { try? HostName($0) }
         var printer = LogPrinter(
-            try Key(document.key), LogSelection(lines: Self.lineCount),
+            try Key(document.key), LogSelection(lines: Self.lineCount, host: host),
             RunHistoryTable(document, nil, nil), client)
         printer.isQuiet = true
         do throws(APIFailure) {

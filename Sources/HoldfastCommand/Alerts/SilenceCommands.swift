@@ -2,6 +2,7 @@ internal import ArgumentParser
 internal import Holdfast
 internal import HoldfastAPI
 internal import HoldfastCore
+internal import HoldfastRecords
 
 /// `holdfast silence`: suppresses failure alerts for a time.
 struct SilenceCommand: ParsableCommand {
@@ -15,7 +16,8 @@ struct SilenceCommand: ParsableCommand {
 
             The key '.cluster' stands for all cluster alerts, and a name such as \
             '.cluster/host-down/h2' for one of them. In a pattern, '*' matches any text and '?' \
-            matches one character. A pattern selects the jobs and queues that exist now.
+            matches one character. A pattern selects the jobs and queues that exist now. One that \
+            starts with '.cluster/' selects the cluster alerts about the current hosts.
 
             EXIT STATUS:
               0   The alerts are silenced.
@@ -28,6 +30,9 @@ struct SilenceCommand: ParsableCommand {
 
               # Silence all workers and the cluster alerts.
               holdfast silence 'worker@*' .cluster --for 30m
+
+              # Silence the cluster alerts about one host.
+              holdfast silence '.cluster/*/h2' --for 1h
             """)
 
     @Argument(
@@ -69,22 +74,47 @@ struct SilenceCommand: ParsableCommand {
         }
     }
 
+    /// Returns the keys to silence, and fails before any change if a pattern matches nothing.
     private func matchingKeys(_ client: HoldfastClient) throws -> [String] {
-        try self.keys.flatMap { pattern in
-            guard !pattern.isLiteral else { return [pattern.prefix] }
-            var keys: [String] = []
-            try client.forEachPage(matching: pattern) { page in
-                // A key without a job definition is a lock.
-                keys += page.filter {
-                    $0.desiredState != .absent && !ReservedKeyPrefixes.contains($0.key)
-                }.map(\.key)
-            }
+        var seen: Set<String> = []
+        return try self.keys.flatMap { pattern in
+            let isAboutCluster = pattern.prefix.hasPrefix(ClusterAlerts.prefix)
+            // The agent explains best what is wrong with a single name.
+            if pattern.isLiteral, self.keys.count == 1 { return [pattern.prefix] }
+            let keys =
+                try isAboutCluster
+                ? Self.clusterProblems(client).filter(pattern.matches)
+                : Self.jobs(matching: pattern, client)
             guard keys.isEmpty else { return keys }
+            let problems = ClusterAlerts.Problem.allCases.map(\.rawValue).joined(separator: ", ")
+            let hint =
+                isAboutCluster
+                ? "use '\(ClusterAlerts.prefix)PROBLEM/HOST'. The problems are \(problems)"
+                : "run 'holdfast ps' to list the jobs"
             throw CommandFailure(
                 summary: "cannot silence \(TerminalSanitizer.shellQuote(pattern.description))",
-                why: "no matching jobs",
-                next: "run 'holdfast ps' to list the jobs; nothing was changed",
-                exitStatus: .unknownKey)
+                why: isAboutCluster ? "no matching cluster alerts" : "no matching jobs",
+                next: hint + "; nothing was changed", exitStatus: .unknownKey)
+        }.filter { seen.insert($0).inserted }
+    }
+
+    private static func jobs(matching pattern: KeyPattern, _ client: HoldfastClient) throws
+        -> [String]
+    {
+        var keys: [String] = []
+        try client.forEachPage(matching: pattern) { page in
+            // A key without a job definition is a lock.
+            keys += page.filter {
+                $0.desiredState != .absent && !ReservedKeyPrefixes.contains($0.key)
+            }.map(\.key)
+        }
+        return keys
+    }
+
+    /// Returns the names of all alerts that the current hosts can raise.
+    private static func clusterProblems(_ client: HoldfastClient) throws -> [String] {
+        try client.send(.listHosts).hosts.filter { $0.state != .removed }.flatMap { host in
+            try ClusterAlerts.Problem.allCases.map { $0.key(of: try HostName(host.host)).text }
         }
     }
 }
@@ -141,7 +171,7 @@ struct UnsilenceCommand: ParsableCommand {
 }
 
 extension SilenceDocument {
-    /// The end of the silence in local time and its note, such as "until today 14:00: upgrade".
+    /// The end of the silence in local time and its note, such as "until 14:00 today: upgrade".
     var text: String {
         Formatting.localizingTimes("until \(self.until ?? "now")")
             + (self.note.map { ": " + TerminalSanitizer.sanitize($0) } ?? "")

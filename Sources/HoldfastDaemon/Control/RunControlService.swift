@@ -129,6 +129,11 @@ final class RunControlService {
                 status: 409, summary: summary, why: "'\(key)' is a queue, not a job",
                 next: "see 'holdfast queue --help'", exit: .badData)
         }
+        if record.job?.spec.isClusterAlerts == true {
+            return APIFailure(
+                status: 409, summary: summary, why: "it has no process of its own",
+                next: "see 'holdfast alert --help'", exit: .badData)
+        }
         if action == .reload, record.job?.spec.reload == nil {
             return APIFailure(
                 status: 409, summary: summary, why: "the job has no 'reload' field",

@@ -169,6 +169,11 @@ final class AlertService {
             onFailure(
                 APIFailure(status: 404, summary: summary, why: why, next: next, exit: .unknownKey))
         }
+        guard !ReservedKeyPrefixes.contains(key.text) else {
+            return unknown(
+                "an internal job has no alerts of its own",
+                "name a job or queue; 'holdfast alert list' shows the current alerts")
+        }
         let problems = ClusterAlerts.Problem.allCases
         guard
             key == owner

@@ -263,8 +263,15 @@ final class ScheduleService {
     }
 
     private static func notScheduled(_ key: Key) -> APIFailure {
-        APIFailure(
-            status: 409, summary: "'\(key)' is not a scheduled job", why: "the job has no schedule",
+        let summary = "'\(key)' is not a scheduled job"
+        guard key != ClusterAlerts.key else {
+            return APIFailure(
+                status: 409, summary: summary, why: "it is the 'cluster_alerts' section",
+                next: "to suppress its alerts, run 'holdfast silence \(key) --for 1h'",
+                exit: .badData)
+        }
+        return APIFailure(
+            status: 409, summary: summary, why: "the job has no schedule",
             next: "add 'schedule:' to the job and apply it, or run 'holdfast timers' to list "
                 + "the scheduled jobs", exit: .badData)
     }

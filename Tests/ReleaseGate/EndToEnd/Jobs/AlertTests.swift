@@ -82,6 +82,15 @@ extension EndToEndTests {
                 try cluster.expectCommand(
                     "holdfast alert test broken", status: 1, prints: "no route", "exited 7")
 
+                try cluster.expectCommand(
+                    "holdfast silence pay pya --for 1h", status: 4, prints: "nothing was changed")
+                try cluster.expectCommand("holdfast unsilence pay", status: 1)
+                try cluster.expectCommand(
+                    "holdfast pause .cluster", status: 65, prints: "holdfast silence .cluster")
+                try cluster.expectCommand(
+                    "holdfast silence '.cluster/*/h2' --for 1h",
+                    prints: ".cluster/host-down/h2 is silenced", ".cluster/disk-full/h2 is")
+
                 try cluster.expectCommand("holdfast silence 'p*' --for 1h --note upgrade")
                 try cluster.expectCommand("holdfast show pay", prints: "silenced", "upgrade")
                 for queue in ["pay", "broken"] {
