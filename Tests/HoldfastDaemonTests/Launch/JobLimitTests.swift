@@ -287,7 +287,7 @@ struct JobLimitTests {
         var state = AlertState(kind: 2, token: 1, reason: cause, at: 0, count: 1)
         if isQueue { state.cause = cause }
         let job = AlertPolicy.JobStatus(
-            key: Self.key, spec: spec, alert: nil, isHealthy: isWanted, isWanted: isWanted,
+            key: try Key("job"), spec: spec, alert: nil, isHealthy: isWanted, isWanted: isWanted,
             state: state)
         var policy = AlertPolicy()
         let updates = [0, 5000].flatMap {

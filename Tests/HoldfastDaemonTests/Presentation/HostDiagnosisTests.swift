@@ -48,7 +48,8 @@ struct HostDiagnosisTests {
             directory: "/data", freeBytes: 100 << 20, totalBytes: 10 << 30, hasFreeInodes: true)
         diagnosis.slowCommit = .init(duration: .seconds(2), age: .seconds(59), isLatest: false)
         #expect(diagnosis.alertProblems.map(\.kind) == [.diskFull, .diskSlow])
-        (diagnosis.diskSpace, diagnosis.slowCommit?.age) = (nil, .seconds(60))
+        diagnosis.diskSpace = nil
+        diagnosis.slowCommit?.age = .seconds(60)
         #expect(diagnosis.alertProblems.isEmpty)
         diagnosis.slowCommit = .init(duration: .seconds(2), age: .seconds(3600), isLatest: true)
         #expect(diagnosis.alertProblems.map(\.kind) == [.diskSlow])
