@@ -66,7 +66,9 @@ extension EndToEndTests {
         func tasksSilencesAndHosts() throws {
             try Cluster.runFormed { cluster in
                 let mail = cluster.scratch.path + "/mail"
-                let hook = "'{ echo $HOLDFAST_ALERT_SUBJECT; cat; } | tee -a \(mail)'"
+                let hook =
+                    "'{ echo $HOLDFAST_ALERT_SUBJECT; cat; } "
+                    + "| tee -a \(mail) \(mail).$(basename $HOLDFAST_ALERT_ID)'"
                 try cluster.expectCommand(
                     """
                     holdfast apply - <<'END'
@@ -108,8 +110,9 @@ extension EndToEndTests {
                 try cluster.retryUntilSuccess("grep 'host h3 is down' mail", within: 90)
                 try cluster.hosts[2].start()
                 try cluster.retryUntilSuccess("grep 'host-down/h3: recovered' mail", within: 90)
+                // Each file is one message. The crash of h3 may have repeated a delivery.
                 for text in ["task 'first'", "task 'second'", "host h3 is down"] {
-                    try cluster.expectCommand("[ $(grep -c \"\(text)\" mail) = 1 ]")
+                    try cluster.expectCommand("[ $(grep -l \"\(text)\" mail.* | wc -l) = 1 ]")
                 }
             }
         }
