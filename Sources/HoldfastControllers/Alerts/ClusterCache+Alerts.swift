@@ -71,9 +71,7 @@ extension ClusterCache {
         guard record.idleReason == .none, self.fitsNowhere(job.spec, candidates) else { return nil }
         let text: String
         if record.isScheduled, !record.shouldRun {
-            guard self.isTickLate(key, record, at: self.clusterTime(at: now)) else {
-                return nil
-            }
+            guard self.hasWaitingTick(key, record, at: now) else { return nil }
             text = "a scheduled run is due, but \(Self.noMatchingHostReason)"
         } else {
             guard !job.spec.placement.require.isEmpty else { return nil }
@@ -82,26 +80,24 @@ extension ClusterCache {
         return KeyAlert(.waiting, token: record.token, host: nil, text)
     }
 
-    /// Returns whether a scheduled job has a tick that is overdue and has not started.
-    package func hasWaitingTick(_ key: Key, _ record: KeyRecord, at now: EventTime) -> Bool {
-        record.isScheduled && record.job?.isWanted == true
-            && self.isTickLate(key, record, at: self.clusterTime(at: now))
-    }
-
     /// Returns whether it is certain that no available host satisfies the job's placement.
     package func fitsNowhere(_ spec: JobSpec, _ candidates: [PlacementOrder.Candidate]?) -> Bool {
         candidates?.contains { PlacementOrder.isEligible($0, spec.placement) } == false
             && self.health.status.quorum.isAvailable
     }
 
-    /// Returns whether a tick has been due for more than two seconds without any host deciding it.
-    private func isTickLate(_ key: Key, _ record: KeyRecord, at time: WallTime) -> Bool {
-        guard let state = record.schedule, state.held == nil,
+    /// Returns whether a tick has been due for longer than `limit` without any host deciding it.
+    package func hasWaitingTick(
+        _ key: Key, _ record: KeyRecord, longerThan limit: Duration = .seconds(2), at now: EventTime
+    ) -> Bool {
+        let time = self.clusterTime(at: now)
+        guard record.isScheduled, record.job?.isWanted == true,
+            let state = record.schedule, state.held == nil,
             state.pause(at: time) == nil || state.run != nil && record.canStart(at: time),
             let calendar = self.calendars[key], calendar.definition == record.job?.spec.schedule,
             let tick = calendar.next(
                 after: max(state.decidedThrough, calendar.tick(dueAt: state.since)))
         else { return false }
-        return time.milliseconds - calendar.due(tick).milliseconds > 2000
+        return .milliseconds(time.milliseconds - calendar.due(tick).milliseconds) > limit
     }
 }

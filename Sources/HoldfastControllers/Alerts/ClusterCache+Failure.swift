@@ -14,8 +14,10 @@ extension ClusterCache {
         of key: Key, _ record: KeyRecord, _ candidates: [PlacementOrder.Candidate]?,
         at now: EventTime
     ) -> KeyAlert? {
-        self.alert(of: key, record, at: self.clusterTime(at: now))
-            ?? self.derivedAlert(of: key, record, candidates, at: now)
+        let alert = self.alert(of: key, record, at: self.clusterTime(at: now))
+        guard alert == nil || alert?.kind == .waiting else { return alert }
+        // The record shows that a job waits, but not why.
+        return self.derivedAlert(of: key, record, candidates, at: now) ?? alert
     }
 
     /// Returns why a job or queue counts as failed, or `nil` if it does not.
@@ -41,7 +43,11 @@ extension ClusterCache {
             fallthrough
         case .waiting:
             if let obstacle = self.derivedAlert(of: key, record, candidates, at: now) {
-                return obstacle
+                // A tick gets as much time as a service to wait for a dependency in progress.
+                let mayWait = self.unmetDependency(of: record)?.needsOperator == false
+                guard mayWait, !record.shouldRun else { return obstacle }
+                return self.hasWaitingTick(key, record, longerThan: Self.startGrace, at: now)
+                    ? obstacle : nil
             }
             let waited = self.keys[key].map { now.clocks.voterElapsed(since: $0.learnedAt) }
             return waited ?? .zero >= record.delay + Self.startGrace ? alert : nil

@@ -1,4 +1,5 @@
 import HoldfastAPI
+import HoldfastCalendar
 import HoldfastControllers
 import HoldfastCore
 import HoldfastNode
@@ -150,6 +151,30 @@ struct JobFailureTests {
         try fixture.run("web", code: 1)
         try fixture.change("web") { $0.job?.isWanted = false }
         #expect(try fixture.failure("web") == nil)
+    }
+
+    @Test("A tick may wait a minute for a dependency in progress, but not for a failed one")
+    func waitingTick() throws {
+        var fixture = Fixture()
+        try fixture.define("migrate", restarts: false)
+        try fixture.start("migrate")
+        let (key, start) = (try Key("report"), fixture.now.wall)
+        let schedule = JobSchedule(.every(.seconds(10), anchor: start), historyLimit: 5)
+        var spec = JobSpec(command: ["/a"], schedule: schedule)
+        spec.dependencies = [try Key("migrate")]
+        try fixture.change("report") {
+            $0.job = JobDefinition(spec: spec, generation: 1, isWanted: true, isTransient: false)
+            $0.schedule = ScheduleState(since: start)
+        }
+        fixture.cache.setCalendar(key, try TickCalendar(schedule, key: key, zone: .utc))
+        var broken = fixture
+        fixture.seconds += 30
+        #expect(try fixture.failure("report") == nil)
+        fixture.seconds += 60
+        #expect(try fixture.failure("report") == .notStarted)
+        try broken.end("migrate", code: 1)
+        broken.seconds += 30
+        #expect(try broken.failure("report") == .notStarted)
     }
 
     @Test("The last success and the restart count outlast any number of failures")
