@@ -420,7 +420,8 @@ extension KeyDocument.Failure {
 extension KeyRecord {
     /// Returns whether lists and counts include this record as a job, queue or lock.
     func isListed(_ key: Key) -> Bool {
-        self.isInUse && !self.isIdleSlot && !ReservedKeyPrefixes.isAlertDelivery(key.text)
+        self.isInUse && !self.isIdleSlot
+            && (self.lock != nil || !ReservedKeyPrefixes.isAlertDelivery(key.text))
     }
 }
 

@@ -198,6 +198,9 @@ extension JobSpec {
         guard !key.text.hasPrefix(TaskAttempt.prefix) else {
             return "keys that begin with '\(TaskAttempt.prefix)' are reserved for queues"
         }
+        guard !key.text.utf8.starts(with: "alerts/".utf8) else {
+            return "keys that begin with 'alerts/' are reserved for alert deliveries"
+        }
         guard self.isClusterAlerts ? key == ClusterAlerts.key : !ClusterAlerts.owns(key.text) else {
             return self.isClusterAlerts
                 ? "'cluster_alerts' belongs at the top level of the jobs file"

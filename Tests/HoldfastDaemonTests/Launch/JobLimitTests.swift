@@ -154,6 +154,7 @@ struct JobLimitTests {
         "A jobs file that no cluster would accept is rejected by the parser",
         arguments: [
             (jobs: ".queue/q/1: {command: [x]}", error: "reserved for queues"),
+            (jobs: "\(ReservedKeyPrefixes.alerts)a: {command: [x]}", error: "reserved for alert"),
             (jobs: "a/b: {queue: {}}", error: "a queue name must be"),
             (
                 jobs:

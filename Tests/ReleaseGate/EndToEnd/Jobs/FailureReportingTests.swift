@@ -58,6 +58,11 @@ extension EndToEndTests {
                     "holdfast status | grep -x 'jobs  *1 scheduled, 1 failed'")
                 try cluster.expectCommand(
                     "holdfast show report", status: 1, prints: "failed (scheduled)")
+                // Nothing but a delivery can be hidden by its name.
+                try cluster.expectCommand(
+                    "holdfast run alerts/mine -- sleep 60", status: 65, prints: "reserved")
+                try cluster.expectCommand(
+                    "holdfast lock alerts/mine -- holdfast ps", prints: "alerts/mine")
             }
         }
 
