@@ -213,7 +213,9 @@ public struct KeyDocument: Codable, Sendable {
 
     /// The state for messages, followed by the phase if that differs, as in "failed (backoff)".
     package var stateText: String {
-        self.state.rawValue + (self.state == self.phase ? "" : " (\(self.phase.rawValue))")
+        // A queue that accepts tasks has no step of a lifecycle to report.
+        let isPlain = self.state == self.phase || self.tasks != nil && self.phase == .scheduled
+        return self.state.rawValue + (isPlain ? "" : " (\(self.phase.rawValue))")
     }
 
     /// Returns whether a move has a result: the job is ready, has failed or no longer runs.
