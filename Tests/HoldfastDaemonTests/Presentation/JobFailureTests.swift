@@ -14,11 +14,12 @@ import Testing
 struct JobFailureTests {
     /// The cache of one host, whose jobs run and end on request.
     private struct Fixture {
-        let host = try! HostName("a")
+        let host: HostName
         var cache: ClusterCache
         var seconds: Int64 = 1000
 
-        init() {
+        init() throws {
+            self.host = try HostName("a")
             let node = Node(
                 settings: NodeSettings(
                     host: self.host, incarnation: 1, labels: [], address: "", lease: .defaults()),
@@ -114,7 +115,7 @@ struct JobFailureTests {
     @Test(
         "A service recovers from one failure at once, but a crash loop stays failed while it runs")
     func crashLoop() throws {
-        var fixture = Fixture()
+        var fixture = try Fixture()
         try fixture.define("web")
         try fixture.run("web", code: 1)
         #expect(try fixture.failure("web") == .restarting)
@@ -129,7 +130,7 @@ struct JobFailureTests {
 
     @Test("One failover is not a failure, but a repeated loss or the loss of the only run is")
     func losses() throws {
-        var fixture = Fixture()
+        var fixture = try Fixture()
         try fixture.define("web")
         try fixture.run("web", code: nil)
         #expect(try fixture.failure("web") == nil)
@@ -142,7 +143,7 @@ struct JobFailureTests {
 
     @Test("A job that no host starts fails after a minute, and a stopped job is never failed")
     func notStarted() throws {
-        var fixture = Fixture()
+        var fixture = try Fixture()
         try fixture.define("web")
         fixture.seconds += 50
         #expect(try fixture.failure("web") == nil)
@@ -155,7 +156,7 @@ struct JobFailureTests {
 
     @Test("A tick may wait a minute for a dependency in progress, but not for a failed one")
     func waitingTick() throws {
-        var fixture = Fixture()
+        var fixture = try Fixture()
         try fixture.define("migrate", restarts: false)
         try fixture.start("migrate")
         let (key, start) = (try Key("report"), fixture.now.wall)
@@ -179,7 +180,7 @@ struct JobFailureTests {
 
     @Test("The last success and the restart count outlast any number of failures")
     func totals() throws {
-        var fixture = Fixture()
+        var fixture = try Fixture()
         try fixture.define("web")
         try fixture.run("web", code: 0)
         for _ in 0..<3 { try fixture.run("web", code: 1) }
@@ -195,7 +196,7 @@ struct JobFailureTests {
 
     @Test("Metrics prefer failed jobs, count the omitted ones, and leave out one-off tasks")
     func cardinality() throws {
-        var fixture = Fixture()
+        var fixture = try Fixture()
         for name in ["a", "b", "c", "z", "alerts/1", ".each/1"] { try fixture.define(name) }
         try fixture.define("adhoc", restarts: false, isTransient: true)
         for name in ["z", "alerts/1", "adhoc"] { try fixture.run(name, code: 1) }

@@ -75,6 +75,10 @@ extension EndToEndTests {
                     "yes | head -c 5000000",
                 ])
                 #expect(piped.status == 0 && piped.output.utf8.count == 5_000_000)
+                try cluster.expectCommand(
+                    "PATH=\(directory)/keys:$PATH; "
+                        + "export HOLDFAST_ADDRESS=ssh://root@127.0.0.1:\(port)\(host.socket); "
+                        + UITests.script("get 'job?key=yes'"), prints: "<h1", "yes")
                 let lock = try run(["lock", "x", "--", "true"])
                 #expect(lock.status == 64 && lock.output.contains("cannot hold a lock"))
                 let unreachable = try run(["ps"], at: FreePorts.find(1)[0])
