@@ -10,6 +10,8 @@ import NIOCore
 /// A report is written only when a problem begins or ends. Confined to the API loop.
 final class HostProblemReporter {
     private static let interval = TimeAmount.seconds(5)
+    /// The free space that a report needs, because the agent exits if a write fails.
+    private static let minFreeBytes: UInt64 = 1 << 20
 
     private let cluster: ClusterService
     /// The problems that are known to be stored, or `nil` before the first report.
@@ -30,7 +32,10 @@ final class HostProblemReporter {
     private func report() {
         let (node, problems) = (self.cluster.node, self.cluster.hostDiagnosis.alertProblems)
         guard !self.isReporting, problems.map(\.kind) != self.reported,
-            node.cache.health.status.quorum.isAvailable
+            node.cache.health.status.quorum.isAvailable,
+            node.diskSpace?.freeBytes ?? .max >= Self.minFreeBytes,
+            // An incomplete cache cannot tell whether anyone reads the report.
+            node.cache.keys[ClusterAlerts.key]?.record.job != nil || !node.isCacheComplete
         else { return }
         self.isReporting = true
         node.controllers.submit(.reportProblems(node.host, problems)) {
