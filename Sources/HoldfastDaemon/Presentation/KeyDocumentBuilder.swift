@@ -306,6 +306,11 @@ struct KeyDocumentBuilder {
             return (.backoff, self.prefixingFailure(key, record, KeyDocument.backoffReason))
         }
         if self.waitsForTick(record) {
+            if let dependency = self.cache.unmetDependency(of: record),
+                self.cache.hasWaitingTick(key, record, at: self.now)
+            {
+                return (.scheduled, dependency.text)
+            }
             let timer = ScheduleTickDocumentBuilder(key, record, self.cache, at: self.now)
             let next = timer?.secondsUntilNextRun.map {
                 "next tick in \(DurationFormat.format(.seconds(Int64(max(0, $0).rounded(.up)))))"

@@ -171,6 +171,8 @@ struct JobFailureTests {
         var broken = fixture
         fixture.seconds += 30
         #expect(try fixture.failure("report") == nil)
+        let waiting = fixture.builder.describe(key, fixture.cache.keys[key]?.record, basis: .cached)
+        #expect(waiting.reason?.hasPrefix("waiting for migrate") == true)
         fixture.seconds += 60
         #expect(try fixture.failure("report") == .notStarted)
         try broken.end("migrate", code: 1)
