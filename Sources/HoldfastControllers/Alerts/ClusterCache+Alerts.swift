@@ -87,6 +87,9 @@ extension ClusterCache {
     }
 
     /// Returns whether a tick has been due for longer than `limit` without any host deciding it.
+    ///
+    /// Ticks that were missed for a dependency still count while it is unmet. A single tick is
+    /// usually declared missed before anything would report its wait.
     package func hasWaitingTick(
         _ key: Key, _ record: KeyRecord, longerThan limit: Duration = .seconds(2), at now: EventTime
     ) -> Bool {
@@ -98,6 +101,12 @@ extension ClusterCache {
             let tick = calendar.next(
                 after: max(state.decidedThrough, calendar.tick(dueAt: state.since)))
         else { return false }
-        return .milliseconds(time.milliseconds - calendar.due(tick).milliseconds) > limit
+        var oldest = tick
+        if let last = state.outcomes.last, last.kind == .missed(.dependency),
+            self.unmetDependency(of: record) != nil
+        {
+            oldest = last.first
+        }
+        return .milliseconds(time.milliseconds - calendar.due(oldest).milliseconds) > limit
     }
 }

@@ -175,6 +175,16 @@ struct JobFailureTests {
         #expect(waiting.reason?.hasPrefix("waiting for migrate") == true)
         fixture.seconds += 60
         #expect(try fixture.failure("report") == .notStarted)
+        // The wait goes on after its ticks have been declared missed.
+        let (first, last) = (Fixture.time(1010).wall, fixture.now.wall)
+        try fixture.change("report") {
+            $0.schedule?.decidedThrough = last
+            $0.schedule?.record(
+                TickOutcome(first: first, last: last, count: 9, kind: .missed(.dependency)))
+        }
+        #expect(try fixture.failure("report") == .notStarted)
+        try fixture.end("migrate", code: 0)
+        #expect(try fixture.failure("report") == nil)
         try broken.end("migrate", code: 1)
         broken.seconds += 30
         #expect(try broken.failure("report") == .notStarted)
