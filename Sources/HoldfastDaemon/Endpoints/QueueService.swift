@@ -94,10 +94,12 @@ final class QueueService {
             command: task.command,
             added: Timestamp.format(task.added))
         (document.priority, document.attempts) = (Int(task.priority), task.attemptCount)
-        document.runs = task.attempts.map { RunDocument($0.outcome, includesOutput: true) }
+        // The first stored attempt may belong to a task that this one has replaced.
+        let attempts = task.attempts.suffix(Int(clamping: task.attemptCount))
+        document.runs = attempts.map { RunDocument($0.outcome, includesOutput: true) }
         if task.isHeldByRecovery { document.recovered = true }
         if document.state == .pending { document.due = Timestamp.format(task.due) }
-        document.slot = task.attempts.last.flatMap {
+        document.slot = attempts.last.flatMap {
             TaskAttempt.key(of: $0.assignment.slot, in: name.queue)?.text
         }
         if let slot = task.assignment.flatMap({ TaskAttempt.key(of: $0.slot, in: name.queue) }),

@@ -153,13 +153,14 @@ package struct QueuedTask: Hashable, Sendable {
 
     /// Returns this new task as the replacement of `earlier`, for `queue add --again`.
     ///
-    /// It inherits the earlier runs, so that its fencing tokens are above theirs.
+    /// It keeps the last earlier attempt, so that its fencing tokens are higher. That attempt does
+    /// not count in `attemptCount`.
     ///
     /// - Returns: `nil` unless `earlier` is done or has failed.
     package func replacing(_ earlier: QueuedTask) -> QueuedTask? {
         guard earlier.phase == .done || earlier.phase == .failed else { return nil }
         var next = self
-        (next.attempts, next.attemptCount) = (earlier.attempts, earlier.attemptCount)
+        next.attempts = earlier.attempts.suffix(1)
         return next
     }
 

@@ -63,7 +63,7 @@ struct QueueCommandTests {
             try Self.expect("queue add q --key a --again --in 1h -- /bin/new", 0, on: server)
             try Self.expect("queue add q --key a --again -- /bin/x", 0, "(pending)", on: server)
             let task = try server.call(EndpointRequest(.getTask, "q", "a"))
-            #expect(task.command == ["/bin/new"] && task.runs.count == 1)
+            #expect(task.command == ["/bin/new"] && task.runs.isEmpty && task.attempts == 0)
         }
     }
 

@@ -217,6 +217,24 @@ extension EndToEndTests {
             }
         }
 
+        @Test("A task added with --again starts at attempt 1, with a higher token and no expiry")
+        func replacedTaskStartsAfresh() throws {
+            try Cluster.runFormed(.init(size: 1)) { cluster in
+                try self.declare("q: {retention: 3s}", cluster)
+                try cluster.expectCommand(
+                    """
+                    set -e
+                    for delay in 1ms 5s; do
+                        holdfast queue add q --key a --again --in $delay -- \\
+                            sh -c 'echo $HOLDFAST_ATTEMPT >> attempts; echo $HOLDFAST_TOKEN >> tokens'
+                        holdfast queue wait q a --timeout 30s
+                    done
+                    sort --check --numeric-sort --unique tokens
+                    echo attempts: $(cat attempts)
+                    """, prints: "attempts: 1 1")
+            }
+        }
+
         @Test("A pause and a rate limit outlast the dispatcher's host, and a non-voter can wait")
         func pacingSurvivesFailover() throws {
             try Cluster.runFormed(.init(size: 4)) { cluster in
