@@ -22,13 +22,13 @@ struct PermitLogTests {
         #expect(times.count >= 9 * count && log.bytes.count < 512)
     }
 
-    @Test("Permits from a clock that was far ahead expire within two periods of the next write")
-    func clockAhead() {
-        let limit = RateLimit(count: 2, period: .seconds(1))
+    @Test("After the clock steps back, a permit counts only if it is less than a period ahead")
+    func clockStepsBack() {
+        let limit = RateLimit(count: 1, period: .seconds(1))
         var log = PermitLog()
         log.take(1, limit, at: WallTime(milliseconds: 1_000_000))
-        log.take(1, limit, at: WallTime(milliseconds: 0))
-        let counts = [0, 1000, 2000].map { log.availableCount(limit, at: .init(milliseconds: $0)) }
-        #expect(counts == [0, 1, 2])
+        let times = [0, 999_000, 999_001].map { WallTime(milliseconds: $0) }
+        #expect(times.map { log.availableCount(limit, at: $0) } == [1, 1, 0])
+        #expect(times.map { log.nextPermit(limit, at: $0)?.milliseconds } == [nil, nil, 1_001_000])
     }
 }

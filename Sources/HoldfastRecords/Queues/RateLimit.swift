@@ -46,7 +46,10 @@ package struct PermitLog: Hashable, Sendable {
     package static func entry(of queue: Key) -> EntryID { EntryID(bucket: .permits, key: queue) }
 
     private func batches(within limit: RateLimit, at now: WallTime) -> [Batch] {
-        self.batches.filter { now.milliseconds - $0.time.milliseconds < limit.periodMilliseconds }
+        // Permits from a clock that was far ahead would block the queue until that time arrives.
+        self.batches.filter {
+            abs(now.milliseconds - $0.time.milliseconds) < limit.periodMilliseconds
+        }
     }
 
     /// Returns how many permits can be taken at the cluster time `now`.
@@ -69,12 +72,7 @@ package struct PermitLog: Hashable, Sendable {
 
     /// Records that `count` permits were taken at `now`, and discards the permits that have expired.
     package mutating func take(_ count: Int, _ limit: RateLimit, at now: WallTime) {
-        // Permits from a clock that was far ahead must not count until that time arrives.
-        let ceiling = WallTime(milliseconds: now.milliseconds + limit.periodMilliseconds)
-        let all =
-            self.batches(within: limit, at: now).map {
-                Batch(time: min($0.time, ceiling), count: $0.count)
-            } + [Batch(time: now, count: UInt32(count))]
+        let all = self.batches(within: limit, at: now) + [Batch(time: now, count: UInt32(count))]
         let part = max(1, limit.periodMilliseconds / Self.partCount)
         self.batches = []
         for var batch in all.sorted(by: { $0.time < $1.time }) {
