@@ -13,10 +13,11 @@ struct QueueWaitCommand: ParsableCommand {
             retry, is held or is dropped. Without one, it waits until no task is pending or \
             running, including delayed tasks and tasks that are added in the meantime.
 
-            The wait continues if the agent restarts or the cluster loses its quorum.
+            The wait continues if the queue is paused or stopped, the agent restarts, or the \
+            cluster loses its quorum.
 
             Exit status: 0 the task is done, or the queue has no failed or held task; 1 the task \
-            failed, is held or was dropped, or the queue has such a failed or held task; 3 the \
+            failed, is held or was dropped, or the queue has a failed or held task; 3 the \
             timeout expired; 4 unknown queue or task; 69 no agent or no quorum at the start.
 
             EXAMPLES:
@@ -29,8 +30,6 @@ struct QueueWaitCommand: ParsableCommand {
 
     /// The longest wait of one request, after which the state is read from a quorum again.
     private static let requestWait = Duration.seconds(10)
-    /// The time that the agent has to respond after the timeout has expired.
-    private static let responseMargin = Duration.seconds(1)
 
     @Argument(help: "The name of the queue.", completion: .keys, transform: Key.argument)
     var queue: Key
@@ -53,7 +52,8 @@ struct QueueWaitCommand: ParsableCommand {
         guard let id = self.task else {
             let queue = try self.wait(
                 with: EndpointRequest(.getQueue, self.queue.text), until: \.isIdle)
-            let lines = [queue.summary] + (queue.isIdle ? [] : queue.remarks)
+            let limit = queue.isIdle ? nil : queue.rateLimitText
+            let lines = [queue.summary] + (limit.map { [Formatting.localizingTimes($0)] } ?? [])
             return try self.finish(
                 queue, lines, isOver: queue.isIdle, hasSucceeded: queue.failed + queue.held == 0)
         }
@@ -69,23 +69,26 @@ struct QueueWaitCommand: ParsableCommand {
     private func wait<Document: Decodable & Sendable>(
         with request: EndpointRequest<Document>, until isOver: (Document) -> Bool
     ) throws -> Document {
-        let (client, start) = (try self.connection.client(), ContinuousClock.now)
-        var remaining: Duration? { self.timeout.map { max(.zero, $0 - start.duration(to: .now)) } }
-        func send(wait: Duration?) throws(APIFailure) -> Document {
-            let limit = remaining.map { min($0, Self.requestWait * 3) + Self.responseMargin }
-            let request = request.with(.wait, wait)
-            return try client.run { try await $0.call(request, timeout: limit) }
+        let client = try self.connection.client()
+        var (document, isInterrupted) = (try client.send(request), false)
+        if !isOver(document),
+            let note = try? client.send(EndpointRequest(.getQueue, self.queue.text)).note
+        {
+            Output.error(
+                "holdfast: queue '\(self.queue)' starts no tasks: "
+                    + Formatting.localizingTimes(note))
         }
-        var (document, isInterrupted) = (try send(wait: nil), false)
-        while !isOver(document), remaining != .zero {
+        while !isOver(document), CommandDeadline.remaining != .zero {
             do throws(APIFailure) {
-                let wait = min(remaining ?? Self.requestWait, Self.requestWait)
-                document = try send(wait: max(wait, .milliseconds(1)))
+                let wait = min(CommandDeadline.remaining ?? Self.requestWait, Self.requestWait)
+                let request = request.with(.wait, max(wait, .milliseconds(1)))
+                document = try client.run { try await $0.call(request) }
                 isInterrupted = false
             } catch {
                 guard [.unavailable, .temporary, .inputOutput].contains(error.exitStatus) else {
                     throw error
                 }
+                guard CommandDeadline.remaining != .zero else { break }
                 if !exchange(&isInterrupted, with: true) {
                     Output.error(TerminalSanitizer.sanitize("holdfast: \(error.why); retrying"))
                 }

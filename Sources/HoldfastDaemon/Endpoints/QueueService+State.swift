@@ -70,6 +70,7 @@ extension QueueService {
                     document = self.describe(name, task)
                 } else {
                     document.state = record.deletionCause == .until ? .done : .dropped
+                    (document.due, document.host, document.token) = (nil, nil, nil)
                 }
                 return document.state.isFinal
             }

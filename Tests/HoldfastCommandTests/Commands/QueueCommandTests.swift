@@ -44,6 +44,7 @@ struct QueueCommandTests {
             try Self.expect("pause q --note upgrade", 0, "until resumed: upgrade", on: server)
             try Self.expect("queue add q --key a -- /bin/true", 0, on: server)
             try Self.expect("queue wait q a --timeout 300ms", 3, "a pending", on: server)
+            try Self.expect("queue wait q a --timeout 1ms", 3, "no tasks: paused", on: server)
             try Self.expect("queue wait q --timeout 100ms", 3, "paused until", on: server)
             try Self.expect("ps", 0, "paused until", on: server)
             try Self.expect("queue show q", 0, "rate limit 5/1m", on: server)
