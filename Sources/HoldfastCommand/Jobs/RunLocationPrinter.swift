@@ -49,7 +49,9 @@ enum RunLocationPrinter {
             }
             outcome = "has finished: \(Formatting.outcome(last))"
         } else if document.phase.isWaiting, let tasks = document.tasks {
-            outcome = "accepts tasks" + (tasks.note.map { ", but \($0)" } ?? "")
+            let note = tasks.note.map { Formatting.localizingTimes($0) }
+            let verb = tasks.paused == true ? "is " : ""
+            outcome = "accepts tasks" + (note.map { ", but \(verb)\($0)" } ?? "")
         } else if document.isClusterAlerts, document.desiredState == .running {
             outcome = document.reason ?? "is started"
         } else if document.phase.isWaiting, let delay = document.nextTickSeconds {

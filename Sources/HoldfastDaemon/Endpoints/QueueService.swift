@@ -437,7 +437,11 @@ extension KeyDocumentBuilder {
                     "paused until \(document.pausedUntil ?? "resumed")"
                     + (pause.note.isEmpty ? "" : ": \(TerminalSanitizer.sanitize(pause.note))")
             }
-            if !job.isWanted { document.note = "stopped; use 'holdfast start' to resume" }
+            if !job.isWanted {
+                let pause = document.paused == true ? document.note : nil
+                document.note =
+                    pause.map { "stopped, and \($0)" } ?? "stopped; use 'holdfast start' to resume"
+            }
         } else {
             document.note = "deleted; apply the queue again, or drop its tasks"
         }

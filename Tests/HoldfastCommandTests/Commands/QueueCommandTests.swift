@@ -48,6 +48,11 @@ struct QueueCommandTests {
             try Self.expect("queue wait q --timeout 100ms", 3, "paused until", on: server)
             try Self.expect("ps", 0, "paused until", on: server)
             try Self.expect("queue show q", 0, "rate limit 5/1m", on: server)
+            try Self.expect("stop q", 0, on: server)
+            try Self.expect("queue show q", 0, "stopped, and paused until", on: server)
+            try Self.expect("start q", 0, "but is paused until", on: server)
+            try server.apply(["q"], #"{"queue":{"concurrency":2}}"#)
+            try Self.expect("queue show q", 0, "paused until", on: server)
             try Self.expect("resume q", 0, "resumed", on: server)
         }
     }
