@@ -68,7 +68,8 @@ enum CommandEquivalentHints {
         .init("list queues", "queue ls", "queues,tasks,queue status,queue ps,queue info"),
         .init(
             "add a task", "queue add QUEUE -- COMMAND",
-            "enqueue,queue create,queue push,queue put,queue submit,queue enqueue,queue run"),
+            "enqueue,queue push,queue put,queue submit,queue enqueue,queue run"),
+        .init("create a queue from a jobs file", "apply FILE", "queue create,queue new"),
         .init(
             "show a task", "queue show QUEUE TASK",
             "queue get,queue describe,queue inspect,queue logs"),

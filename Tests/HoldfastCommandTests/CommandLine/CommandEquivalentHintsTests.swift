@@ -24,6 +24,7 @@ struct CommandEquivalentHintsTests {
             ("kv del k", "kv delete KEY"), ("queue rm q t", "queue drop QUEUE TASK"),
             ("seq list", "seq info"), ("apply --dry-run x", "diff FILE"),
             ("status web", "show JOB"), ("replace h3", "join --replace HOST"),
+            ("queue create q", "apply FILE"),
         ])
     func suggestsCommand(line: String, usage: String) {
         #expect(Self.hint(line)?.hasSuffix("run 'holdfast \(usage)'") == true)
