@@ -12,8 +12,8 @@ struct SeqCreateCommand: ParsableCommand {
             Allocate its numbers with --agreed. A request that would exceed --max fails and issues \
             no number. Repeating the command with the same options changes nothing.
 
-            Exit status: 0 success; 1 the sequence exists with other settings; 65 --start or --max \
-            is out of range; 69 no quorum; 75 outcome unknown (safe to retry).
+            Exit status: 0 success; 1 the sequence exists with other settings; 65 --max is below \
+            --start; 69 no quorum; 75 outcome unknown (safe to retry).
 
             EXAMPLES:
               # Continue the invoice numbers of an earlier system.
@@ -36,6 +36,13 @@ struct SeqCreateCommand: ParsableCommand {
     var json = false
 
     @OptionGroup var connection: ConnectionOptions
+
+    func validate() throws {
+        let range: ClosedRange<UInt64> = 1...1_000_000_000_000_000
+        guard range.contains(self.start), range.contains(self.max ?? 1) else {
+            throw ValidationError("--start and --max must be from 1 to \(range.upperBound)")
+        }
+    }
 
     func run() throws {
         let sequence = try self.connection.client().wait {

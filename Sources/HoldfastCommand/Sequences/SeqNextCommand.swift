@@ -14,9 +14,8 @@ struct SeqNextCommand: ParsableCommand {
             \(AgreedSequenceOption.helpText)
 
             Exit status: 0 success; 65 --agreed does not match the sequence, or its maximum is \
-            reached; 69 no agent, disk \
-            full, or no quorum with --agreed; 75 outcome unknown; 77 permission denied (requires \
-            permission to change jobs).
+            reached; 69 no agent, disk full, or no quorum with --agreed; 75 outcome unknown; 77 \
+            permission denied (requires permission to change jobs).
 
             EXAMPLES:
               # Allocate 100 numbers.

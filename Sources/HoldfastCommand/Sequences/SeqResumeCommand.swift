@@ -14,8 +14,8 @@ struct SeqResumeCommand: ParsableCommand {
             application's data, or choose one that is certainly higher. A sequence never moves \
             backward.
 
-            Exit status: 0 resumed; 65 the sequence is not an agreed sequence; 69 no quorum; 75 \
-            outcome unknown; 77 permission denied.
+            Exit status: 0 resumed; 65 the sequence is not agreed, or ends below --after; 69 no \
+            quorum; 75 outcome unknown; 77 permission denied.
 
             EXAMPLES:
               # Continue with invoice number 5001.
@@ -34,10 +34,15 @@ struct SeqResumeCommand: ParsableCommand {
     @OptionGroup var connection: ConnectionOptions
 
     func run() throws {
-        let last = try self.connection.client().wait {
+        let client = try self.connection.client()
+        let last = try client.wait {
             try await $0.sequence(self.name.text).resume(after: self.after)
         }
         guard !self.json else { return try Output.json(last) }
+        let list = try? client.wait { try await $0.sequences(named: self.name.text) }
+        if let maximum = list?.sequences.first?.max, last.number >= maximum {
+            return Output.line("\(self.name) has no numbers left")
+        }
         Output.line("\(self.name) continues with \(last.number + 1)")
     }
 }

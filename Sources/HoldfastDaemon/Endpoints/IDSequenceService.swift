@@ -124,8 +124,18 @@ final class IDSequenceService {
     ) {
         self.checkKind(name, isAgreed: true) { refusal in
             if let refusal { return completion(.failure(refusal)) }
-            self.agreed.submit(.resumeSequence(name, after: number), of: name) {
-                completion($0.map { self.document(name, $0.lowerBound) })
+            self.agreed.refresh(name) {
+                // A sequence never moves backward, so this number would exhaust it permanently.
+                if let maximum = self.agreed.cachedRecord(name)?.maximum, number > maximum {
+                    let failure = APIFailure.badRequest(
+                        "cannot resume sequence '\(name)' after \(number)",
+                        why: "the sequence ends at \(maximum)",
+                        next: "pass the highest number in use; nothing was changed")
+                    return completion(.failure(failure))
+                }
+                self.agreed.submit(.resumeSequence(name, after: number), of: name) {
+                    completion($0.map { self.document(name, $0.lowerBound) })
+                }
             }
         }
     }
@@ -167,7 +177,7 @@ final class IDSequenceService {
             status: 409, summary: "cannot get a number from sequence '\(name)'",
             why: isAgreed
                 ? "the sequence was created without --agreed, so its numbers may be reassigned"
-                : "the sequence was created with --agreed",
+                : "the sequence is an agreed sequence",
             next: isAgreed
                 ? "omit --agreed, or choose another name"
                 : "use --agreed, or choose another name",
@@ -215,9 +225,15 @@ final class IDSequenceService {
                 return completion(
                     .failure(conflict.failure("look up number \(number) in sequence", name)))
             }
-            if let agreed = self.agreed.cachedRecord(name), number >= agreed.start ?? 1,
-                number <= agreed.last
-            {
+            if let agreed = self.agreed.cachedRecord(name) {
+                guard number >= agreed.start ?? 1, number <= agreed.last else {
+                    let failure = APIFailure(
+                        status: 404,
+                        summary: "cannot look up number \(number) in sequence '\(name)'",
+                        why: "that number was never issued",
+                        next: "see 'holdfast seq info \(name)'", exit: .badData)
+                    return completion(.failure(failure))
+                }
                 return completion(.success(self.document(name, number)))
             }
             self.request(.map(name, number)) {

@@ -78,11 +78,15 @@ struct QueueCommandTests {
         try CommandTests.withServer { server in
             for (line, status, text) in [
                 ("seq create s --start 9 --max 8", Int32(65), "below the first"),
+                ("seq create s --start 0", 64, "--start and --max must be from 1"),
                 ("seq create s --start 10 --max 12", 0, "starts at 10 and ends at 12"),
                 ("seq next s", 65, "--agreed"), ("seq next s --agreed -n 2", 0, "10 11"),
                 ("seq create s --start 10 --max 12", 0, ""), ("seq create s", 1, "other settings"),
                 ("seq next s --agreed -n 2", 65, "1 left"), ("seq mine s --agreed", 0, "12"),
                 ("seq next s --agreed", 65, "0 left"), ("seq mine s --agreed", 0, "12"),
+                ("seq map s 9", 65, "never issued"), ("seq map s 10", 0, "10"),
+                ("seq resume s --after 13", 65, "ends at 12"),
+                ("seq resume s --after 12", 0, "no numbers left"),
                 ("seq delete s", 64, "--yes"), ("seq delete s --yes", 0, "3 numbers"),
                 ("seq delete s --yes", 4, "no sequence"), ("seq next s", 0, "1"),
                 ("seq delete s --yes", 65, "only agreed"), ("seq create s", 1, "other settings"),
