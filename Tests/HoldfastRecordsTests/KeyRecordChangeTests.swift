@@ -45,7 +45,11 @@ struct KeyRecordChangeTests {
         let (before, after, isDeleted, expected) = row
         let record = Fixture.held(token: 7) {
             $0.job?.spec.user = before
-            $0.job?.visibleRunFloor = 3
+            $0.job = $0.job.map {
+                JobDefinition(
+                    spec: $0.spec, generation: $0.generation, isWanted: $0.isWanted,
+                    isTransient: $0.isTransient, visibleRunFloor: 3)
+            }
             if isDeleted { $0.job = nil }
         }
         var spec = Fixture.other
