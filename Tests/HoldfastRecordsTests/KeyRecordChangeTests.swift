@@ -109,6 +109,7 @@ struct KeyRecordChangeTests {
                     $0.lastOutcome = Fixture.runOutcome(
                         7, .lost, .fenced, at: 500, ran: .milliseconds(400))
                     $0.losses = 1
+                    $0.totals = RunTotals(restartCount: 1)
                 })),
         Row(
             title: "C1: a lost run with 'restart: never' is not claimed again",
@@ -120,6 +121,7 @@ struct KeyRecordChangeTests {
                     $0.idleReason = .finished
                     $0.lastOutcome = Fixture.runOutcome(
                         7, .lost, .fenced, at: 500, ran: .milliseconds(400))
+                    $0.totals = RunTotals()
                 })),
         Row(
             title: "P12: a counter equal to the token is too low",
@@ -138,6 +140,7 @@ struct KeyRecordChangeTests {
                     $0.job?.isWanted = false
                     $0.lastOutcome = Fixture.runOutcome(
                         7, .lost, .fenced, at: 500, ran: .milliseconds(400))
+                    $0.totals = RunTotals()
                 })),
         Row(
             title: "C1: a holder that is not known to be closed is not reaped",
@@ -205,6 +208,7 @@ struct KeyRecordChangeTests {
                 Fixture.defined(token: 7) {
                     $0.job = nil
                     $0.lastOutcome = Fixture.runOutcome(7, .exited(code: 3), .spontaneous)
+                    $0.totals = RunTotals()
                 })),
     ]
 

@@ -8,7 +8,9 @@ package struct JobMetrics: Sendable {
     /// The maximum number of jobs that have metrics of their own.
     package static let maxJobs = 5000
 
-    /// The values for one job or queue. A `nil` value has no sample.
+    /// The values for one job or queue.
+    ///
+    /// A `nil` value has no sample.
     package struct Job: Hashable, Sendable {
         package var key: String
         package var hasFailed: Bool

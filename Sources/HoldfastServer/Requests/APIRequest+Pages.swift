@@ -5,7 +5,7 @@ extension APIRequest {
     /// The query parameters, which are available until the response is sent.
     package var query: [String: String] { self.isActive ? self.connection.pageQuery ?? [:] : [:] }
 
-    /// What a client of the unauthenticated `http` address may see, or `nil` for any other client.
+    /// The visibility for a client of the unauthenticated `http` address, or `nil` for others.
     package var anonymousVisibility: HostConfiguration.AccessControl.Visibility? {
         self.connection.page?.visibility
     }

@@ -20,7 +20,7 @@ package final class StatusPage {
         return client
     }()
 
-    /// What the dashboard shows to the clients of this site.
+    /// The visibility of the dashboard to the clients of this site.
     let visibility: HostConfiguration.AccessControl.Visibility
     /// The host names that are accepted in the `Host` header, in lowercase.
     private let allowedHostNames: Set<String>

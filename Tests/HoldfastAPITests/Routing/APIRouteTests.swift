@@ -22,7 +22,9 @@ struct APIRouteTests {
 
         let body = ApplyRequest(jobs: [.init(key: key, job: Self.job)])
         let applied = try server.call(EndpointRequest(.applyJobs, body: body))
-        #expect(applied.results == [.init(key: key, outcome: .created)])
+        var created = ApplyResult.JobResult(key: key, outcome: .created)
+        created.revision = 1
+        #expect(applied.results == [created])
         let status = try server.call(EndpointRequest(.getKey, key).with(.wait, wait))
         #expect(status.host == "h1" && status.pid == 4121 && status.basis == .consistent)
         #expect(try server.call(.listKeys).keys.map(\.key) == [key])

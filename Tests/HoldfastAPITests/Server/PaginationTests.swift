@@ -70,7 +70,7 @@ struct PaginationTests {
         try server.apply(
             names.indices.filter { $0 % 3 != 0 }.map { names[$0] },
             #"{"command":["/bin/true"],"hosts":{"require":{"a":"b"}}}"#)
-        let request = EndpointRequest(.listKeys).with(.keyStates, [.stopped, .failed])
+        let request = EndpointRequest(.listKeys).with(.keyStates, [.stopped, .finished])
         let stopped = try server.call(request.with(.prefix, "k00").with(.limit, 1000))
         #expect(stopped.keys.count == 34 && stopped.next == nil)
         let limited = try server.call(request.with(.limit, 20))

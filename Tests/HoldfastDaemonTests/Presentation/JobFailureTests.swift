@@ -175,7 +175,7 @@ struct JobFailureTests {
         #expect(waiting.reason?.hasPrefix("waiting for migrate") == true)
         fixture.seconds += 60
         #expect(try fixture.failure("report") == .notStarted)
-        // The wait goes on after its ticks have been declared missed.
+        // The wait continues after its ticks have been declared missed.
         let (first, last) = (Fixture.time(1010).wall, fixture.now.wall)
         try fixture.change("report") {
             $0.schedule?.decidedThrough = last
