@@ -55,12 +55,21 @@ struct ReferenceTests {
         }
         // Under `queues`, the subfields of `queue` are written without the `queue.` prefix.
         let queue = page.section("Queue fields").replacing("\n- `", with: "\n- `queue.")
+        let alerts = page.section("Cluster alert fields")
+            .replacing("\n- `", with: "\n- `cluster_alerts.")
         try Self.check(
-            page.section("Job fields") + "\n- `queue`" + queue,
-            reader("{version: 1, jobs: {x: ", "}}"))
-        Self.compare(
-            Self.names(in: page.section("Top-level fields")),
-            Self.accepted(try Self.candidates(), at: [], reader("", "")), "top-level fields")
+            page.section("Job fields") + "\n- `queue`" + queue + "\n- `cluster_alerts`" + alerts
+        ) { text throws(InvalidConfigFileError) in
+            let key = text.contains("[x], cluster_alerts") ? ".cluster" : "x"
+            return try reader("{version: 1, jobs: {\(key): ", "}}")(text)
+        }
+        // Without `jobs`, a file with fields such as `name` is rejected as a host configuration.
+        let topLevel = Self.accepted(try Self.candidates(), at: []) {
+            text throws(InvalidConfigFileError) in
+            let end = text.contains("\n jobs:") ? "}" : "\n jobs: {}}"
+            return try reader("", end)(String(text.dropLast()))
+        }
+        Self.compare(Self.names(in: page.section("Top-level fields")), topLevel, "top-level fields")
     }
 
     @Test("host-configuration.md lists the fields and defaults of the parser")
@@ -96,7 +105,8 @@ struct ReferenceTests {
         Self.compare(Self.names(in: section), names, "fields")
         for match in section.matches(of: /\n- `([\w.]+)` \([^)]*default `([^`]+)`/) {
             let path = match.1.components(separatedBy: ".")
-            let command = names.contains("command") && path[0] != "queue" ? "command: [x], " : ""
+            var command = names.contains("command") && path[0] != "queue" ? "command: [x], " : ""
+            if path[0] == "cluster_alerts" { command = "on_failure: [x], " }
             let values = try ["\(path[path.count - 1]): \(match.2)", ""].map {
                 try read("{" + command + Self.nest($0, in: path.dropLast()) + "}")
             }

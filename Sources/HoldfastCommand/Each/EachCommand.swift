@@ -39,7 +39,7 @@ struct EachCommand: TimeLimitedCommand, Sendable {
               seq 100 | holdfast each --require gpu=yes -- /opt/app/render --shard {}
 
               # Convert images, and stop at the first failure.
-              find /srv -name '*.jpg' -print0 | holdfast each -0 --halt now -- convert {} {.}.png
+              find /srv -name '*.jpg' -print0 | holdfast each -0 -- convert {} {.}.png
 
               # Run only the lines that have not succeeded before.
               holdfast each --joblog done.log --resume -- /opt/app/import < files.txt

@@ -22,7 +22,7 @@ struct QueueWaitCommand: ParsableCommand {
 
             EXAMPLES:
               # Add a task and wait for its outcome.
-              holdfast queue wait media "$(holdfast queue add media -- /opt/app/resize a.jpg)"
+              holdfast queue wait media "$(holdfast queue add media -- resize a.jpg)"
 
               # Wait up to 10 minutes for all tasks.
               holdfast queue wait media --timeout 10m

@@ -29,12 +29,12 @@ final class AttachServer {
     private let epoll: Int32
     private let agentUserID: UInt32
     private var phase = Phase.awaitingOwner
-    private var connections: [AttachConnection] = []
+    private var connections: [AttachedClientConnection] = []
     private var output = AttachReplayBuffer(historyBytes: AttachFrame.windowBytes)
     private var hasSentEnd = false
     /// The IDs of the owner and of its latest connection.
     private var ownerIDs: (client: UInt64, connection: UInt64)?
-    private var owner: AttachConnection?
+    private var owner: AttachedClientConnection?
     /// The time at which the owner counts as lost, or `nil` while it is connected.
     private var ownerDeadline: Duration?
     /// Whether the owner is lost, so that all further output is discarded.
@@ -145,7 +145,7 @@ final class AttachServer {
             let fd = holdfast_run_accept_user(self.listener.number, self.agentUserID)
             if fd == -EACCES { continue }
             guard fd >= 0 else { return }
-            let connection = AttachConnection(WatchedDescriptor(fd, epoll: self.epoll))
+            let connection = AttachedClientConnection(WatchedDescriptor(fd, epoll: self.epoll))
             connection.socket.watch(reading: true)
             self.connections.append(connection)
             // Read-only clients must not lock out an owner that reconnects.
@@ -157,7 +157,7 @@ final class AttachServer {
         }
     }
 
-    private func close(_ connection: AttachConnection, at now: Duration) {
+    private func close(_ connection: AttachedClientConnection, at now: Duration) {
         self.connections.removeAll { $0 === connection }
         guard connection === self.owner else { return }
         self.owner = nil
@@ -165,7 +165,7 @@ final class AttachServer {
     }
 
     /// Handles the frames that have arrived, and returns whether the connection stays open.
-    private func receive(from connection: AttachConnection, at now: Duration) -> Bool {
+    private func receive(from connection: AttachedClientConnection, at now: Duration) -> Bool {
         guard let bytes = System.read(connection.socket.number, upTo: AttachFrame.maxChunkBytes)
         else { return errno == EAGAIN }
         connection.decoder.append(bytes)
@@ -179,7 +179,9 @@ final class AttachServer {
         return !bytes.isEmpty
     }
 
-    private func handle(_ frame: AttachFrame, from connection: AttachConnection, at now: Duration)
+    private func handle(
+        _ frame: AttachFrame, from connection: AttachedClientConnection, at now: Duration
+    )
         -> Bool
     {
         switch frame {
@@ -214,7 +216,7 @@ final class AttachServer {
         return true
     }
 
-    private func nextFrame(for connection: AttachConnection) -> [UInt8]? {
+    private func nextFrame(for connection: AttachedClientConnection) -> [UInt8]? {
         let isOwner = connection === self.owner
         guard exchange(&connection.isWelcomed, with: true) else {
             return AttachFrame.welcome(isOwner: isOwner).bytes

@@ -2,7 +2,7 @@ import Glibc
 import HoldfastCore
 
 /// A connection from the agent to the runner, on behalf of one attached client.
-final class AttachConnection {
+final class AttachedClientConnection {
     let socket: WatchedDescriptor
     var decoder = AttachFrameDecoder()
     /// Whether the client has sent its hello.
