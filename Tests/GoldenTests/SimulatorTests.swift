@@ -29,7 +29,7 @@ struct SimulatorTests {
         case .schedules: ([1], [\.wallClockSteps, \.powerCuts, \.launches])
         case .entries: ([2], [\.agentCrashes, \.isolations, \.bindingEnds])
         case .locks: ([1], [\.agentCrashes, \.isolations, \.lockGrants])
-        case .queues: ([6], [\.tasks, \.taskRuns, \.poisonTaskCrashes, \.rivalOperations])
+        case .queues: ([1], [\.tasks, \.taskRuns, \.poisonTaskCrashes, \.rivalOperations])
         case .controllers:
             (
                 [1],
