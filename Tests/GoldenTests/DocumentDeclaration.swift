@@ -38,6 +38,9 @@ struct DocumentDeclaration {
         // The names of the enclosing types, one for each level of indentation.
         var scope: [String] = []
         var comment = ""
+        // A property is stored even if it has a private setter or an observer.
+        let text = text.replacingOccurrences(of: "public private(set) ", with: "public ")
+            .replacingOccurrences(of: #" \{(\n +didSet)"#, with: "$1", options: .regularExpression)
         for line in text.split(separator: "\n") {
             let code = line.drop { $0 == " " }
             if code.hasPrefix("///") {
