@@ -36,7 +36,9 @@ public struct KeyStatus: Hashable, Sendable {
         public static let stopping = State(rawValue: "stopping")
         /// The job has exited and will not be restarted.
         public static let finished = State(rawValue: "finished")
-        /// The job has a failure. As a phase, it stays down until it is started manually.
+        /// The job has a failure.
+        ///
+        /// In this phase, the job stays down until it is started manually.
         public static let failed = State(rawValue: "failed")
     }
 
