@@ -138,7 +138,7 @@ package struct HostConfiguration: Equatable, Sendable {
         }
 
         package var others: Visibility
-        /// What the dashboard shows on the unauthenticated `http` address.
+        /// The visibility of the dashboard on the unauthenticated `http` address.
         package var http = Visibility.state
         /// The group whose members have the same API permissions as root.
         ///
