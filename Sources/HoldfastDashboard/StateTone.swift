@@ -54,7 +54,8 @@ enum StateTone: String, TemplateValue {
 
     init(eventKind: String) {
         switch eventKind {
-        case "lost", "held", "restart-limit-reached", "host-down", "quorum-lost", "rolled-back":
+        case "run-failed", "lost", "held", "restart-limit-reached", "host-down", "quorum-lost",
+            "rolled-back":
             self = .bad
         case "missed", "late", "frozen", "host-suspected", "move-blocked", "warning": self = .warn
         case "started", "ready", "host-joined", "host-reachable", "quorum-reached": self = .good

@@ -104,7 +104,9 @@ package struct ClusterEventLogEntry: Hashable, Sendable {
         case deleted = "deleted"
         case startRequested = "start-requested"
         case stopRequested = "stop-requested"
-        case claimed, started, ready, ended, lost, finished
+        case claimed, started, ready, ended
+        case runFailed = "run-failed"
+        case lost, finished
         case restartLimitReached = "restart-limit-reached"
         case queued, locked, unlocked
         case missed, skipped, late, held

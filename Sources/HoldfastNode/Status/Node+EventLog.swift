@@ -51,9 +51,11 @@ extension Node {
 
     private mutating func emitEndEvent(_ key: Key, _ before: KeyRecord?, _ now: KeyRecord) {
         guard let last = now.lastOutcome, last != before?.lastOutcome else { return }
+        let kind: ClusterEventLogEntry.Kind =
+            last.termination == .lost ? .lost : last.status == .failed ? .runFailed : .ended
         self.outbox.logEvent(
-            last.termination == .lost ? .lost : .ended, key: key, host: last.session.host,
-            token: last.token, Self.text(of: last, delay: now))
+            kind, key: key, host: last.session.host, token: last.token,
+            Self.text(of: last, delay: now))
     }
 
     private mutating func emitMoveEvent(_ key: Key, _ now: KeyRecord, to holder: Holder) {

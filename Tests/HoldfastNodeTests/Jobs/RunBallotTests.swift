@@ -46,7 +46,7 @@ struct RunBallotTests {
         cluster.run(for: .milliseconds(100))
         #expect(cluster.hosts[self.a]?.guardProcess?.unacknowledgedExits.isEmpty == true)
         let kinds = cluster.events.filter { $0.host == self.a && $0.event.key == self.job }
-        #expect(kinds.suffix(3).map(\.event.kind) == [.ended, .claimed, .started])
+        #expect(kinds.suffix(3).map(\.event.kind) == [.runFailed, .claimed, .started])
     }
 
     @Test("C20: A service without a delay still moves after 'move_after' failures")
