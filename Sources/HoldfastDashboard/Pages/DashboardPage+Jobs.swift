@@ -207,7 +207,8 @@ extension DashboardPage {
             return self.button("restart", "Restart", for: job.key, question: question) + stop
         }
         let isPaused = timer?.state == .paused
-        return (job.host == nil ? self.button("run-now", "Run now", for: job.key) : [])
+        let run = self.button("run-now", "Run now", for: job.key, question: "Run \(job.key) now?")
+        return (job.host == nil ? run : [])
             + self.button(
                 isPaused ? "resume" : "pause", isPaused ? "Resume" : "Pause", for: job.key)
             + stop
@@ -243,7 +244,9 @@ extension DashboardPage {
     }
 
     static func badge(_ job: KeyDocument, timer: ScheduledJobDocument? = nil) -> TemplateFields {
-        job.state == .scheduled && timer?.state == .paused
+        // Without its timer, only the reason shows that a schedule is paused.
+        let isPaused = timer?.state == .paused || job.reason?.hasPrefix("paused until ") == true
+        return job.state == .scheduled && isPaused
             ? StateTone.warn.badge("paused") : StateTone(job.state).badge(job.state.rawValue)
     }
 
