@@ -61,6 +61,7 @@ struct DashboardTests {
         let overview = try Self.get(server, "/ui/").text
         #expect(overview.contains("<h1>2 jobs failed</h1>"))
         #expect(overview.contains(#"href="job?\#(Self.key)">&lt;i&gt;&quot;a&quot; &amp; b</a>"#))
+        #expect(overview.contains(#"<span class="kind bad">run-failed</span>"#))
         let token = try #require(try server.call(.getKey, Self.name).last?.token)
         let run = try Self.get(server, "/ui/job?\(Self.key)&run=\(token)").text
         #expect(run.contains("&lt;b&gt;secret-output") && run.contains("exited 3"))
@@ -118,10 +119,35 @@ struct DashboardTests {
                 #expect(text.contains(part) == seesUsers, "\(client): \(part)")
             }
         }
+        #expect(clients[0].1.contains(#"data-confirm="Run nightly now?""#))
         #expect(try !Self.get(server, "/ui/job?key=nightly").text.contains(#"method="post""#))
         #expect(try Self.get(server, "/", on: closed).status == 403)
         #expect(try Self.get(server, "/metrics", on: closed).status == 200)
         #expect(try server.send("POST /ui/action").status == 405)
+    }
+
+    @Test("Errors on the open address neither name a lock's user nor quote the configuration")
+    func errors() throws {
+        let server = try TestServer()
+        defer { server.stop() }
+        let holder = try RawSocket(server.socket)
+        let body = #"{"pid":\#(getpid()),"scope":"connection"}"#
+        holder.transmit(
+            "POST /v1/locks/deploy HTTP/1.1\r\ncontent-length: \(body.utf8.count)\r\n\r\n\(body)")
+        try TestServer.poll(for: "the lock") {
+            try Self.get(server, "/ui/output?key=deploy").text.contains("held by")
+        }
+        try server.withState {
+            $0.node.rejectedConfiguration = .init(file: "/a", copy: "/b", reason: "'hunter2'")
+        }
+        let open = try server.serveStatusPage()
+        for (page, secret) in [("", "hunter2"), ("output?key=deploy", "of user")] {
+            #expect(try Self.get(server, "/ui/" + page).text.contains(secret))
+            #expect(try !Self.get(server, "/" + page, on: open).text.contains(secret))
+        }
+        #expect(try Self.get(server, "/", on: open).text.contains("last good configuration"))
+        #expect(try !Self.get(server, "/readyz", on: open).text.contains("hunter2"))
+        _ = consume holder
     }
 
     @Test("The page of a queue says why it has failed, and pauses or resumes it")
@@ -135,6 +161,8 @@ struct DashboardTests {
         try server.call(EndpointRequest(.pauseQueue, "mail"))
         #expect(try page().contains(#"value="resume-queue""#))
         #expect(try page().contains("paused until resumed"))
+        try server.call(EndpointRequest(.pauseSchedule, "nightly"))
+        #expect(try Self.get(server, "/ui/jobs?q=nightly").text.contains(#"warn">paused<"#))
     }
 
     @Test("The link of an event leads to the events of a job that no longer exists")

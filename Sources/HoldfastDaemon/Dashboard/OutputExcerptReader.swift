@@ -34,6 +34,11 @@ final class OutputExcerptReader {
         _ key: Key, run: Token?, _ bounds: Bounds, for request: DashboardRequest,
         _ completion: @escaping ReplyHandler<[UInt8]>
     ) {
+        let denial = request.denied("cannot show the output of '\(key)'")
+        // The other errors of a read can name users, and a non-voter asks a quorum for the key.
+        guard request.redaction.seesSecrets || request.api.anonymousVisibility == nil else {
+            return completion(.failure(denial))
+        }
         let user = request.api.peer.userID
         guard self.readCounts[user, default: 0] < Self.maxReadsPerUser else {
             return completion(
@@ -60,8 +65,7 @@ final class OutputExcerptReader {
         }
         let filter = JobLogReadOptions(runs: run.map { $0...$0 } ?? 0...Token.max)
         let stop = self.jobs.logs(key, LogQuery(lines: bounds.lines, filter: filter)) { owner in
-            request.redaction.seesSecrets || request.redaction.owns(jobOf: owner)
-                ? nil : request.denied("cannot show the output of '\(key)'")
+            request.redaction.seesSecrets || request.redaction.owns(jobOf: owner) ? nil : denial
         } _: { event in
             switch event {
             case .opened: break
