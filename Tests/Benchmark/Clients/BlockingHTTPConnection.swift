@@ -1,6 +1,8 @@
 /// A persistent, blocking HTTP connection that carries one request at a time.
 final class BlockingHTTPConnection {
     let socket: BufferedSocket
+    /// The header lines of each request, without the last line break.
+    var headers = "host: localhost"
 
     init(unixSocket path: String) throws(BenchmarkError) {
         self.socket = try BufferedSocket(unixSocket: path)
@@ -47,7 +49,7 @@ final class BlockingHTTPConnection {
 
     func send(_ method: String, _ path: String, _ body: [UInt8]) throws(BenchmarkError) {
         let head =
-            "\(method) \(path) HTTP/1.1\r\nhost: localhost\r\ncontent-length: \(body.count)\r\n\r\n"
+            "\(method) \(path) HTTP/1.1\r\n\(self.headers)\r\ncontent-length: \(body.count)\r\n\r\n"
         try self.socket.send(Array(head.utf8) + body)
     }
 
@@ -66,6 +68,16 @@ final class BlockingHTTPConnection {
             throw BenchmarkError("status \(head.status): \(String(decoding: body, as: UTF8.self))")
         }
         return body
+    }
+
+    /// Reads the head of a response, and returns the value of the header `name`.
+    func readHeader(_ name: String) throws(BenchmarkError) -> String {
+        var lines = [try self.readLine()]
+        while lines.last != "" { lines.append(try self.readLine()) }
+        guard let line = lines.first(where: { $0.hasPrefix(name + ": ") }) else {
+            throw BenchmarkError("the response '\(lines[0])' has no header '\(name)'")
+        }
+        return String(line.dropFirst(name.count + 2))
     }
 
     private func readHead() throws(BenchmarkError) -> (status: Int, byteCount: Int?) {

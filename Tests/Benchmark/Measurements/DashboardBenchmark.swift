@@ -25,19 +25,52 @@ enum DashboardBenchmark {
         // Every failing job gets a history.
         BenchmarkClock.sleep(25)
         let host = cluster.hosts[0]
-        // On the API socket, each request summarizes the cluster again, which is the slowest case.
-        let socket = try BlockingHTTPConnection(unixSocket: host.socketPath)
-        for page in Self.pages {
-            let sample = try LatencySample.measure(30) { try socket.request("GET", "/ui/" + page) }
-            report.add("dashboard, 3,000 jobs: /\(page)", sample, target: Self.targetSeconds)
-        }
-        let open = try BlockingHTTPConnection(port: host.dashboardPort)
-        report.add(
-            "dashboard, 3,000 jobs: / on the http address",
-            try LatencySample.measure(30) { try open.request("GET", "/") },
-            target: Self.targetSeconds)
+        try Self.measureUI(host, &report)
+        try Self.measureOpenAddress(host, &report)
         report.add(
             "longest lag of the lease loop",
             try host.api.send(.status).loop.longestWaitSeconds * 1000, "ms")
+    }
+
+    /// Measures the pages through `holdfast ui`, where each request summarizes the cluster again.
+    private static func measureUI(_ host: BenchmarkHost, _ report: inout BenchmarkReport) throws {
+        let log = host.hostDirectory + "/ui.log"
+        let port = try PortAllocator.allocate(1)[0]
+        let process = try SpawnedProcess(
+            [BenchmarkExecutables.cli, "ui", "--socket", host.socketPath, "--port", "\(port)"],
+            output: log)
+        defer { process.terminate(within: 5) }
+        let origin = "http://127.0.0.1:\(port)"
+        var url: Substring?
+        try BenchmarkClock.wait(20, until: "'holdfast ui' prints its URL") {
+            url = (try? ProcessMetrics.read(log))?.split(separator: "\n")
+                .first { $0.hasPrefix(origin) }
+            return url != nil
+        }
+        let login = try BlockingHTTPConnection(port: port)
+        login.headers = "host: 127.0.0.1:\(port)"
+        try login.send("GET", String(url?.dropFirst(origin.count) ?? ""), [])
+        // The cookie has the form `NAME=VALUE; Path=PREFIX; …`.
+        let fields = try login.readHeader("set-cookie").split(separator: ";")
+        let prefix = String(fields[1].drop { $0 != "/" })
+        for page in Self.pages {
+            let sample = try LatencySample.measure(30) {
+                let connection = try BlockingHTTPConnection(port: port)
+                connection.headers = "\(login.headers)\r\ncookie: \(fields[0])"
+                try connection.request("GET", prefix + page)
+            }
+            report.add("3,000 jobs, holdfast ui: /\(page)", sample, target: Self.targetSeconds)
+        }
+    }
+
+    /// Measures the pages on the `http` address, where most requests reuse a recent summary.
+    private static func measureOpenAddress(
+        _ host: BenchmarkHost, _ report: inout BenchmarkReport
+    ) throws {
+        let connection = try BlockingHTTPConnection(port: host.dashboardPort)
+        for page in Self.pages {
+            let sample = try LatencySample.measure(30) { try connection.request("GET", "/" + page) }
+            report.add("3,000 jobs, http address: /\(page)", sample, target: Self.targetSeconds)
+        }
     }
 }
