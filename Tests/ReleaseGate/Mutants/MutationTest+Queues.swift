@@ -147,9 +147,10 @@ extension MutationTest {
                 var earlier = SingleSlotQueueHarness()
                 earlier.submit(earlier.assign("z"))
                 earlier.finishRun()
+                earlier.dispatch()
                 var queue = RateLimitedQueueHarness(concurrency: 1)
                 queue.slot = earlier.slot
-                queue.dispatch(with: queue.entries)
+                queue.dispatch(with: queue.entries.merging(earlier.entries) { own, _ in own })
                 return queue.assignedCount == 1
             },
         ]

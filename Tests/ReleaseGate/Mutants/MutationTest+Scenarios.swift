@@ -430,6 +430,7 @@ extension MutationTest {
 
     private static func crashLoop(_ scenario: inout MutationScenario) {
         var spec = MutationScenario.spec
+        spec.command.append("crashing")
         spec.restart = RestartPolicy(delay: .seconds(1), maximumDelay: .seconds(60))
         scenario.simulation.plan.spontaneousExits = 1
         scenario.simulation.plan.failedExits = 1
