@@ -89,6 +89,7 @@ struct QueueDispatcherTests {
                 if self.entries[step.task.entry]?.token == token { self.write(task, step.task) }
             case .run(let key, let spec): self.change(key, .run(spec, request: self.nonce))
             case .reserve: Issue.record("a queue without a rate limit takes no permits")
+            case .release: Issue.record("no task has a dependency")
             case .read:
                 self.hosts[host].dispatcher.handleReadResult(
                     self.entries[step.task.entry], for: step)

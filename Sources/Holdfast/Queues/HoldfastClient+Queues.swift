@@ -12,7 +12,8 @@ extension HoldfastClient {
     /// Returns the task counts and the state of a queue.
     ///
     /// With `wait`, the call returns as soon as no task is pending or running, or after that
-    /// duration, which can be up to one hour. Check `isIdle` in the result.
+    /// duration, which can be up to one hour. It also returns if dependencies block all pending
+    /// tasks. Check `isIdle` and `blocked` in the result.
     ///
     /// - Throws: ``HoldfastError/Code/notFound`` if the queue does not exist;
     ///   ``HoldfastError/Code/unavailable`` if there is no quorum.
@@ -65,10 +66,12 @@ extension HoldfastClient {
     /// Adds a task to a queue, and returns after a quorum has stored it.
     ///
     /// Set `key` in the request to make a retry safe, because a queue never has two tasks with the
-    /// same ID. Set `again` to replace a task that is done or has failed.
+    /// same ID. Set `again` to replace a task that is done or has failed. Set `after` to run the
+    /// task only after other tasks of the queue have succeeded.
     ///
     /// - Throws: ``HoldfastError/Code/notFound`` if the queue does not exist and `create` is not
-    ///   set; ``HoldfastError/Code/conflict`` if the task with this key has failed or is held;
+    ///   set, or if a task in `after` does not exist;
+    ///   ``HoldfastError/Code/conflict`` if the task with this key has failed or is held;
     ///   ``HoldfastError/Code/invalidRequest`` if the task is invalid;
     ///   ``HoldfastError/Code/unavailable`` if there is no quorum.
     @discardableResult
@@ -81,7 +84,8 @@ extension HoldfastClient {
     /// Reads a task from a quorum.
     ///
     /// With `wait`, the call returns as soon as the task is no longer pending or running, or after
-    /// that duration, which can be up to one hour. Check `state.isFinal` in the result.
+    /// that duration, which can be up to one hour. It also returns if a dependency blocks the task.
+    /// Check `state.isFinal` and `blocked` in the result.
     ///
     /// - Throws: ``HoldfastError/Code/notFound`` if the task does not exist;
     ///   ``HoldfastError/Code/unavailable`` if there is no quorum.

@@ -13,7 +13,8 @@ extension AnyEndpoint {
 
     package static let getQueue = Endpoint(
         .get, "/v1/queues/{queue}", permission: .read,
-        summary: "Get a queue. A wait ends when no task is pending or running.",
+        summary: "Get a queue. A wait ends when no task is pending or running, or the queue is "
+            + "blocked.",
         parameters: [.queue, .wait], response: .json(QueueDocument.self))
 
     package static let pauseQueue = Endpoint(
@@ -40,7 +41,7 @@ extension AnyEndpoint {
     package static let getTask = Endpoint(
         .get, "/v1/queues/{queue}/tasks/{task}", permission: .readSecrets,
         summary: "Read a task from a quorum. A wait ends when the task is no longer pending or "
-            + "running.", parameters: [.queue, .task, .taskStates, .wait],
+            + "running, or is blocked.", parameters: [.queue, .task, .taskStates, .wait],
         response: .json(TaskDocument.self))
 
     package static let retryTask = Endpoint(

@@ -23,12 +23,16 @@ public struct TaskRequest: Codable, Sendable {
     public var create: Bool?
     /// Whether the task replaces one with the same key that is done or has failed.
     public var again: Bool?
+    /// The IDs of up to 100 tasks of the same queue that must succeed before this task runs.
+    ///
+    /// The tasks must exist.
+    public var after: [String]?
 
     /// Creates a request for a task that runs `command` as soon as possible.
     public init(command: [String]) { self.command = command }
 
     enum CodingKeys: String, TypoSuggestingCodingKey {
-        case command, env, directory, key, delay, priority, create, again
+        case command, env, directory, key, delay, priority, create, again, after
     }
 }
 
@@ -38,7 +42,7 @@ public struct TaskRequest: Codable, Sendable {
 public struct TaskDocument: Codable, Sendable {
     /// The lifecycle state of a task.
     public enum State: String, Codable, Hashable, Sendable, CaseIterable {
-        /// The task is waiting for a free slot or for its due time.
+        /// The task is waiting for other tasks, for a free slot or for its due time.
         case pending
         /// The task is running or about to start.
         case running
@@ -71,6 +75,15 @@ public struct TaskDocument: Codable, Sendable {
     public var added: String
     /// The earliest time at which a pending task may run.
     public var due: String?
+    /// The IDs of the tasks that must still succeed before this task runs.
+    ///
+    /// It is absent if there are none.
+    public var waitingFor: [String]?
+    /// The reason why a pending task cannot run until an operator acts.
+    ///
+    /// It names a direct or indirect dependency that has failed, is held, no longer exists or
+    /// depends on itself. It is set only in the response to reading a single task.
+    public var blocked: String?
     /// The host of the current run.
     public var host: String?
     /// The fencing token of the current run.
@@ -95,7 +108,8 @@ public struct TaskDocument: Codable, Sendable {
 
     enum CodingKeys: String, CodingKey {
         case recovered, id, state, command, priority, added, due, host, token, slot, attempts, runs
-        case created
+        case created, blocked
+        case waitingFor = "waiting_for"
         case didDefineQueue = "queue_defined"
     }
 }
@@ -138,6 +152,12 @@ public struct QueueDocument: Codable, Sendable {
     ///
     /// It is absent unless the limit is reached.
     public var throttledUntil: String?
+    /// The number of pending tasks that wait for other tasks.
+    ///
+    /// It is absent if there are none.
+    public var dependent: Int?
+    /// `true` if no task is running and dependencies block all pending tasks; otherwise absent.
+    public var blocked: Bool?
 
     /// Whether no task is pending or running.
     public var isIdle: Bool { self.pending == 0 && self.running == 0 }
@@ -147,7 +167,7 @@ public struct QueueDocument: Codable, Sendable {
     enum CodingKeys: String, CodingKey {
         case queue
         case pending = "pending"
-        case running, done, failed, held, note, paused
+        case running, done, failed, held, note, paused, dependent, blocked
         case pausedUntil = "paused_until"
         case rateLimit = "rate_limit"
         case throttledUntil = "throttled_until"
@@ -163,6 +183,14 @@ public struct QueueList: Codable, Sendable {
 }
 
 extension QueueDocument {
+    /// The number of tasks that wait for others, for a person.
+    ///
+    /// It is `nil` if there are none, or if `note` reports them as blocked.
+    package var dependencyText: String? {
+        guard let count = self.dependent, self.blocked != true else { return nil }
+        return "\(count) \(count == 1 ? "task waits" : "tasks wait") for other tasks"
+    }
+
     /// The rate limit and whether it is reached, for a person, or `nil` if the queue has none.
     package var rateLimitText: String? {
         self.rateLimit.map { limit in
@@ -172,6 +200,15 @@ extension QueueDocument {
 }
 
 extension TaskDocument {
+    /// The first tasks that this one waits for, and why it is blocked, for a person.
+    package var dependencyText: String? {
+        guard let ids = self.waitingFor else { return nil }
+        return "waiting for "
+            + ids.prefix(3).map(TerminalSanitizer.shellQuote).joined(separator: ", ")
+            + (ids.count > 3 ? " and \(ids.count - 3) more" : "")
+            + (self.blocked.map { "; blocked because \($0)" } ?? "")
+    }
+
     /// Returns the shell command that retries a held or failed task.
     package static func retryCommand(_ id: String, in queue: String) -> String {
         let words = [queue, id]

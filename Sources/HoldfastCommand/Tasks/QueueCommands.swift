@@ -48,10 +48,14 @@ struct QueueAddCommand: ParsableCommand {
             The task's environment contains HOLDFAST_QUEUE, HOLDFAST_TASK, HOLDFAST_ATTEMPT and \
             HOLDFAST_TOKEN, a fencing token that increases with each attempt.
 
+            With --after, the task stays pending until the named tasks have succeeded. If one of \
+            them fails, is held or is dropped, the task is blocked until you retry that task or \
+            add it again.
+
             Exit status: 0 added, or the task with this --key is pending, running or done; 1 the \
-            task with this --key has failed or is held; 4 unknown queue; 65 the task is invalid \
-            or too large; 69 no quorum; 75 outcome unknown (safe to retry with --key, but not \
-            with --again).
+            task with this --key has failed or is held; 4 unknown queue or --after task; 65 the \
+            task is invalid or too large; 69 no quorum; 75 outcome unknown (safe to retry with \
+            --key, but not with --again).
 
             EXAMPLES:
               # Add a task at most once, even if this command is repeated.
@@ -59,6 +63,9 @@ struct QueueAddCommand: ParsableCommand {
 
               # Rebuild an index, unless a rebuild is already pending or running.
               holdfast queue add search --key reindex --again -- /opt/app/reindex
+
+              # Run a task after two others have succeeded.
+              holdfast queue add media --after a.jpg --after b.jpg -- /opt/app/publish
 
               # Run a task in 10 minutes, ahead of other tasks that are due.
               holdfast queue add mail --in 10m --priority 5 -- /opt/app/remind 42
@@ -76,6 +83,12 @@ struct QueueAddCommand: ParsableCommand {
 
     @Flag(help: "Replace the task with this --key if it is done or has failed.")
     var again = false
+
+    @Option(
+        help: .init(
+            "Run only after this task of the same queue has succeeded. Can be repeated.",
+            valueName: "task"))
+    var after: [String] = []
 
     @Flag(help: "Create the queue if it does not exist, with a concurrency of 1 and no retries.")
     var create = false
@@ -137,6 +150,7 @@ struct QueueAddCommand: ParsableCommand {
             self.key, self.delay?.inSeconds, self.priority
         )
         (request.create, request.again) = (self.create ? true : nil, self.again ? true : nil)
+        request.after = self.after.isEmpty ? nil : self.after
         let task = try self.connection.client().wait(checkWith: QueueCommand.list(self.queue)) {
             [request] in try await $0.addTask(request, to: self.queue.text)
         }
@@ -461,7 +475,9 @@ extension QueueDocument {
 
     /// The conditions that delay the queue's tasks, with local times.
     var remarks: [String] {
-        [self.note, self.rateLimitText].compactMap { $0.map { Formatting.localizingTimes($0) } }
+        [self.note, self.dependencyText, self.rateLimitText].compactMap {
+            $0.map { Formatting.localizingTimes($0) }
+        }
     }
 }
 
@@ -481,6 +497,7 @@ extension TaskDocument {
         if let host { return "on \(TerminalSanitizer.sanitize(host))" }
         var notes = self.runs.suffix(1).map(Formatting.outcome)
         if self.recovered == true { notes.append("may have run before the recovery") }
+        if let text = self.dependencyText { notes.append(text) }
         if let due, let time = Timestamp.parse(due), time > Formatting.now {
             notes.append("due \(Formatting.localizingTimes(due))")
         }

@@ -13,12 +13,16 @@ struct QueueWaitCommand: ParsableCommand {
             retry, is held or is dropped. Without one, it waits until no task is pending or \
             running, including delayed tasks and tasks that are added in the meantime.
 
+            The wait also ends if the task, or every pending task, is blocked by a dependency \
+            that has failed, is held or was dropped.
+
             The wait continues if the queue is paused or stopped, the agent restarts, or the \
             cluster loses its quorum.
 
-            Exit status: 0 the task is done, or the queue has no failed or held task; 1 the task \
-            failed, is held or was dropped, or the queue has a failed or held task; 3 the \
-            timeout expired; 4 unknown queue or task; 69 no agent or no quorum at the start.
+            Exit status: 0 the task is done, or the queue has no failed, held or blocked task; 1 \
+            the task failed, is held, is blocked or was dropped, or the queue has a failed, held \
+            or blocked task; 3 the timeout expired; 4 unknown queue or task; 69 no agent or no \
+            quorum at the start.
 
             EXAMPLES:
               # Add a task and wait for its outcome.
@@ -51,16 +55,19 @@ struct QueueWaitCommand: ParsableCommand {
     func run() throws {
         guard let id = self.task else {
             let queue = try self.wait(
-                with: EndpointRequest(.getQueue, self.queue.text), until: \.isIdle)
-            let limit = queue.isIdle ? nil : queue.rateLimitText
-            let lines = [queue.summary] + (limit.map { [Formatting.localizingTimes($0)] } ?? [])
+                with: EndpointRequest(.getQueue, self.queue.text), until: \.endsWait)
+            let reasons =
+                queue.blocked == true
+                ? [queue.note] : queue.isIdle ? [] : [queue.dependencyText, queue.rateLimitText]
+            let lines = reasons.compactMap { $0.map { Formatting.localizingTimes($0) } }
             return try self.finish(
-                queue, lines, isOver: queue.isIdle, hasSucceeded: queue.failed + queue.held == 0)
+                queue, [queue.summary] + lines, isOver: queue.endsWait,
+                hasSucceeded: queue.isIdle && queue.failed + queue.held == 0)
         }
         let task = try self.wait(
-            with: EndpointRequest(.getTask, self.queue.text, id), until: \.state.isFinal)
+            with: EndpointRequest(.getTask, self.queue.text, id), until: \.endsWait)
         try self.finish(
-            task, [task.summary], isOver: task.state.isFinal, hasSucceeded: task.state == .done)
+            task, [task.summary], isOver: task.endsWait, hasSucceeded: task.state == .done)
     }
 
     /// Repeats a request until `isOver` accepts its response or the timeout expires.
@@ -109,4 +116,12 @@ struct QueueWaitCommand: ParsableCommand {
         }
         guard hasSucceeded else { throw ExitCode(ExitStatusCode.negative.rawValue) }
     }
+}
+
+extension QueueDocument {
+    fileprivate var endsWait: Bool { self.isIdle || self.blocked == true }
+}
+
+extension TaskDocument {
+    fileprivate var endsWait: Bool { self.state.isFinal || self.blocked != nil }
 }

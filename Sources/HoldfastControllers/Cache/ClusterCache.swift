@@ -100,7 +100,8 @@ package struct ClusterCache: Sendable {
     ) {
         guard let name = QueuedTaskID(entry) else { return }
         self.tasks[name.queue, default: TaskIndex()].update(
-            name.id, before: before?.task, record?.task)
+            name.id, before: before?.task, record?.task
+        ) { [entries] in QueuedTaskID($0, in: name.queue).flatMap { entries[$0.entry]?.record } }
         if self.tasks[name.queue]?.isEmpty == true { self.tasks[name.queue] = nil }
     }
 

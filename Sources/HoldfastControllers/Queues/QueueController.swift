@@ -156,6 +156,10 @@ package struct QueueController: Controller {
             return .write(
                 reservation.log.bytes, to: PermitLog.entry(of: step.task.queue), if: condition,
                 keep: reservation.timeToLive, at: now)
+        case .release(let task, let token):
+            // mutant c28CompareAndSwap: .any
+            let condition: EntryCondition = .token(token)
+            return .write(task, step.task, if: condition, at: now)
         case .write(let task, let token, let keep):
             // mutant c11CompareAndSwap: .any
             let condition: EntryCondition = .token(token)

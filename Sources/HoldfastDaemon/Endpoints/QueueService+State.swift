@@ -33,7 +33,7 @@ extension QueueService {
 
     // MARK: Waiting
 
-    /// Replies with the state of a queue once it is idle, or after `wait`.
+    /// Replies with the state of a queue once it is idle or blocked, or after `wait`.
     func queue(_ queue: Key, wait: Duration?, _ reply: CancellableReply<QueueDocument>) {
         let summary = "cannot read queue '\(queue)'"
         // Without the quorum read, an isolated host would report an outdated queue as idle.
@@ -54,23 +54,31 @@ extension QueueService {
         }
     }
 
-    /// Replies with a task once its state is final, or after `wait`.
+    /// Replies with a task once its state is final or it is blocked, or after `wait`.
     func task(
         _ id: Key, of queue: Key, in states: Set<TaskDocument.State>, wait: Duration?,
         _ reply: CancellableReply<TaskDocument>
     ) {
-        self.perform(.show, id, of: queue, in: states) { result in
+        self.show(id, of: queue, in: states) { result in
             guard case .success(var document) = result, let wait, wait > .zero, !reply.isCancelled,
-                let name = QueuedTaskID(id, in: queue), !document.state.isFinal
+                let name = QueuedTaskID(id, in: queue), !document.state.isFinal,
+                document.blocked == nil
             else { return reply(result) }
             // The outcome comes from the change itself, because a finished task may soon expire.
             func isDone(_ changed: QueuedTaskID, _ record: EntryRecord) -> Bool {
-                guard changed == name else { return false }
+                guard changed == name else {
+                    guard document.waitingFor != nil else { return false }
+                    let mayBlock =
+                        record.task.map { $0.phase == .failed || $0.phase == .held }
+                        ?? (record.deletionCause != .until)
+                    return mayBlock && self.blockage(of: id, in: queue) != nil
+                }
                 if let task = record.task {
                     document = self.describe(name, task)
                 } else {
                     document.state = record.deletionCause == .until ? .done : .dropped
                     (document.due, document.host, document.token) = (nil, nil, nil)
+                    document.waitingFor = nil
                 }
                 return document.state.isFinal
             }
@@ -79,7 +87,7 @@ extension QueueService {
             }
             reply.onCancel = self.waiters.wait(for: queue, within: wait, until: isDone) {
                 guard !document.state.isFinal else { return reply(.success(document)) }
-                self.perform(.show, id, of: queue, in: []) { reply($0) }
+                self.show(id, of: queue, in: []) { reply($0) }
             }
         }
     }

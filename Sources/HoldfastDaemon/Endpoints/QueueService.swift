@@ -71,10 +71,14 @@ final class QueueService {
         }
     }
 
-    /// Returns a task from this host's cache, or `nil` if the cache does not have it.
+    /// Returns a task from this host's complete cache, or `nil` if the cache does not have it.
     func cachedTask(_ id: Key, in queue: Key) -> TaskDocument? {
         guard let name = QueuedTaskID(id, in: queue) else { return nil }
-        return self.node.cache.entries[name.entry]?.record.task.map { self.describe(name, $0) }
+        var document = self.node.cache.entries[name.entry]?.record.task.map {
+            self.describe(name, $0)
+        }
+        document?.blocked = self.blockage(of: id, in: queue)
+        return document
     }
 
     /// Returns the state of a task, which is `pending` until its slot has reached a staged turn.
@@ -98,6 +102,7 @@ final class QueueService {
         let attempts = task.attempts.suffix(Int(clamping: task.attemptCount))
         document.runs = attempts.map { RunDocument($0.outcome, includesOutput: true) }
         if task.isHeldByRecovery { document.recovered = true }
+        if !task.dependencies.isEmpty { document.waitingFor = task.dependencies.map(\.id.text) }
         if document.state == .pending { document.due = Timestamp.format(task.due) }
         document.slot = attempts.last.flatMap {
             TaskAttempt.key(of: $0.assignment.slot, in: name.queue)?.text
@@ -120,9 +125,9 @@ final class QueueService {
         _ completion: @escaping ReplyHandler<TaskDocument>
     ) {
         do throws(APIFailure) {
-            let (name, task) = (
-                try self.name(request.key, in: queue), try self.task(request, queue)
-            )
+            let name = try self.name(request.key, in: queue)
+            let after = try Self.dependencyNames(request, of: name)
+            var task = try self.task(request, queue, after: after)
             guard request.again != true || request.key != nil else {
                 throw Self.invalidTaskError(queue, "'again' requires a key")
             }
@@ -146,9 +151,30 @@ final class QueueService {
                     completion(self.result(ofAdding: name, response, isNewQueue: isNew))
                 }
             }
+            // A repeated request must find its task even after a dependency has expired.
+            func reportExistingTask(or failure: APIFailure) {
+                self.node.request(.readEntry(name.entry, within: nil)) { response in
+                    guard case .entry(let entry, _) = response, let found = entry?.task,
+                        request.again != true || task.replacing(found) == nil
+                    else { return completion(.failure(failure)) }
+                    completion(
+                        self.result(ofAdding: name, .entry(entry, .exists), isNewQueue: false))
+                }
+            }
             self.ensureQueue(
                 queue, creates: request.create == true, auditor, { completion(.failure($0)) }
-            ) { write(task, if: .absent, isNew: $0, tries: 5) }
+            ) { isNew in
+                self.resolve(after) { result in
+                    switch result {
+                    case .success(let dependencies):
+                        task.dependencies = dependencies
+                        write(task, if: .absent, isNew: isNew, tries: 5)
+                    case .failure(let failure) where failure.exitStatus == .unknownKey:
+                        reportExistingTask(or: failure)
+                    case .failure(let failure): completion(.failure(failure))
+                    }
+                }
+            }
         } catch {
             completion(.failure(error))
         }
@@ -260,18 +286,22 @@ final class QueueService {
         return name
     }
 
-    private func task(_ request: TaskRequest, _ queue: Key) throws(APIFailure) -> QueuedTask {
+    /// Returns a valid new task, whose dependencies have yet to be resolved.
+    private func task(_ request: TaskRequest, _ queue: Key, after: [QueuedTaskID])
+        throws(APIFailure) -> QueuedTask
+    {
         guard let priority = Int8(exactly: request.priority ?? 0),
             QueuedTask.priorities.contains(priority)
         else { throw Self.invalidTaskError(queue, "the priority must be from -100 to 100") }
         guard (0...Self.maxDelaySeconds).contains(request.delay ?? 0) else {
             throw Self.invalidTaskError(queue, "the delay must be from 0 to 365 days")
         }
-        let task = QueuedTask(
+        var task = QueuedTask(
             command: request.command,
             environment: (request.env ?? [:]).map(EnvironmentVariable.init),
             directory: request.directory, priority: priority, added: self.now,
             delay: .seconds(request.delay ?? 0))
+        task.dependencies = after.map { TaskDependency(id: $0.id, token: 0) }
         let size = task.bytes.count
         guard size <= QueuedTask.byteLimit, task.environment.count <= Self.maxEnvironmentVariables
         else {
@@ -290,7 +320,7 @@ final class QueueService {
         return task
     }
 
-    private static func invalidTaskError(
+    static func invalidTaskError(
         _ queue: Key, _ why: String, _ next: String = "correct the request"
     )
         -> APIFailure
@@ -444,6 +474,13 @@ extension KeyDocumentBuilder {
             }
         } else {
             document.note = "deleted; apply the queue again, or drop its tasks"
+        }
+        let count = index.dependencies.count
+        if count > 0 { document.dependent = count }
+        if index.isBlocked {
+            let text = "\(count) \(count == 1 ? "task is" : "tasks are") blocked by dependencies"
+            document.note = document.note.map { "\($0); \(text)" } ?? text
+            document.blocked = true
         }
         return document
     }

@@ -49,7 +49,9 @@ extension DashboardPage {
         let activity =
             tasks.paused == true
             ? StateTone.warn.badge("paused")
-            : tasks.isIdle ? StateTone.idle.badge("idle") : StateTone.good.badge("active")
+            : tasks.blocked == true
+                ? StateTone.warn.badge("blocked")
+                : tasks.isIdle ? StateTone.idle.badge("idle") : StateTone.good.badge("active")
         return (queue.state == .scheduled ? activity : Self.badge(queue)) + [
             "key": queue.key, "note": (tasks.note ?? tasks.rateLimitText).map(self.readable),
             "segments": segments, "pending": tasks.pending,
@@ -78,7 +80,8 @@ extension DashboardPage {
         ]
         let empty = isFirst ? "The queue has no tasks." : "The queue has no more tasks."
         let notes: [(tone: StateTone, text: String?)] = [
-            (.bad, queue.failure?.message), (.warn, counts.note), (.idle, counts.rateLimitText),
+            (.bad, queue.failure?.message), (.warn, counts.note), (.idle, counts.dependencyText),
+            (.idle, counts.rateLimitText),
         ]
         let messages = notes.compactMap { note in note.text.map { self.message(note.tone, $0) } }
         let fields: TemplateFields = [
@@ -120,7 +123,7 @@ extension DashboardPage {
         return StateTone(task.state).badge(task.state.rawValue) + [
             "key": queue, "id": task.id, "attempts": "\(task.attempts)",
             "command": Self.shortened(Self.command(of: task), to: 120),
-            "details": task.host.map { "on \($0)" } ?? due ?? last,
+            "details": task.host.map { "on \($0)" } ?? task.dependencyText ?? due ?? last,
             "added": self.relative(task.added),
             "buttons": isRetriable
                 ? self.button("retry", "Retry", for: queue, task: task.id, question: question) : [],
@@ -144,6 +147,8 @@ extension DashboardPage {
             "facts": Self.facts([
                 ("Added (UTC)", Timestamp.parse(task.added).map(self.text)),
                 ("Due (UTC)", task.due.flatMap(Timestamp.parse).map(self.text)),
+                ("Waiting for", task.waitingFor?.joined(separator: ", ")),
+                ("Blocked because", task.blocked),
                 ("Host", task.host), ("Attempts", "\(task.attempts)"),
                 ("Priority", "\(task.priority)"), ("Last result", runs.last?.result),
             ]),

@@ -48,11 +48,13 @@ package struct QueueDispatcher: Sendable {
             case read(QueuedTask.Assignment)
             /// Takes the permits for this task and the others of its batch (C27).
             case reserve(Reservation)
+            /// Writes the task without its met dependencies, provided that its entry still has the
+            /// given token (C28).
+            case release(QueuedTask, ifToken: Token)
         }
 
         package var task: QueuedTaskID
         package var action: Action
-        var assignment: QueuedTask.Assignment
     }
 
     /// A compare-and-swap on the permit log of a queue (C27).
@@ -92,12 +94,16 @@ package struct QueueDispatcher: Sendable {
     private static let stagedTaskLimit = 8
     /// How long pending tasks wait for a slot that takes no turn, before the dispatcher acts.
     private static let stallMilliseconds: Int64 = 200
+    /// The maximum number of `release` steps in flight.
+    private static let releaseLimit = 64
 
     private let name: Key
     /// The assignment of each task for which a step is in flight.
     private var inFlight: [Key: QueuedTask.Assignment] = [:]
     /// The slots for which a quorum read is in flight.
     private var reading: Set<UInt16> = []
+    /// The tasks for which a `release` step is in flight.
+    private var releasing: Set<Key> = []
     /// For each slot, the turn through which quorum reads have shown its runs to be recorded.
     private var recordedTurns: [UInt16: UInt64] = [:]
     /// The host on which each slot was last asked to run.
@@ -117,7 +123,8 @@ package struct QueueDispatcher: Sendable {
     /// Records that a step has finished, regardless of its result.
     package mutating func finish(_ step: Step) {
         switch step.action {
-        case .read: self.reading.remove(step.assignment.slot)
+        case .read(let assignment): self.reading.remove(assignment.slot)
+        case .release: self.releasing.remove(step.task.id)
         case .write, .run: self.inFlight[step.task.id] = nil
         case .reserve(let reservation):
             for held in self.endReservation(reservation) { self.inFlight[held.task.id] = nil }
@@ -150,6 +157,7 @@ package struct QueueDispatcher: Sendable {
     /// Returns the steps to take next, and marks them as in flight.
     package mutating func steps(_ snapshot: Snapshot, at now: WallTime) -> [Step] {
         var steps = exchange(&self.permitted, with: [])
+        self.releaseDependents(snapshot, &steps)
         var slots: [UInt16: Slot] = [:]
         for (id, task) in snapshot.index.assigned {
             guard let assignment = task.assignment,
@@ -218,7 +226,20 @@ package struct QueueDispatcher: Sendable {
         guard let action, self.inFlight[id] == nil, let task = QueuedTaskID(id, in: self.name)
         else { return }
         self.inFlight[id] = assignment
-        steps.append(Step(task: task, action: action, assignment: assignment))
+        steps.append(Step(task: task, action: action))
+    }
+
+    /// Removes the dependencies that are met from the entries of their dependents (C28).
+    private mutating func releaseDependents(_ snapshot: Snapshot, _ steps: inout [Step]) {
+        for (id, met) in snapshot.index.dependencies.met {
+            guard self.releasing.count < Self.releaseLimit else { return }
+            guard !self.releasing.contains(id), let name = QueuedTaskID(id, in: self.name),
+                let entry = snapshot.entry(name.entry), var task = entry.task
+            else { continue }
+            task.dependencies.removeAll(where: met.contains)
+            self.releasing.insert(id)
+            steps.append(Step(task: name, action: .release(task, ifToken: entry.token)))
+        }
     }
 
     // MARK: Turns that the slot has reached
@@ -291,7 +312,7 @@ package struct QueueDispatcher: Sendable {
             let task = QueuedTaskID(turn.id, in: self.name),
             self.reading.insert(turn.assignment.slot).inserted
         else { return }
-        steps.append(Step(task: task, action: .read(turn.assignment), assignment: turn.assignment))
+        steps.append(Step(task: task, action: .read(turn.assignment)))
     }
 
     // MARK: Turns that the slot has yet to reach

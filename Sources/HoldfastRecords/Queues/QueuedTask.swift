@@ -70,6 +70,8 @@ package struct QueuedTask: Hashable, Sendable {
     package var assignedHost: HostName?
     /// Whether the task was assigned while an earlier turn of its slot had yet to end (C22).
     package var isStaged = false
+    /// The dependencies whose success the dispatcher has yet to record (C28).
+    package var dependencies: [TaskDependency] = []
 
     package init(
         command: [String], environment: [EnvironmentVariable] = [], directory: String? = nil,
@@ -248,6 +250,12 @@ package struct QueuedTask: Hashable, Sendable {
         case .failed: out.write(UInt8(4))
         case .held: out.write(UInt8(self.isHeldByRecovery ? 16 : 5))
         }
+        // Most tasks have no dependencies, and omit the list.
+        guard !self.dependencies.isEmpty else { return out.bytes }
+        out.write(list: self.dependencies) {
+            $0.write($1.id.text)
+            $0.write($1.token)
+        }
         return out.bytes
     }
 
@@ -280,6 +288,13 @@ package struct QueuedTask: Hashable, Sendable {
         case 5: self.phase = .held
         case 16: (self.phase, self.isHeldByRecovery) = (.held, true)
         default: throw .unknown
+        }
+        if input.remaining > 0 {
+            self.dependencies = try input.list(limit: TaskDependency.limit) {
+                (r) throws(WireFormatError) in
+                TaskDependency(id: try r.key(), token: try r.counter())
+            }
+            guard !self.dependencies.isEmpty else { throw .unknown }
         }
         try input.finish()
     }

@@ -14,7 +14,9 @@ package struct TaskIndex: Sendable {
         }
     }
 
+    /// The waiting tasks that have no dependencies.
     fileprivate var waiting = SortedKeySet<SortKey>()
+    package private(set) var dependencies = TaskDependencyGraph()
     /// The failed and held tasks, newest first.
     private var failedOrHeld = SortedKeySet<SortKey>()
     package private(set) var assigned = SortedMap<Key, QueuedTask>()
@@ -32,14 +34,21 @@ package struct TaskIndex: Sendable {
     ///
     /// A slot can have several, of which at most one is running (C22).
     package var busySlotCount: Int { Set(self.assigned.map { $1.assignment?.slot }).count }
-    /// The number of tasks that wait for a slot, or for their turn in one.
-    package var pendingCount: Int { self.waiting.count + self.assigned.count - self.busySlotCount }
+    /// The number of tasks that wait for other tasks, for a slot, or for their turn in one.
+    package var pendingCount: Int {
+        self.dependencies.count + self.waiting.count + self.assigned.count - self.busySlotCount
+    }
     package var failedCount: Int { self.failedOrHeld.count - self.heldCount }
     package var newestFailedOrHeld: Key? { self.failedOrHeld.first?.id }
     /// The IDs of all failed and held tasks, oldest first.
     package var failedOrHeldIDs: [Key] { self.failedOrHeld.all.reversed().map(\.id) }
-    package var isIdle: Bool { self.waiting.isEmpty && self.assigned.isEmpty }
-    package var isDone: Bool { self.isIdle && self.failedOrHeld.isEmpty }
+    /// Whether no task can run until a user adds or retries one.
+    package var isIdle: Bool {
+        self.waiting.isEmpty && self.assigned.isEmpty && self.dependencies.met.isEmpty
+    }
+    /// Whether tasks are pending, and all of them are blocked by their dependencies (C28).
+    package var isBlocked: Bool { self.isIdle && self.dependencies.count > 0 }
+    package var isDone: Bool { self.isIdle && !self.isBlocked && self.failedOrHeld.isEmpty }
     package var isEmpty: Bool { self.isDone && self.doneCount == 0 }
 
     /// Returns the IDs of up to `limit` failed or held tasks, newest first.
@@ -49,8 +58,13 @@ package struct TaskIndex: Sendable {
 
     /// Updates the index after a task has changed.
     ///
-    /// `nil` means that the task did not exist or was deleted.
-    package mutating func update(_ id: Key, before: QueuedTask?, _ after: QueuedTask?) {
+    /// `nil` means that the task did not exist or was deleted. `entry` returns the cached record of
+    /// a task after the change. Without it, no dependency is ever met.
+    package mutating func update(
+        _ id: Key, before: QueuedTask?, _ after: QueuedTask?,
+        entry: (Key) -> EntryRecord? = { _ in nil }
+    ) {
+        self.dependencies.update(id, after, entry: entry)
         if let before { self.adjust(id, before, -1) }
         if let after { self.adjust(id, after, 1) }
         guard let after, let run = after.attempts.last?.outcome else { return }
@@ -66,6 +80,8 @@ package struct TaskIndex: Sendable {
     private mutating func adjust(_ id: Key, _ task: QueuedTask, _ delta: Int) {
         switch task.phase {
         case .waiting:
+            // mutant c28DependentsWait: true
+            guard task.dependencies.isEmpty else { return }
             let sortKey = SortKey(
                 rank: -task.priority, timeMilliseconds: task.due.milliseconds, id: id)
             if delta > 0 { self.waiting.insert(sortKey) } else { self.waiting.remove(sortKey) }

@@ -73,6 +73,32 @@ struct QueueCommandTests {
         }
     }
 
+    @Test("A task says which dependency blocks it, and an invalid dependency adds no task")
+    func dependencies() throws {
+        try CommandTests.withServer { server in
+            try server.apply(["q"], #"{"queue":{}}"#)
+            for (line, status, text) in [
+                ("queue add q --key a --in 1h -- /bin/true", Int32(0), ""),
+                ("queue add q --key b --after x -- /bin/true", 4, "dependency 'x'"),
+                ("queue add q --key b --after b -- /bin/true", 65, "after itself"),
+                ("queue add q --key b --after a --after a -- /bin/true", 0, ""),
+                ("queue retry q b", 0, ""), ("queue ls q", 0, "(waiting for a)"),
+                ("queue show q", 0, "1 task waits for other tasks"), ("queue drop q a", 0, ""),
+                ("queue add q --key b --after a -- /bin/true", 0, "already exists"),
+                ("queue wait q b", 1, "blocked because task 'a' no longer exists"),
+                ("queue wait q", 1, "1 task is blocked by dependencies"),
+            ] {
+                try Self.expect(line, status, text, on: server)
+            }
+            for (page, text) in [
+                ("queue?key=q", "waiting for a"), ("task?key=q&id=b", "no longer"),
+            ] {
+                let body = try server.send("GET /ui/" + page).1
+                #expect(String(decoding: body, as: UTF8.self).contains(text))
+            }
+        }
+    }
+
     @Test("An agreed sequence has bounds and can be deleted, unless a job uses it")
     func sequenceLifecycle() throws {
         try CommandTests.withServer { server in

@@ -686,6 +686,16 @@ package enum Mutant: UInt16, Hashable, Sendable, CaseIterable {
     case c27CompareAndSwap
     /// A queue with a rate limit stages tasks, which take no permits.
     case c27NothingIsStaged
+    /// A dispatcher assigns a task that still has dependencies.
+    case c28DependentsWait
+    /// A task that has failed meets a dependency.
+    case c28OnlySuccessCounts
+    /// The success of an earlier task with the same ID meets a dependency.
+    case c28OldSuccessProvesNothing
+    /// A task that has expired after its success does not meet a dependency.
+    case c28ExpiryProvesSuccess
+    /// A dispatcher with a stale record releases a task that has already run or was dropped.
+    case c28CompareAndSwap
     /// A user can restart or delete the key of a queue slot.
     case c11SlotRefusesUsers
     /// A task that may run at most once runs again after it was interrupted.

@@ -10,13 +10,13 @@ extension MutationTest {
         let taskInvariants: Set<Violation.Rule> = [.queuePolicy, .tokensIncrease, .liveness]
         let randomizedMutants: [Mutant] = [
             .c11CompareAndSwap, .c11WaitsForEnd, .c11SlotRefusesUsers,
-            .c11AtMostOnceIsHeld, .c11AboveLastRun, .c12LossesAreBounded,
+            .c11AtMostOnceIsHeld, .c11AboveLastRun, .c12LossesAreBounded, .c28DependentsWait,
         ]
         return randomizedMutants.map {
             Self.randomized(.queues, $0, violates: taskInvariants, maxSeeds: 60)
         }
             + Self.slotTests + Self.stagingTests + Self.hostLossTests + Self.runTests
-            + Self.pacingTests
+            + Self.pacingTests + Self.dependencyTests
     }
 
     private static var slotTests: [MutationTest] {
@@ -156,6 +156,52 @@ extension MutationTest {
         ]
     }
 
+    private static var dependencyTests: [MutationTest] {
+        [
+            Self.unit(.c28OnlySuccessCounts, "a dependency fails", .queuePolicy) {
+                Self.releaseConditions(after: .failed, token: 6) == []
+            },
+            Self.unit(.c28OldSuccessProvesNothing, "a cache has an earlier task", .queuePolicy) {
+                Self.releaseConditions(after: .done, token: 4) == []
+            },
+            Self.unit(.c28ExpiryProvesSuccess, "a dependency expires in a failover", .liveness) {
+                Self.releaseConditions(after: nil, token: 6).count == 1
+            },
+            Self.unit(.c28CompareAndSwap, "a release is delayed", .queuePolicy) {
+                Self.releaseConditions(after: .done, token: 6) == [.token(9)]
+            },
+        ]
+    }
+
+    /// Returns the conditions of a controller's writes to a task that has the token 9.
+    ///
+    /// The task depends on one that had the token 5. That one now has `token` and `phase`, or has
+    /// expired if `phase` is `nil`.
+    private static func releaseConditions(after phase: QueuedTask.Phase?, token: Token)
+        -> [EntryCondition]
+    {
+        guard let first = try? Key("a"), let second = try? Key("b") else { return [] }
+        let now = WallTime(milliseconds: 0)
+        var (task, dependency, dependent) = (
+            QueuedTask(command: ["task"], added: now), EntryRecord(), EntryRecord()
+        )
+        task.phase = phase ?? .done
+        dependency.token = token
+        if phase == nil { dependency.deletionCause = .until } else { dependency.value = task.bytes }
+        (task.phase, task.dependencies) = (.waiting, [TaskDependency(id: first, token: 5)])
+        (dependent.token, dependent.value) = (9, task.bytes)
+        let records = [first: dependency, second: dependent]
+        var (controller, index) = (QueueController(), TaskIndex())
+        index.update(second, before: nil, task) { records[$0] }
+        let state = QueueController.CachedState(
+            tasks: [Self.key: index], hosts: [], configuration: nil,
+            entry: { QueuedTaskID($0).flatMap { records[$0.id] } }, key: { _ in KeyRecord() })
+        return controller.operations(state, at: now).compactMap {
+            guard case .changeEntry(_, .put(let put), _) = $0.request else { return nil }
+            return put.condition
+        }
+    }
+
     private static var hostLossTests: [MutationTest] {
         [
             Self.unit(.c12LossBacksOff, "a lost task waits before it runs again", .queuePolicy) {
@@ -293,7 +339,7 @@ private struct SingleSlotQueueHarness {
         switch step.action {
         case .run(_, let job): return job
         case .write(let task, _, _): self.write(task, step.task)
-        case .read, .reserve: break
+        case .read, .reserve, .release: break
         }
         return nil
     }

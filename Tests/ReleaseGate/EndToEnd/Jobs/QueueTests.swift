@@ -263,6 +263,28 @@ extension EndToEndTests {
             }
         }
 
+        @Test("Dependent tasks keep their order across a failure, a retry and a failover (C28)")
+        func dependenciesSurviveFailover() throws {
+            try Cluster.runFormed(.init(size: 4)) { cluster in
+                let worker = cluster.hosts[3]
+                try self.declare("q: {concurrency: 4, hosts: {require: {host: h4}}}", cluster)
+                for options in ["a --in 1h", "b --after a", "c --after a --after b --priority 9"] {
+                    try cluster.expectCommand(
+                        "holdfast queue add q --key \(options) -- sh -c 'sleep 1; printf $HOLDFAST_TASK >> order; test -e fixed'",
+                        at: worker)
+                }
+                try cluster.expectCommand(
+                    "holdfast queue retry q a && holdfast queue wait q c", at: worker, status: 1,
+                    prints: "waiting for a, b; blocked because task 'a' has failed")
+                try cluster.expectCommand(
+                    "holdfast queue wait q", at: worker, status: 1, prints: "2 tasks are blocked")
+                try cluster.expectCommand("touch fixed && holdfast queue retry q a", at: worker)
+                cluster.hosts[0].kill()
+                try cluster.retryUntilSuccess("holdfast queue wait q c --timeout 5s", at: worker)
+                #expect(try cluster.expectCommand("cat order", at: worker) == "aabc")
+            }
+        }
+
         @Test("Tasks restored from a backup are held until they are retried")
         func restoredTasksAreHeld() throws {
             try Cluster.run(.init(size: 2)) { cluster in

@@ -17,6 +17,16 @@ struct TaskCheckerState: Sendable {
         var retryCount = 0
         /// The runs that executed for this task, in order.
         var runs: [RunID] = []
+        var dependencies: [Dependency] = []
+    }
+
+    /// A task that a client named as a dependency (C28).
+    struct Dependency: Sendable {
+        let name: QueuedTaskID
+        /// The runs of earlier tasks with the same name, whose success does not count.
+        let earlierRuns: Set<RunID>
+        /// Whether the task had yet to succeed when the client read it.
+        let isStored: Bool
     }
 
     /// A launch that an agent requested for a task.
@@ -87,6 +97,14 @@ extension InvariantChecker {
         if losses > task.policy.lostRetries { reason = "it was lost \(losses) times" }
         if task.policy.delivery == .atMostOnce, let first = earlier.first {
             reason = "it may run at most once and ran as \(first)"
+        }
+        for dependency in task.dependencies {
+            let runs = self.tasks.all.filter { $0.name == dependency.name }.flatMap(\.runs)
+            let isMet = runs.contains {
+                !dependency.earlierRuns.contains($0)
+                    && self.tasks.outcomes[$0]?.status == .succeeded
+            }
+            if !isMet { reason = "its dependency \(dependency.name.id) has not succeeded" }
         }
         guard let reason else { return }
         self.fail(.queuePolicy, "task \(launch.task) runs as \(name), although \(reason)")

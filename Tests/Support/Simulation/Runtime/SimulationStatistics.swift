@@ -85,6 +85,8 @@ package struct SimulationStatistics: Equatable, Sendable {
     package var taskRuns = 0
     /// The number of runs of tasks that were assigned behind another task of their slot (C22).
     package var stagedRuns = 0
+    /// The number of runs of tasks that had to wait for another task (C28).
+    package var dependentRuns = 0
     /// The number of times that a task crashed its host or guard.
     package var poisonTaskCrashes = 0
     /// The number of tasks that were on hold at the end of the simulation.
@@ -165,6 +167,7 @@ package struct SimulationStatistics: Equatable, Sendable {
             ("locks granted", \.lockGrants),
             ("tasks", \.tasks), ("runs of tasks", \.taskRuns),
             ("runs of staged tasks", \.stagedRuns),
+            ("runs of dependent tasks", \.dependentRuns),
             ("poison task crashes", \.poisonTaskCrashes),
             ("tasks held", \.heldTasks), ("rival dispatches", \.rivalOperations),
             ("alerts", \.alerts), ("runs in histories", \.recordedRuns),

@@ -1,5 +1,6 @@
 import HoldfastControllers
 import HoldfastCore
+import HoldfastGuardCore
 import HoldfastNode
 import HoldfastRecords
 
@@ -10,6 +11,8 @@ struct QueueWorkload: Sendable {
         case scheduler(QueueController.Operation)
         /// A client that adds the task with this number.
         case adding(Int)
+        /// A client that reads the dependencies of a task one by one, and then adds the task.
+        case resolving(QueuedTask, remaining: [QueuedTaskID], earlierRuns: Set<RunID>)
         /// A client that reads a task in order to retry it.
         case retrying(QueuedTaskID)
         /// A client that reads a task in order to drop it.
@@ -56,6 +59,8 @@ struct QueueWorkload: Sendable {
     var lastRequest = Self.firstRequest
     /// Whether clients pause and resume the queues (C26).
     let hasPauses: Bool
+    /// Whether clients add tasks that depend on others (C28).
+    let hasDependencies: Bool
     var pacing = QueuePacingState()
 
     /// Creates one random queue for each delivery guarantee, or none if the simulation has no
@@ -68,6 +73,7 @@ struct QueueWorkload: Sendable {
         let limit =
             isPaced && settings.seed % 5 == 1 ? RateLimit(count: 2, period: .seconds(2)) : nil
         self.hasPauses = isPaced && settings.seed % 5 == 2
+        self.hasDependencies = settings.seed % 2 == 0
         self.queues = deliveries.map { SimulatedQueue($0, limit, &random) }
         self.names = self.queues.flatMap { queue in
             (0..<Self.idCount).compactMap { index in

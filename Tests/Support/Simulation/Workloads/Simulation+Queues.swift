@@ -49,7 +49,12 @@ extension Simulation {
                 let task = QueuedTask(
                     command: ["task", "\(number)"], priority: self.random.pick([0, 0, 1]),
                     added: now, delay: isDelayed ? .milliseconds(500) : .zero)
-                self.send(.write(task, name, if: .absent, at: now), for: .adding(number), on: host)
+                var after: [QueuedTaskID] = []
+                if self.workload.hasDependencies, !isBurst {
+                    after = self.workload.names.filter { $0.queue == queue.key && $0 != name }
+                    after = after.filter { _ in self.random.chance(0.2) }
+                }
+                self.add(task, after: after, on: host, at: now)
             }
         case 28..<34: self.send(.readEntry(name.entry, within: nil), for: .retrying(name), on: host)
         case 34..<44: self.send(.readEntry(name.entry, within: nil), for: .dropping(name), on: host)
@@ -61,6 +66,22 @@ extension Simulation {
             let slot = self.random.pick(queue.slots)
             self.send(.change(slot, change), for: .other, on: host)
         }
+    }
+
+    /// Reads the next dependency of a new task, or adds the task if none remains.
+    private mutating func add(
+        _ task: QueuedTask, after: [QueuedTaskID], on host: Int, at now: WallTime
+    ) {
+        let number = TaskCheckerState.number(task.command)
+        guard let next = after.first else {
+            let name = self.checker.tasks.all[number].name
+            return self.send(
+                .write(task, name, if: .absent, at: now), for: .adding(number), on: host)
+        }
+        let runs = Set(self.checker.tasks.all.filter { $0.name == next }.flatMap(\.runs))
+        self.send(
+            .readEntry(next.entry, within: nil),
+            for: .resolving(task, remaining: after, earlierRuns: runs), on: host)
     }
 
     /// Applies and starts the queues that were deleted or stopped, so that all tasks can finish.
@@ -99,6 +120,17 @@ extension Simulation {
         case (.adding(let number), .entry(_, nil)):
             self.statistics.tasks += 1
             self.checker.tasks.all[number].isAcknowledged = true
+        case (.resolving(var task, let remaining, let earlierRuns), .entry(let entry, nil)):
+            // The client omits a dependency that does not exist.
+            if let stored = TaskDependency.on(remaining[0].id, entry), let found = entry?.task {
+                task.dependencies += stored
+                let own = self.checker.tasks.all[TaskCheckerState.number(found.command)].runs
+                self.checker.tasks.all[TaskCheckerState.number(task.command)].dependencies.append(
+                    .init(
+                        name: remaining[0], earlierRuns: earlierRuns.subtracting(own),
+                        isStored: !stored.isEmpty))
+            }
+            self.add(task, after: Array(remaining.dropFirst()), on: host, at: now)
         case (.retrying(let name), .entry(let entry?, nil)):
             guard let task = entry.task?.retried(at: now) else { return }
             self.checker.tasks.all[TaskCheckerState.number(task.command)].retryCount += 1
@@ -210,9 +242,11 @@ extension Simulation {
         for name in self.workload.names where self.random.chance(chance) {
             let (before, record) = (agent.entries[name.entry], learner.entries[name.entry]?.record)
             guard before != record else { continue }
-            agent.tasks[name.queue, default: TaskIndex()].update(
-                name.id, before: before?.task, record?.task)
             agent.entries[name.entry] = record
+            let entries = agent.entries
+            agent.tasks[name.queue, default: TaskIndex()].update(
+                name.id, before: before?.task, record?.task
+            ) { QueuedTaskID($0, in: name.queue).flatMap { entries[$0.entry] } }
         }
         for queue in self.workload.queues
         where queue.policy.rateLimit != nil && self.random.chance(chance) {
@@ -244,6 +278,9 @@ extension Simulation {
         self.statistics.taskRuns += 1
         self.checker.checkTaskLaunch(name, run)
         self.checkPacing(ofTask: run.task)
+        if self.checker.tasks.all[run.task].dependencies.contains(where: \.isStored) {
+            self.statistics.dependentRuns += 1
+        }
         let task = self.checker.tasks.all[run.task].name
         if self.chosenEntry(task.entry)?.task?.isStaged == true { self.statistics.stagedRuns += 1 }
         let isShort = self.workload.queues.contains { $0.key == task.queue && $0.hasShortTasks }
@@ -272,7 +309,7 @@ extension Simulation {
 
     // MARK: Final checks
 
-    /// Requires that every task is done, failed or held, and that none has disappeared (I17).
+    /// Requires that every task is done, failed, held or blocked, and that none is lost (I17).
     mutating func requireFinishedTasks() {
         guard self.violation == nil, self.hasQuorum else { return }
         var present: Set<Int> = []
@@ -286,6 +323,7 @@ extension Simulation {
             case .held: self.statistics.heldTasks += 1
             // A wall clock that was ahead set the task's due time.
             case .waiting where task.due > self.clusterTime: break
+            case .waiting where self.isBlocked(task, in: name.queue): break
             case .waiting, .assigned:
                 self.checker.fail(
                     .liveness, "task \(number) (\(name.entry)) is still \(task.phase)")
@@ -295,5 +333,17 @@ extension Simulation {
         where task.isAcknowledged && !task.mayBeDropped && !present.contains(number) {
             self.checker.requireSuccess(of: number, "was acknowledged and is gone")
         }
+    }
+
+    /// Returns whether a task has dependencies, and the chosen records show none of them as met.
+    private func isBlocked(_ task: QueuedTask, in queue: Key) -> Bool {
+        !task.dependencies.isEmpty
+            && task.dependencies.allSatisfy { dependency in
+                let entry = QueuedTaskID(dependency.id, in: queue).flatMap {
+                    self.chosenEntry($0.entry)
+                }
+                guard let entry, entry.token > dependency.token else { return true }
+                return entry.task?.phase != .done && entry.deletionCause != .until
+            }
     }
 }
