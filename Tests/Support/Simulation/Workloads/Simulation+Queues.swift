@@ -120,6 +120,19 @@ extension Simulation {
         case (.adding(let number), .entry(_, nil)):
             self.statistics.tasks += 1
             self.checker.tasks.all[number].isAcknowledged = true
+            // A client that builds a pipeline adds the next task at once, under an unused ID.
+            guard self.workload.hasDependencies, !self.haveFaultsEnded, self.random.chance(0.6)
+            else { return }
+            let added = self.checker.tasks.all[number]
+            let unused = self.workload.names.filter {
+                $0.queue == added.name.queue && $0 != added.name
+                    && self.chosenEntry($0.entry)?.hasValue != true
+            }
+            guard !unused.isEmpty else { return }
+            let name = self.random.pick(unused)
+            let next = self.checker.tasks.add(name, added.policy, isPoison: false)
+            let task = QueuedTask(command: ["task", "\(next)"], added: now)
+            self.add(task, after: [added.name], on: host, at: now)
         case (.resolving(var task, let remaining, let earlierRuns), .entry(let entry, nil)):
             // The client omits a dependency that does not exist.
             if let stored = TaskDependency.on(remaining[0].id, entry), let found = entry?.task {
