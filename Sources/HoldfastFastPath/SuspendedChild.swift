@@ -74,12 +74,16 @@ package final class SuspendedChild {
     /// - Parameters:
     ///   - key: The name of the lock, for `HOLDFAST_KEY`.
     ///   - token: The fencing token, for `HOLDFAST_TOKEN`.
+    ///   - number: The holder's number, for `HOLDFAST_NUMBER`. `nil` leaves that variable as it is.
     ///   - asSubreaper: Whether the child stays alive until all descendants of the command have
     ///     exited. The guard needs this when no cgroup tracks them.
     /// - Throws: `Failure` if the command cannot be executed.
-    package func resume(key: Key, token: UInt64, asSubreaper: Bool) throws(Failure) {
-        let variables = "HOLDFAST_KEY=" + key.text + "\0HOLDFAST_TOKEN=" + String(token) + "\0\0"
-        let message = (asSubreaper ? "\u{1}" : "\0") + variables
+    package func resume(key: Key, token: UInt64, number: Int? = nil, asSubreaper: Bool)
+        throws(Failure)
+    {
+        var variables = "HOLDFAST_KEY=" + key.text + "\0HOLDFAST_TOKEN=" + String(token)
+        if let number { variables += "\0HOLDFAST_NUMBER=" + String(number) }
+        let message = (asSubreaper ? "\u{1}" : "\0") + variables + "\0\0"
         let result = holdfast_suspended_resume(&self.handle, message, message.utf8.count)
         // EPIPE means that the child has already exited. Its exit status reports the cause.
         guard result == 0 || result == -EPIPE else { throw Failure(errorNumber: -result) }

@@ -16,9 +16,11 @@ struct LockChangeTests {
     }
 
     private static func holder(
-        _ number: UInt64, _ host: String = "a", token: UInt64, since: Int64
+        _ number: UInt64, _ host: String = "a", token: UInt64, since: Int64, permit: UInt16 = 1
     ) -> LockHolder {
-        LockHolder(queueEntry: Self.entry(number, host), token: token, since: Fixture.time(since))
+        LockHolder(
+            queueEntry: Self.entry(number, host), token: token, since: Fixture.time(since),
+            number: permit)
     }
 
     private static func record(
@@ -70,6 +72,28 @@ struct LockChangeTests {
         #expect([5, 9, 10].filter { free.hasHoldingEnded($0) } == [5, 9])
     }
 
+    @Test("C4: A holder gets the lowest free number, and keeps it until it is removed")
+    func numbersAreReused() throws {
+        var record = KeyRecord()
+        func numbers(after change: LockChange, closing host: String? = nil) throws -> [UInt16] {
+            let result = KeyRecordChange.lock(change).apply(to: record, counter: record.token + 1) {
+                $0.host.text == host
+            }
+            if case .write(let next) = result { record = try KeyRecord(bytes: next.bytes) }
+            return record.lock?.holders.map(\.number) ?? []
+        }
+        func release(_ number: UInt64) -> LockChange {
+            .release(Fixture.nonce(number), of: Fixture.session("a", 1), at: Fixture.time(50))
+        }
+        #expect(try numbers(after: Self.acquire(1, permits: 3)) == [1])
+        #expect(try numbers(after: Self.acquire(2, "b", permits: 3)) == [1, 2])
+        #expect(try numbers(after: Self.acquire(3, permits: 3)) == [1, 2, 3])
+        #expect(try numbers(after: Self.acquire(4, permits: 3)) == [1, 2, 3])
+        #expect(try numbers(after: release(1)) == [2, 3, 1])
+        #expect(try numbers(after: release(3)) == [2, 1])
+        #expect(try numbers(after: Self.acquire(5, permits: 3), closing: "b") == [1, 2])
+    }
+
     static let acquisitions: [Row] = [
         Row(
             title: "C4, P12: a free lock is granted with the ballot's counter as its token",
@@ -97,7 +121,7 @@ struct LockChangeTests {
             result: .write(
                 record(
                     token: 100, permits: 2,
-                    [holder(1, token: 7, since: 1), holder(2, token: 100, since: 2)]))),
+                    [holder(1, token: 7, since: 1), holder(2, token: 100, since: 2, permit: 2)]))),
         Row(
             title: "a different permit count is rejected while the lock is held",
             before: record(token: 7, permits: 2, [holder(1, token: 7, since: 1)]),
@@ -188,7 +212,10 @@ struct LockChangeTests {
             result: .write(
                 record(
                     token: 101, permits: 2,
-                    [holder(3, token: 100, since: 50), holder(4, token: 101, since: 60)]))),
+                    [
+                        holder(3, token: 100, since: 50),
+                        holder(4, token: 101, since: 60, permit: 2),
+                    ]))),
         Row(
             title: "C1: a holder that is not known to be closed keeps the lock",
             before: record(token: 7, [holder(1, "b", token: 7, since: 1)], [entry(2)]),

@@ -58,12 +58,17 @@ public struct KeyStatus: Hashable, Sendable {
         public var location: Location
         /// The fencing token if the process holds the lock, or `nil` if it is waiting.
         public var token: FencingToken?
+        /// The holder's number, from 1 to the number of permits, or `nil` if it is waiting.
+        ///
+        /// No other current holder has the same number.
+        public var number: Int?
         /// The name of the user that owns the request, or the user ID if there is no name.
         public var user: String?
 
         init(_ document: LockStateDocument.Participant) {
             self.location = Location(host: document.host, processID: document.pid)
             self.token = document.token.map(FencingToken.init)
+            self.number = document.number
             self.user = document.user
         }
     }

@@ -167,6 +167,10 @@ public struct LockStateDocument: Codable, Hashable, Sendable {
         ///
         /// It is absent for a waiter.
         public var token: UInt64?
+        /// The number of a holder, from 1 to `permits`, which no other current holder has.
+        ///
+        /// It is absent for a waiter.
+        public var number: Int?
         /// The time since which the process has held or waited for the lock, in RFC 3339 format.
         public var since: String
         /// The command line of a holder, if it runs on the responding host.
@@ -182,12 +186,13 @@ public struct LockStateDocument: Codable, Hashable, Sendable {
         }
 
         package init(
-            host: String, pid: Int32, token: UInt64? = nil, since: String, command: String? = nil,
-            user: String? = nil, uid: UInt32? = nil
+            host: String, pid: Int32, token: UInt64? = nil, number: Int? = nil, since: String,
+            command: String? = nil, user: String? = nil, uid: UInt32? = nil
         ) {
             self.host = host
             self.pid = pid
             self.token = token
+            self.number = number
             self.since = since
             self.command = command
             self.user = user

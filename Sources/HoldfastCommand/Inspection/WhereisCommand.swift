@@ -73,15 +73,17 @@ struct WhereisCommand: ParsableCommand {
         }
         try RunLocationPrinter.show(document, quiet: self.json, mustBeReady: self.wait != nil)
         guard !self.json, let lock = document.lock else { return }
-        for holder in lock.holders { Output.error(Self.describe(holder)) }
+        for holder in lock.holders { Output.error(Self.describe(holder, of: lock)) }
         Output.error(LockBreakHints.breakLock(self.key.text))
     }
 
     /// Returns a human-readable description of a lock holder.
-    private static func describe(_ holder: LockStateDocument.Participant) -> String {
+    private static func describe(
+        _ holder: LockStateDocument.Participant, of lock: LockStateDocument
+    ) -> String {
+        let number = holder.number.flatMap { lock.permits > 1 ? " with number \($0)" : nil } ?? ""
         let command = holder.command.map { ": \(TerminalSanitizer.sanitize($0))" } ?? ""
-        return
-            "\(TerminalSanitizer.sanitize(holder.displayName)) has held the lock since \(Formatting.localizingTimes(holder.since))"
-            + command
+        return "\(TerminalSanitizer.sanitize(holder.displayName)) has held the lock\(number) "
+            + "since \(Formatting.localizingTimes(holder.since))\(command)"
     }
 }

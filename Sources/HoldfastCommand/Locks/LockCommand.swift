@@ -31,6 +31,9 @@ struct LockCommand: ParsableCommand {
             as 'docker run' and 'ssh' do. Such work can continue after the lock is released or \
             lost.
 
+            With --number, the command also gets HOLDFAST_NUMBER: the lowest number from 1 to -n \
+            that no other holder has. The number is free again when the lock is released.
+
             With --pid, an existing process holds the lock, for example your shell with '--pid \
             $$'. The fencing token is printed when the lock is acquired. The lock is released \
             when that process and the descendants it started afterwards have exited.
@@ -63,6 +66,9 @@ struct LockCommand: ParsableCommand {
               # Allow three imports at a time.
               holdfast lock imports -n 3 -- ./import.sh
 
+              # Give each running worker its own number from 1 to 512.
+              holdfast lock ids/workers -n 512 --number -- ./worker
+
               # Kill a holder that is stuck.
               holdfast lock deploy --break
             """)
@@ -94,6 +100,9 @@ struct LockCommand: ParsableCommand {
             """,
             valueName: "permits"))
     var permits = 1
+
+    @Flag(help: "Set HOLDFAST_NUMBER to a number from 1 to -n that no other holder has.")
+    var number = false
 
     @Option(
         help: .init(
@@ -145,6 +154,13 @@ struct LockCommand: ParsableCommand {
     }
 
     func validate() throws {
+        guard !self.number || !self.command.isEmpty else {
+            throw ValidationError("--number requires a command after '--'")
+        }
+        // A descendant would keep using a number that the next holder gets.
+        guard !self.number || !self.leave else {
+            throw ValidationError("--number cannot be used with --leave")
+        }
         guard !self.breaks else {
             guard self.command.isEmpty, self.pid == nil, !self.leave else {
                 throw ValidationError("--break cannot be used with a command, --pid or --leave")
@@ -194,11 +210,13 @@ struct LockCommand: ParsableCommand {
         // The limit applies to the wait for the lock, not to holding or releasing it.
         CommandDeadline.set(nil)
         guard let child else { return Output.line("\(grant.token)") }
+        let number = self.number ? try self.readNumber(of: grant, from: client) : nil
         // The guard's cgroup or an enclosing holder of the lock tracks all descendants.
         let isTracked = grant.document.containment == "cgroup" || grant.document.state == .inside
         do {
             try child.resume(
-                key: self.key, token: grant.token.rawValue, asSubreaper: !isTracked && !self.leave)
+                key: self.key, token: grant.token.rawValue, number: number,
+                asSubreaper: !isTracked && !self.leave)
         } catch {
             _ = child.waitForExit()
             Output.report(
@@ -211,6 +229,28 @@ struct LockCommand: ParsableCommand {
         }
         throw ExitCode(
             lock.waitForExit(of: child, holding: grant, releasesOnExit: self.leave && isTracked))
+    }
+
+    /// Reads the number of a grant from the lock's record.
+    ///
+    /// A holder's number never changes, so any record that lists the grant's token has it.
+    private func readNumber(of grant: LockGrant, from client: HoldfastClient)
+        throws(CommandFailure) -> Int
+    {
+        let (name, token) = (self.key.text, grant.token.rawValue)
+        var why = "the lock was lost before the command started"
+        do {
+            let lock = try client.wait { try await $0.describe(name) }.lock
+            if let number = lock?.holders.first(where: { $0.token == token })?.number {
+                return number
+            }
+        } catch {
+            why = error.why
+        }
+        throw CommandFailure(
+            summary: "cannot get a number from lock '\(self.key)'", why: why,
+            next: "check 'holdfast status', then try again; the command was not started",
+            exitStatus: .unavailable)
     }
 
     private func fork(for client: HoldfastClient) throws(CommandFailure) -> SuspendedChild {

@@ -157,10 +157,11 @@ extension LockStateDocument {
         self.init(
             permits: Int(lock.permits),
             holders: lock.holders.map {
-                Participant($0.queueEntry, token: $0.token, since: $0.since)
+                Participant($0.queueEntry, token: $0.token, number: Int($0.number), since: $0.since)
             },
             waiters: withWaiters
-                ? lock.waiters.map { Participant($0, token: nil, since: $0.since) } : [])
+                ? lock.waiters.map { Participant($0, token: nil, number: nil, since: $0.since) }
+                : [])
     }
 
     /// Returns a one-sentence description of a lock's holders and waiters.
@@ -178,9 +179,9 @@ extension LockStateDocument {
 }
 
 extension LockStateDocument.Participant {
-    init(_ entry: LockQueueEntry, token: Token?, since: WallTime) {
+    init(_ entry: LockQueueEntry, token: Token?, number: Int?, since: WallTime) {
         self.init(
-            host: entry.session.host.text, pid: entry.processID, token: token,
+            host: entry.session.host.text, pid: entry.processID, token: token, number: number,
             since: Timestamp.format(since), user: entry.owner.name, uid: entry.owner.userID)
     }
 }

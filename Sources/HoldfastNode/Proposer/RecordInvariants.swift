@@ -113,8 +113,12 @@ extension KeyRecord {
             return violation
         }
         guard self.token == old.token else {
+            let number = lock.holders.last?.number
             return InvariantViolation(
                 unless: lock.holders.count <= lock.permits, "C4: a grant needs a free permit")
+                ?? InvariantViolation(
+                    unless: lock.holders.dropLast().allSatisfy { $0.number != number },
+                    "C4: a grant needs a free number")
         }
         return InvariantViolation(
             unless: lock.waiters.isEmpty || lock.holders.count >= lock.permits,

@@ -98,7 +98,10 @@ package enum LockChange: Hashable, Sendable {
             // mutant c4FirstComeFirstServed: lock.waiters.removeLast()
             let entry = lock.waiters.removeFirst()
             next.token = counter
-            lock.holders.append(LockHolder(queueEntry: entry, token: counter, since: now))
+            // mutant c4NumberIsFree: UInt16(lock.holders.count + 1)
+            let number = lock.lowestFreeNumber
+            lock.holders.append(
+                LockHolder(queueEntry: entry, token: counter, since: now, number: number))
         }
         next.lock = lock.isEmpty ? nil : lock
         return .write(next)

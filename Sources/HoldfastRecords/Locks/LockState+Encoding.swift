@@ -7,6 +7,7 @@ extension ByteWriter {
             $0.write($1.queueEntry)
             $0.write($1.token)
             $0.write($1.since.milliseconds)
+            $0.write($1.number)
         }
         self.write(list: lock.waiters) { $0.write($1) }
     }
@@ -52,7 +53,8 @@ extension ByteReader {
         let permits = try self.permits()
         let holders = try self.list(limit: Limits.lockPermitCount) { (r) throws(WireFormatError) in
             LockHolder(
-                queueEntry: try r.lockQueueEntry(), token: try r.counter(), since: try r.wallTime())
+                queueEntry: try r.lockQueueEntry(), token: try r.counter(), since: try r.wallTime(),
+                number: try r.integer(in: 1...UInt16(Limits.lockPermitCount)))
         }
         let waiters = try self.list(limit: Limits.lockWaiterCount) { (r) throws(WireFormatError) in
             try r.lockQueueEntry()

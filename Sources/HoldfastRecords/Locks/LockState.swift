@@ -26,6 +26,14 @@ package struct LockState: Hashable, Sendable {
 
     package var isEmpty: Bool { self.holders.isEmpty && self.waiters.isEmpty }
 
+    /// The lowest number, from 1, that no holder has.
+    var lowestFreeNumber: UInt16 {
+        let taken = Set(self.holders.lazy.map(\.number))
+        var number: UInt16 = 1
+        while taken.contains(number) { number += 1 }
+        return number
+    }
+
     /// Returns whether any holder or waiter has a session that is not closed.
     package func isInUse(_ isClosed: (SessionID) -> Bool) -> Bool {
         self.holders.contains { !isClosed($0.queueEntry.session) }
@@ -94,8 +102,13 @@ package struct LockHolder: Hashable, Sendable {
     /// The time at which the lock was granted, by the wall clock of the host that requested the
     /// granting change.
     package var since: WallTime
+    /// The number of the holder's permit, from 1 to the lock's `permits`.
+    ///
+    /// No other holder of the lock has the same number (C4).
+    package var number: UInt16
 
-    package init(queueEntry: LockQueueEntry, token: Token, since: WallTime) {
+    package init(queueEntry: LockQueueEntry, token: Token, since: WallTime, number: UInt16 = 1) {
+        self.number = number
         self.queueEntry = queueEntry
         self.token = token
         self.since = since

@@ -27,6 +27,15 @@ struct LockCommandTests {
         ]
     }
 
+    @Test(
+        "--number is refused if no command gets the number, or if a process could outlive it",
+        arguments: [["--pid", "2"], ["--break"], ["--leave", "--", "true"]])
+    func numberNeedsCommand(arguments: [String]) throws {
+        let command = [CommandOutput.programDirectory + "/holdfast", "lock", "k", "--number"]
+        let result = try TestProcess(command + arguments).waitForExit()
+        #expect(result.status == 64 && result.errorOutput.contains("--number "), "\(result)")
+    }
+
     // MARK: - Exit statuses
 
     @Test(

@@ -526,6 +526,8 @@ package enum Mutant: UInt16, Hashable, Sendable, CaseIterable {
 
     /// A lock is granted to more holders than it has permits.
     case c4NoMoreThanPermits
+    /// A new holder of a semaphore gets a number that another holder has.
+    case c4NumberIsFree
     /// A lock is granted to the last waiter instead of the first.
     case c4FirstComeFirstServed
     /// A lock is granted to a waiter whose session is closed.

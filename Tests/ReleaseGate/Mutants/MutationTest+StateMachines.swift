@@ -38,6 +38,21 @@ extension MutationTest {
                 guard case .write(let next) = result else { return false }
                 return next.lock?.holders.map(\.queueEntry) == [waiter(2, 2)]
             },
+            Self.unit(.c4NumberIsFree, "a new holder gets a free number", .mutualExclusion) {
+                let time = WallTime(milliseconds: 0)
+                func entry(_ number: UInt64) -> LockQueueEntry {
+                    LockQueueEntry(
+                        session: SessionID(host: Self.host, epoch: 1), nonce: Self.nonce(number),
+                        processID: 1, since: time)
+                }
+                var record = KeyRecord()
+                let holder = LockHolder(queueEntry: entry(1), token: 1, since: time, number: 2)
+                record.lock = LockState(permits: 2, holders: [holder])
+                let change = KeyRecordChange.lock(.acquire(entry(2), permits: 2, waits: true))
+                let result = change.apply(to: record, counter: 9) { _ in false }
+                guard case .write(let next) = result else { return false }
+                return next.lock?.holders.map(\.number) == [2, 1]
+            },
             Self.unit(.c13QueueReserve, "the end of a lock's queue is reserved", .liveness) {
                 func waiter(_ number: Int) -> LockQueueEntry {
                     LockQueueEntry(

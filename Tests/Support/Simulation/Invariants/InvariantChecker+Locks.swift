@@ -16,6 +16,10 @@ extension InvariantChecker {
         if let new, new.holders.count > self.permits(of: key) {
             self.fail(.mutualExclusion, "\(key) has \(new.holders.count) holders")
         }
+        let numbers = new?.holders.map { Int($0.number) } ?? []
+        if Set(numbers).count < numbers.count || (numbers.max() ?? 0) > self.permits(of: key) {
+            self.fail(.mutualExclusion, "the holders of \(key) have the numbers \(numbers)")
+        }
         for holder in new?.holders ?? [] where old?.holder(holder.queueEntry.nonce) != holder {
             if holder.token <= before.token || holder.token > record.token {
                 self.fail(.tokensIncrease, "\(key) was granted under token \(holder.token)")
