@@ -31,15 +31,16 @@ struct HostNumberTests {
         #expect(JobsFile.serialize([(try Key("k"), job)]).contains("\n    number: workers\n"))
     }
 
-    @Test("Jobs that share a sequence get one warning that their numbers can be equal")
+    @Test("Jobs that share a sequence get one note, even if they are in different files")
     func sharedSequence() throws {
-        let jobs = zip(["a", "b", "c", "d"], ["n", "m", "n", "n"]).map {
-            "\($0): {command: [/bin/true], number: \($1)}"
+        let files = zip(["a", "b", "c", "d"], ["n", "m", "n", "n"]).map { key, sequence in
+            let text = "{version: 1, jobs: {\(key): {command: [/bin/true], number: \(sequence)}}}"
+            return (name: key, bytes: Array(text.utf8))
         }
-        let text = "{version: 1, jobs: {\(jobs.joined(separator: ", "))}}"
-        let warnings = try JobsFile.parse(text: text, file: "f").warnings.map(\.description)
-        #expect(warnings.count == 1)
-        #expect(warnings.first?.contains("'a' and 'c' get the same number from 'n'") == true)
+        let notes = try JobsFile.merging(files).advice.map(\.description)
+        try #require(notes.count == 1)
+        #expect(notes[0].contains("'a' and 'c' get the same number from 'n'"))
+        #expect(notes[0].contains("'holdfast lock ids/n -n 512 --number --'"))
     }
 
     @Test(

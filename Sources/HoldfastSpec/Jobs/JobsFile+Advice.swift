@@ -22,6 +22,7 @@ extension JobsFile {
                     && $0.spec.restart.condition == .onFailure
             }.map(\.key))
         var runtimeDirectoryOwners: [String: Key] = [:]
+        var sequenceUsers: [IDSequenceName: [Key]] = [:]
         for job in self.jobs {
             func add(_ field: JobField, _ message: String) {
                 notes.insert(self.note(on: field, of: job, message))
@@ -45,6 +46,17 @@ extension JobsFile {
                 } else {
                     runtimeDirectoryOwners[name] = job.key
                 }
+            }
+            if let sequence = spec.number?.sequence {
+                if let others = sequenceUsers[sequence], others.count == 1 {
+                    add(
+                        .number,
+                        "\(quoted(others[0].text)) and \(quoted(job.key.text)) get the same number "
+                            + "from '\(sequence)' if they run on the same host; for a number per "
+                            + "job, replace 'number' and start the command with 'holdfast lock "
+                            + "ids/\(sequence) -n \(Limits.lockPermitCount) --number --'")
+                }
+                sequenceUsers[sequence, default: []].append(job.key)
             }
             if let variable = spec.environment.first(where: Self.looksSecret) {
                 add(

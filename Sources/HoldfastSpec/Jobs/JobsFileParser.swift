@@ -26,8 +26,6 @@ struct JobsFileParser {
     private var ports: [ByteEqualString: Key] = [:]
     /// The first job that uses each sequence.
     private var sequences: [IDSequenceName: (key: Key, isAgreed: Bool)] = [:]
-    /// The sequences that several jobs use.
-    private var sharedSequences: Set<IDSequenceName> = []
 
     mutating func parse(_ bytes: [UInt8], _ diagnostics: inout DiagnosticCollector) {
         guard let root = YAMLParser.parse(bytes, suggestedFirstLine: "version: 1", &diagnostics)
@@ -233,8 +231,6 @@ extension JobsFileParser {
 
     /// Reports an error if the job and an earlier job use the same sequence with different `agreed`
     /// settings (N12).
-    ///
-    /// Otherwise it warns, once for each sequence, that such jobs can get the same number.
     private mutating func checkSequence(
         of key: Key, _ job: JobParser, _ diagnostics: inout DiagnosticCollector
     ) {
@@ -243,17 +239,7 @@ extension JobsFileParser {
         }
         let first = self.sequences[number.sequence] ?? (key, number.isAgreed)
         self.sequences[number.sequence] = first
-        guard first.isAgreed != number.isAgreed else {
-            guard first.key != key, self.sharedSequences.insert(number.sequence).inserted else {
-                return
-            }
-            return self.warnings.append(
-                diagnostics.makeDiagnostic(
-                    at: position,
-                    "\(quoted(first.key.text)) and \(quoted(key.text)) get the same number from "
-                        + "'\(number.sequence)' if they run on the same host; for a number per "
-                        + "process, call 'holdfast seq next' in the job"))
-        }
+        guard first.isAgreed != number.isAgreed else { return }
         diagnostics.report(
             position,
             "the job \(quoted(first.key.text)) uses the sequence '\(number.sequence)' as "
