@@ -12,7 +12,7 @@ extension Runner {
             let hook = self.run.plan.job.preStart[index]
             self.startHelper(hook.command, for: task, asRoot: hook.runsAsRoot)
         case .listenerCheck:
-            let failure = self.run.plan.listener.flatMap(self.listenerFailure)
+            let failure = self.run.plan.listeners.compactMap(self.listenerFailure).first
             self.answers.append(
                 .taskFinished(task, failure ?? ListenerOwnershipCheck.accessFailure(self.run.plan)))
         case .readinessProbe(let probe), .healthProbe(let probe):
@@ -52,7 +52,7 @@ extension Runner {
         }
         self.probe = SocketProbe(
             task, to: target, path: path,
-            hasProxyHeader: self.run.plan.hasProxyHeader && target == self.run.plan.listener)
+            hasProxyHeader: self.run.plan.expectsProxyHeader(at: target))
         self.advanceProbe()
     }
 

@@ -55,7 +55,7 @@ package enum RunEffect: Hashable, Sendable {
 package enum RunTask: Hashable, Sendable {
     /// The `pre_start` hook with this index.
     case preStart(Int)
-    /// Checks that the run listens at `RunnerPlan.listener`.
+    /// Checks that the run listens at all `RunnerPlan.listeners`.
     case listenerCheck
     /// A probe that also fails if the listener that it would reach is not the run's.
     case readinessProbe(Probe)

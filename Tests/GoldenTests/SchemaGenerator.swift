@@ -172,6 +172,13 @@ struct SchemaGenerator {
                 + self.jobSchemas(of: "mapping", field, all)
             let choices = JSON.array(hook.map { .object(omittingNil: $0) })
             return [Self.collection("array", of: ["anyOf": choices])]
+        case "mapping of ports":
+            let integer = JSON.object(omittingNil: ["type": .string("integer")])
+            let flag = JSON.object(omittingNil: ["type": .string("boolean")])
+            let port = Self.object(
+                ["listen": integer, "target": integer, "proxy": flag], required: ["listen"])
+            let choices = JSON.array([integer, .object(omittingNil: port)])
+            return [Self.collection("object", of: ["anyOf": choices])]
         case "command": return [string, Self.collection("array", of: string)]
         case "mapping" where all.contains { $0.path.dropLast() == field.path[...] }:
             let words = field.path.flatMap { $0.split(separator: "_") }

@@ -27,6 +27,7 @@ struct RunnerInputTests {
         (job.runtimeDirectory, job.pidFile) = ("a/b", "/p")
         var plan = RunnerPlan(job)
         (plan.listener, plan.proxyGroupIDs, plan.userName) = (.socket("/s"), [1, 2], "app")
+        plan.extraPorts = [.init(number: 9090, hasProxyHeader: true)]
         return plan
     }
 

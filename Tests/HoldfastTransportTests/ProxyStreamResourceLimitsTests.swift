@@ -34,7 +34,7 @@ struct ProxyStreamResourceLimitsTests {
                     host: host, security: security, loop: loop, onDemand: { _ in },
                     socketBelongsToRun: { _, _ in true })
                 var route = PortProxy.Route(token: 1)
-                (route.host, route.target) = (host, target)
+                (route.host, route.targets) = (host, [PortProxy.mainPort: target])
                 proxy.set(route, of: key)
                 proxy.leaseDeadline = .distantFuture
                 let portListeners = JobPortListeners(proxy, sockets: Listeners())

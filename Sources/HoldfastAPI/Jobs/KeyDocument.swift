@@ -147,6 +147,8 @@ public struct KeyDocument: Codable, Sendable {
     public var timeZone: String?
     /// The TCP port or socket name that every host proxies to the job.
     public var port: String?
+    /// The other TCP ports that every host proxies to the job, by name.
+    public var extraPorts: [String: Int]?
     /// Whether the run has become ready.
     ///
     /// It is present if `pid` is the process of a job.
@@ -239,6 +241,7 @@ public struct KeyDocument: Codable, Sendable {
         case nextTickSeconds = "next_tick_seconds"
         case timeZone = "timezone"
         case port, ready, tasks, description
+        case extraPorts = "extra_ports"
         case readyTimeoutSeconds = "ready_timeout_seconds"
         case statusText = "status_text"
         case waitingFor = "waiting_for"
@@ -246,6 +249,14 @@ public struct KeyDocument: Codable, Sendable {
         case untriedHosts = "untried_hosts"
         case warning
         case lock, withheld
+    }
+}
+
+extension KeyDocument {
+    /// The job's ports for display, such as "8080, metrics 9090", or `nil` if it has none.
+    package var portsText: String? {
+        let others = (self.extraPorts ?? [:]).sorted { $0.key < $1.key }
+        return self.port.map { $0 + others.map { ", \($0.key) \($0.value)" }.joined() }
     }
 }
 

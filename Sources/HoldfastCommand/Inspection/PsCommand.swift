@@ -137,7 +137,7 @@ struct PsCommand: ParsableCommand {
         if let delay = key.nextAttemptSeconds {
             notes.append("next attempt in \(Formatting.duration(delay))")
         }
-        if let port = key.port { notes.append("port \(port)") }
+        if let ports = key.portsText { notes.append("port \(ports)") }
         notes += [key.statusText, key.description].compactMap(\.self)
         return notes.joined(separator: "; ")
     }

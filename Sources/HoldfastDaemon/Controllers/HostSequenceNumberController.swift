@@ -95,7 +95,7 @@ final class HostSequenceNumberController {
             self.keysInFlight.insert(key)
             self.sequences.mine(run.number.sequence, isAgreed: false) { result in
                 guard case .success(let assigned) = result,
-                    self.delivered.find(run.key, run.token) != assigned.number
+                    self.delivered.find(run.key, run.token) != [assigned.number]
                 else {
                     self.keysInFlight.remove(key)
                     return
@@ -121,7 +121,7 @@ final class HostSequenceNumberController {
                 return
             }
             let inferred = changes.reversed().reduce(new) { $1.new == $0 ? $1.old : $0 }
-            let old = self.delivered.find(run.key, run.token) ?? inferred
+            let old = self.delivered.find(run.key, run.token)?.first ?? inferred
             guard old == new else { return self.notify(run, old: old, new: new, changes) }
             self.markDelivered(run, new)
         }
@@ -135,7 +135,7 @@ final class HostSequenceNumberController {
 
     private func store(_ number: UInt64, for key: Key, _ token: Token) {
         do {
-            try self.delivered.set(number, for: key, token)
+            try self.delivered.set([number], for: key, token)
         } catch {
             // The next agent falls back on the changes that the job has not acknowledged.
             self.logger.warning(

@@ -344,7 +344,7 @@ package final class NodeDriver {
             self.launchSpecBuilder.prefetchAccount(user: user, group: group, mayReuse: mayReuse)
         case .launch(let name, let epoch, let spec):
             let launch = PendingLaunch(name: name, epoch: epoch, spec: spec)
-            guard case .port? = spec.port?.endpoint else { return self.resume(with: launch) }
+            guard spec.port?.tcpPorts.isEmpty == false else { return self.resume(with: launch) }
             self.notify(.portNeeded(launch))
         case .respond(let id, let response):
             if response.needsHealthUpdate {

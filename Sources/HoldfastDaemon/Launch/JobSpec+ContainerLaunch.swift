@@ -64,20 +64,17 @@ extension JobSpec {
         var awaited: [UInt16] = []
         var options: [String] = []
         if case .tcp(let port?) = self.plan.ready?.probe { awaited.append(port) }
-        if case .port? = self.port?.endpoint,
-            let target = self.environment.last(where: { $0.name == "PORT" }).flatMap({
-                UInt16($0.value)
-            })
-        {
+        for port in self.port?.tcpPorts ?? [] {
+            guard let target = self.assignedNumber(of: port) else { continue }
             awaited.append(target)
-            if let index = ports.firstIndex(where: { $0.host == nil }) {
+            if port.name.isEmpty, let index = ports.firstIndex(where: { $0.host == nil }) {
                 (ports[index].address, ports[index].host) = ("127.0.0.1", target)
             } else if !ports.contains(where: { $0.host == target && !$0.isUDP }) {
                 ports.append(.init(address: "127.0.0.1", host: target, container: target))
             }
-            // Inside the container, `PORT` is the port at which the connections arrive.
+            // Inside the container, the variable is the port at which the connections arrive.
             options += ports.filter { $0.host == target && !$0.isUDP }.map {
-                "--env=PORT=\($0.container)"
+                "--env=\(port.variable)=\($0.container)"
             }
         }
         for port in ports {

@@ -4,30 +4,39 @@ import HoldfastLinux
 import HoldfastRecords
 import HoldfastRunCore
 
+extension JobSpec {
+    /// Returns the number on which a run must listen for a port, from the run's environment.
+    func assignedNumber(of port: JobPort.TCP) -> UInt16? {
+        self.environment.last { $0.name == port.variable }.flatMap { UInt16($0.value) }
+    }
+}
+
 extension RunnerPlan {
     /// Creates the plan for one run of a job on this host.
     ///
     /// - Parameters:
-    ///   - spec: The job, whose last `PORT` variable is the port that was assigned to the run.
+    ///   - spec: The job, whose last variables hold the ports that were assigned to the run.
     ///   - account: The job's user.
     /// - Throws: `LaunchPreparationError` if the job has a `port` but none was assigned, or has a
     ///   `socket` that the agent cannot reach.
     init(_ spec: JobSpec, _ account: UserAccount) throws(LaunchPreparationError) {
         let portTimeout = spec.port.map(\.connectTimeout).flatMap { $0 > .zero ? $0 : nil }
         self.init(spec.plan, defaultTimeout: portTimeout ?? ReadinessCheck.defaultTimeout)
-        switch spec.port?.endpoint {
-        case .port(_, let target):
-            let assigned = spec.environment.last { $0.name == "PORT" }.flatMap { UInt16($0.value) }
-            guard let port = target ?? assigned else {
+        for port in spec.port?.tcpPorts ?? [] {
+            guard let number = port.target ?? spec.assignedNumber(of: port) else {
                 throw LaunchPreparationError(reason: "no port was assigned to the run")
             }
-            self.listener = .port(port)
-        case .socket(let path):
+            if port.name.isEmpty {
+                self.listener = .port(number)
+            } else {
+                self.extraPorts.append(.init(number: number, hasProxyHeader: port.hasProxyHeader))
+            }
+        }
+        if case .socket(let path)? = spec.port?.endpoint {
             let start = path.text.hasPrefix("/") ? "" : (spec.directory ?? "") + "/"
             try Self.checkReachable(start + path.text, in: MountTable(processID: getpid()))
             self.listener = .socket(start + path.text)
             self.proxyGroupIDs = Self.agentGroups
-        case nil: break
         }
         self.proxyUserID = geteuid()
         self.hasProxyHeader = spec.port?.hasProxyHeader == true

@@ -186,7 +186,7 @@ final class JobPortProxyController {
         self.portListeners.eventLoop.submit { [box = self.portListeners] in
             let proxy = box.value?.proxy
             return (
-                proxy?.keysWithClients ?? [:], proxy?.idleRuns ?? [], box.value?.listenErrors ?? [:]
+                proxy?.keysWithClients ?? [:], proxy?.idleRuns ?? [], box.value?.listenErrors ?? []
             )
         }.hop(to: self.node.loop).assumeIsolated().whenSuccess { busy, idle, errors in
             for (key, token) in idle {
@@ -296,6 +296,11 @@ final class JobPortProxyController {
                 address: try? self.listenAddress(of: published.port),
                 connectTimeout: published.port.connectTimeout,
                 hasProxyHeader: published.port.hasProxyHeader)
+            offer.extraPorts = published.port.extraPorts.compactMap { port in
+                (try? SocketAddress(ipAddress: self.address, port: Int(port.listen))).map {
+                    .init(address: $0, hasProxyHeader: port.hasProxyHeader)
+                }
+            }
             if let owner = self.owner(of: published) {
                 // While the lookup is pending, a new socket is not opened, and an open socket has
                 // no owner.
@@ -345,30 +350,30 @@ final class JobPortProxyController {
         }
         (route.host, route.processID) = (self.node.host, processID)
         route.idleTimeout = spec.port?.idleTimeout
-        switch spec.port?.endpoint {
-        case .port(_, let target):
-            route.target = (target ?? self.runPorts.find(key, record.token))
+        for port in spec.port?.tcpPorts ?? [] {
+            let target = self.runPorts.find(port, of: key, record.token)
                 .flatMap { try? SocketAddress(ipAddress: "127.0.0.1", port: Int($0)) }
-        case .socket(let path):
+            route.targets[port.name.isEmpty ? PortProxy.mainPort : port.listen] = target
+        }
+        if case .socket(let path)? = spec.port?.endpoint {
             let start = path.text.hasPrefix("/") ? "" : (spec.directory ?? "") + "/"
-            route.target = try? SocketAddress(unixDomainSocketPath: start + path.text)
-        case nil: break
+            route.targets[PortProxy.mainPort] =
+                try? SocketAddress(unixDomainSocketPath: start + path.text)
         }
         return route
     }
 
-    /// Assigns the TCP port on which a run must listen, and continues the launch.
+    /// Assigns the TCP ports on which a run must listen, and continues the launch.
     private func launch(_ launch: PendingLaunch) {
-        guard case .port(_, let target)? = launch.spec.port?.endpoint,
-            let key = try? Key(launch.name.key)
-        else { return }
+        guard let ports = launch.spec.port?.tcpPorts, let key = try? Key(launch.name.key) else {
+            return
+        }
         do throws(LaunchPreparationError) {
-            let number =
-                if let target { target } else {
-                    try self.runPorts.allocate(for: key, launch.name.token)
-                }
+            let numbers = try self.runPorts.allocate(ports, for: key, launch.name.token)
             var launch = launch
-            launch.spec.environment.append(EnvironmentVariable(name: "PORT", value: "\(number)"))
+            launch.spec.environment += zip(ports, numbers).map {
+                EnvironmentVariable(name: $0.variable, value: "\($1)")
+            }
             self.node.resume(with: launch)
         } catch {
             self.node.launch(launch, .failure(error))
@@ -404,20 +409,20 @@ final class JobPortProxyController {
         }
     }
 
-    private func reportListenErrors(_ errors: [Key: String]) {
-        var texts = self.ports.compactMap { key, published -> String? in
-            let port = published.port
-            let why =
-                (try? self.listenAddress(of: port)) == nil ? "the path is too long" : errors[key]
-            return why.map {
-                "\(self.node.host) cannot listen on \(port.name) for job '\(key)': \($0) "
-                    + "(retrying; 'holdfast connect' still works on that host)"
-            }
+    private func reportListenErrors(_ errors: [JobPortListeners.ListenError]) {
+        var errors = errors
+        for (key, published) in self.ports
+        where (try? self.listenAddress(of: published.port)) == nil {
+            errors.append(.init(key: key, name: published.port.name, why: "the path is too long"))
+        }
+        var texts = errors.map {
+            "\(self.node.host) cannot listen on \($0.name) for job '\($0.key)': \($0.why) "
+                + "(retrying; 'holdfast connect' still works on that host)"
         }.sorted()
         if texts.count > JobPortPeerMessage.maxListenErrors {
             let shown = JobPortPeerMessage.maxListenErrors - 1
             texts[shown...] = [
-                "\(self.node.host) cannot listen for \(texts.count - shown) more jobs"
+                "\(self.node.host) cannot listen on \(texts.count - shown) more ports"
             ]
         }
         self.recordListenErrors(texts, of: self.node.host)

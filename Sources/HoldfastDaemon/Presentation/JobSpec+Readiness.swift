@@ -24,6 +24,9 @@ extension JobSpec {
         case .socket?: conditions.append("a listener on its socket")
         case nil: break
         }
+        if self.port?.extraPorts.isEmpty == false {
+            conditions.append("listeners on its extra ports")
+        }
         if let after = plan.ready?.after {
             conditions.append("\(DurationFormat.format(after)) of uptime")
         }

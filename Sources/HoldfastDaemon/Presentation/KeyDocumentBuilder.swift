@@ -50,7 +50,11 @@ struct KeyDocumentBuilder {
         if case .launchFailed(let step, let number)? = record.lastOutcome?.termination {
             document.last?.message = Self.reason(step, number, of: record)
         }
-        document.port = record.job?.spec.port?.name
+        if let port = record.job?.spec.port {
+            document.port = port.name
+            let pairs = port.extraPorts.map { ($0.name, Int($0.listen)) }
+            document.extraPorts = pairs.isEmpty ? nil : Dictionary(pairs) { $1 }
+        }
         (document.revision, document.set) = (
             record.job?.revision?.number, record.job?.revision?.set
         )

@@ -3,42 +3,44 @@ import HoldfastCore
 import HoldfastSystem
 import SystemPackage
 
-/// Stores one number for the current run of each job, so that the next agent can read it.
+/// Stores a few numbers for the current run of each job, so that the next agent can read them.
 ///
 /// The directory belongs next to the agent's socket, where it lasts as long as the runs do.
 struct PerRunNumberStore {
     let directory: String
-    private var values: [Key: (token: Token, value: UInt64)] = [:]
+    private var values: [Key: (token: Token, value: [UInt64])] = [:]
 
     init(directory: String) { self.directory = directory }
 
     /// The values that this agent has stored or read, by job.
-    var known: [Key: UInt64] { self.values.mapValues(\.value) }
+    var known: [Key: [UInt64]] { self.values.mapValues(\.value) }
 
     /// Returns the path of a key's value.
     ///
-    /// It is a dangling symbolic link to "TOKEN VALUE", which can be created atomically.
+    /// It is a dangling symbolic link to "TOKEN NUMBER…", which can be created atomically.
     private func path(_ key: Key) -> String {
         "\(self.directory)/.\(String(StableHash.of(key.text), radix: 16))"
     }
 
-    /// Stores a run's value.
+    /// Stores a run's numbers, of which there can be 1 to 40.
     ///
     /// - Throws: `Errno` if the value could not be written. Only this agent then knows it.
-    mutating func set(_ value: UInt64, for key: Key, _ token: Token) throws(Errno) {
+    mutating func set(_ value: [UInt64], for key: Key, _ token: Token) throws(Errno) {
         self.values[key] = (token, value)
         // The directory is private, because another user who knew a port could bind it first.
         mkdir(self.directory, 0o700)
         unlink(self.path(key))
-        guard symlink("\(token) \(value)", self.path(key)) == 0 else { throw Errno.last }
+        let text = "\(token) " + value.map { "\($0)" }.joined(separator: " ")
+        guard symlink(text, self.path(key)) == 0 else { throw Errno.last }
     }
 
-    mutating func find(_ key: Key, _ token: Token) -> UInt64? {
+    mutating func find(_ key: Key, _ token: Token) -> [UInt64]? {
         if let known = self.values[key] { return known.token == token ? known.value : nil }
-        var text = [UInt8](repeating: 0, count: 64)
+        var text = [UInt8](repeating: 0, count: 1024)
         let count = max(0, readlink(self.path(key), &text, text.count))
         let words = String(decoding: text[..<count], as: UTF8.self).split(separator: " ")
-        guard words.count == 2, Token(words[0]) == token, let value = UInt64(words[1]) else {
+        let value = words.dropFirst().compactMap { UInt64($0) }
+        guard !value.isEmpty, value.count == words.count - 1, Token(words[0]) == token else {
             return nil
         }
         self.values[key] = (token, value)

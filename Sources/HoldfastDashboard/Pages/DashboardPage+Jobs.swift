@@ -166,7 +166,7 @@ extension DashboardPage {
             ("Next run", details.timer?.remainingSeconds.map { "in \(Self.age($0))" }),
             ("Next attempt", job.nextAttemptSeconds.map { "in \(Self.age($0))" }),
             ("Last run", last ?? (job.host == nil ? "none" : nil)),
-            ("Restarts", details.timer == nil ? "\(job.restarts)" : nil), ("Port", job.port),
+            ("Restarts", details.timer == nil ? "\(job.restarts)" : nil), ("Port", job.portsText),
             ("Revision", job.revision.map { "\($0)" }), ("Set", job.set),
             ("Waiting for", job.waitingFor?.joined(separator: ", ")),
         ])

@@ -13,7 +13,50 @@ package struct JobPort: Hashable, Sendable {
         case socket(ByteEqualString)
     }
 
+    /// A TCP port that every host proxies to the job.
+    package struct TCP: Hashable, Sendable {
+        /// The name in `extra_ports`, or "" for the job's `port`.
+        package var name: String
+        /// The port at which every host accepts clients.
+        package var listen: UInt16
+        /// The port on which the job listens, or `nil` if one is assigned to each run.
+        package var target: UInt16?
+        /// Whether each connection starts with a PROXY protocol version 2 header.
+        package var hasProxyHeader: Bool
+
+        package init(
+            name: String, listen: UInt16, target: UInt16? = nil, hasProxyHeader: Bool = false
+        ) {
+            (self.name, self.listen, self.target) = (name, listen, target)
+            self.hasProxyHeader = hasProxyHeader
+        }
+
+        /// The environment variable that tells a run where to listen.
+        package var variable: String {
+            self.name.isEmpty ? "PORT" : "PORT_" + self.name.uppercased()
+        }
+
+        package static let nameBytes = 32
+
+        /// Returns whether a name is a lowercase letter, followed by lowercase letters, digits and
+        /// underscores.
+        package static func isValid(name: String) -> Bool {
+            let (letters, digits) = (UInt8(0x61)...0x7A, UInt8(0x30)...0x39)
+            return name.utf8.count <= Self.nameBytes && letters.contains(name.utf8.first ?? 0)
+                && name.utf8.allSatisfy {
+                    letters.contains($0) || digits.contains($0) || $0 == UInt8(ascii: "_")
+                }
+        }
+    }
+
+    /// The maximum number of `extraPorts`.
+    package static let extraPortLimit = 8
+
     package var endpoint: Endpoint
+    /// The job's other ports, sorted by name.
+    ///
+    /// They share `connectTimeout` and `idleTimeout`.
+    package var extraPorts: [TCP] = []
     /// How long a client connection waits for the job to become available.
     package var connectTimeout = Duration.seconds(30)
     /// How long an on-demand job may have no connection before it is stopped.
@@ -36,10 +79,18 @@ package struct JobPort: Hashable, Sendable {
 
     package init(_ endpoint: Endpoint) { self.endpoint = endpoint }
 
-    /// The name of the endpoint, followed by the job's own port if that is fixed.
+    /// The endpoint if it is a TCP port, followed by `extraPorts`.
+    package var tcpPorts: [TCP] {
+        guard case .port(let listen, let target) = self.endpoint else { return self.extraPorts }
+        return [TCP(name: "", listen: listen, target: target, hasProxyHeader: self.hasProxyHeader)]
+            + self.extraPorts
+    }
+
+    /// The socket name and the port numbers that no other job can use, including fixed targets.
     package var reservedNames: [String] {
-        guard case .port(_, let target?) = self.endpoint else { return [self.name] }
-        return [self.name, "\(target)"]
+        let numbers = self.tcpPorts.flatMap { [$0.listen, $0.target] }.compactMap { $0 }
+        guard case .socket = self.endpoint else { return numbers.map { "\($0)" } }
+        return [self.name] + numbers.map { "\($0)" }
     }
 
     /// The port number or the socket's file name, which must be unique among all jobs.
@@ -58,6 +109,7 @@ package struct JobPort: Hashable, Sendable {
         .init(3, \.mode, .integer(), default: 0o600),
         .init(4, \.group, .text()),
         .init(5, \.idleTimeout, .duration),
+        .init(6, \.extraPorts, .list(of: .extraPort, limit: JobPort.extraPortLimit), default: []),
     ]
 }
 
@@ -87,6 +139,25 @@ extension ByteReader {
         }
         return try self.read(JobPort.fields, into: JobPort(endpoint))
     }
+}
+
+extension ByteCodec<JobPort.TCP> {
+    fileprivate static let extraPort = Self(
+        write: { writer, port in
+            writer.write(port.name)
+            writer.write(port.listen)
+            writer.write(port.target ?? 0)
+            writer.write(port.hasProxyHeader)
+        },
+        read: { (r) throws(WireFormatError) in
+            let name = try r.text(limit: JobPort.TCP.nameBytes)
+            guard JobPort.TCP.isValid(name: name) else { throw .badText }
+            let listen: UInt16 = try r.integer(in: 1...UInt16.max)
+            let target: UInt16 = try r.integer()
+            return JobPort.TCP(
+                name: name, listen: listen, target: target > 0 ? target : nil,
+                hasProxyHeader: try r.bool())
+        })
 }
 
 extension ByteCodec<JobPort> {

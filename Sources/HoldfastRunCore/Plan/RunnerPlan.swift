@@ -13,11 +13,23 @@ package struct RunnerPlan: Hashable, Sendable {
         case socket(String)
     }
 
+    /// Another TCP port of 127.0.0.1 to which the agent's proxy connects.
+    package struct ExtraPort: Hashable, Sendable {
+        package var number: UInt16
+        package var hasProxyHeader: Bool
+
+        package init(number: UInt16, hasProxyHeader: Bool) {
+            (self.number, self.hasProxyHeader) = (number, hasProxyHeader)
+        }
+    }
+
     package var job: RunPlan
     /// The address at which the run must listen before it is ready.
     package var listener: Listener?
     /// Whether connections to `listener` start with a PROXY protocol header.
     package var hasProxyHeader = false
+    /// The ports at which the run must listen in addition to `listener`.
+    package var extraPorts: [ExtraPort] = []
     /// The user ID with which the proxy connects to `listener` or to an attached run.
     package var proxyUserID: UInt32 = 0
     package var proxyGroupIDs: [UInt32] = []
@@ -60,6 +72,18 @@ package struct RunnerPlan: Hashable, Sendable {
             || self.job.attachSecret != nil
     }
 
+    /// The addresses at which the run must listen before it is ready.
+    package var listeners: [Listener] {
+        (self.listener.map { [$0] } ?? []) + self.extraPorts.map { .port($0.number) }
+    }
+
+    /// Returns whether connections to an address start with a PROXY protocol header.
+    package func expectsProxyHeader(at address: Listener) -> Bool {
+        address == self.listener
+            ? self.hasProxyHeader
+            : self.extraPorts.contains { $0.hasProxyHeader && address == .port($0.number) }
+    }
+
     /// Whether the job gets a `NOTIFY_SOCKET`.
     package var usesNotifications: Bool {
         self.job.ready?.waitsForNotification == true || self.job.health?.watchdog != nil
@@ -80,6 +104,10 @@ extension RunnerPlan {
             writer.write(path)
         }
         writer.write(self.hasProxyHeader)
+        writer.write(list: self.extraPorts) {
+            $0.write($1.number)
+            $0.write($1.hasProxyHeader)
+        }
         writer.write(self.proxyUserID)
         writer.write(list: self.proxyGroupIDs) { $0.write($1) }
         writer.write(self.isService)
@@ -108,6 +136,10 @@ extension RunnerPlan {
         default: throw .unknown
         }
         self.hasProxyHeader = try reader.bool()
+        for _ in 0..<(try reader.count(limit: Limits.guardFrameBytes)) {
+            let number = try reader.integer(in: 1...UInt16.max)
+            self.extraPorts.append(ExtraPort(number: number, hasProxyHeader: try reader.bool()))
+        }
         self.proxyUserID = try reader.integer()
         for _ in 0..<(try reader.count(limit: Limits.guardFrameBytes)) {
             self.proxyGroupIDs.append(try reader.integer())

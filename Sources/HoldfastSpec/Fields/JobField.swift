@@ -28,6 +28,7 @@ package enum JobField: String, Hashable, Sendable, CaseIterable {
     case number
     case port
     case socket
+    case extraPorts = "extra_ports"
     case hosts
     case start
     case schedule
@@ -72,6 +73,7 @@ package enum JobField: String, Hashable, Sendable, CaseIterable {
         case .number: .number
         case .port: .port
         case .socket: .socket
+        case .extraPorts: .extraPorts
         case .hosts: .hosts
         case .start: .choice(self, \.start, by: \.keyword)
         case .schedule: .schedule
@@ -118,7 +120,8 @@ package enum JobField: String, Hashable, Sendable, CaseIterable {
         "renumbered": .belongs(under: "number"), "sequence": .synonymFor("number"),
         "mailto": .synonymFor("on_failure"), "notify": .synonymFor("on_failure"),
         "alert": .synonymFor("on_failure"), "left_overs": .synonymFor("leftovers"),
-        "leftover": .synonymFor("leftovers"), "ports": .synonymFor("port"),
+        "leftover": .synonymFor("leftovers"),
+        "ports": .notApplicable("set 'port: 8080', and add others as 'extra_ports: {NAME: 9090}'"),
         "listen": .synonymFor("port"),
         "within": .synonymFor("port: {timeout: …}"), "proxy": .belongs(under: "port"),
         "mode": .belongs(under: "socket"),

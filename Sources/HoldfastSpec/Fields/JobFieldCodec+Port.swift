@@ -1,32 +1,104 @@
 internal import HoldfastCore
 internal import HoldfastRecords
 
-/// The codecs for the `port` and `socket` fields, which define where clients connect to a job.
+/// The codecs for `port`, `socket` and `extra_ports`, which define where clients connect to a job.
 extension JobFieldCodec {
     /// The codec for `port`.
     ///
     /// The value is `8080` or `{listen: 8080, target: 18080, timeout: 30s, proxy: true}`.
     static var port: Self {
         Self.endpoint(.port, subfields: ["listen", "target"]) { primary, table, diagnostics in
-            guard let port = diagnostics.parseInteger(primary, of: "port", in: 1...65_535) else {
-                return nil
+            Self.parseNumbers(primary, table, of: "port", &diagnostics).map {
+                .port($0.listen, to: $0.target)
             }
-            let target = table["target"].flatMap {
-                diagnostics.parseInteger($0, of: "target", in: 1...65_535)
-            }
-            if target == port {
-                diagnostics.report(
-                    primary.position,
-                    "'target' must differ from 'listen', because every agent listens on "
-                        + "port \(port)"
-                )
-            }
-            return .port(UInt16(port), to: target.map { UInt16($0) })
         } write: { endpoint in
             guard case .port(let port, let target) = endpoint else { return [] }
             return [("listen", .plain("\(port)"))]
                 + (target.map { [("target", .plain("\($0)"))] } ?? [])
         }
+    }
+
+    /// The codec for `extra_ports`.
+    ///
+    /// The value is `{metrics: 9090, admin: {listen: 9091, target: 19091, proxy: true}}`.
+    static var extraPorts: Self {
+        Self(
+            read: { node, job, diagnostics in
+                var ports: [JobPort.TCP] = []
+                for (name, value) in diagnostics.parseMapping(node, of: "extra_ports") {
+                    if let port = Self.parseExtraPort(name, value, &diagnostics) {
+                        ports.append(port)
+                    }
+                }
+                if ports.count > JobPort.extraPortLimit {
+                    diagnostics.report(
+                        node.position,
+                        "'extra_ports' has \(ports.count) ports; the limit is "
+                            + "\(JobPort.extraPortLimit)")
+                }
+                // `port` and `socket` are read first. `JobParser` reports a job that has neither.
+                job.spec.port?.extraPorts = ports.sorted { $0.name < $1.name }
+                job.hasExtraPorts = !ports.isEmpty
+            },
+            write: { spec, _ in
+                guard let ports = spec.port?.extraPorts, !ports.isEmpty else { return nil }
+                return .mapping(ports.map { ($0.name, Self.yaml(of: $0)) })
+            }, expandsInstance: true, overrides: [.extraPorts])
+    }
+
+    private static func yaml(of port: JobPort.TCP) -> YAMLNode {
+        var pairs: [(String, YAMLNode)] = [("listen", .plain("\(port.listen)"))]
+        if let target = port.target { pairs.append(("target", .plain("\(target)"))) }
+        if port.hasProxyHeader { pairs.append(("proxy", .plain("true"))) }
+        return pairs.count == 1 ? pairs[0].1 : .mapping(pairs)
+    }
+
+    private static func parseExtraPort(
+        _ name: Located<String>, _ node: YAMLNode, _ diagnostics: inout DiagnosticCollector
+    ) -> JobPort.TCP? {
+        guard JobPort.TCP.isValid(name: name.value) else {
+            diagnostics.report(
+                name.position,
+                "\(quoted(name.value)) is not a valid port name; use up to "
+                    + "\(JobPort.TCP.nameBytes) lowercase letters, digits and underscores, and "
+                    + "begin with a letter")
+            return nil
+        }
+        let field = "extra_ports.\(name.value)"
+        let isShorthand = if case .scalar = node.content { true } else { false }
+        let shared = YAMLFieldRejection.notApplicable(
+            "set it under 'port' or 'socket', where it applies to all ports of the job")
+        let table = YAMLFieldTable(
+            isShorthand && !node.isNull ? .mapping([("listen", node)]) : node, of: "'\(field)'",
+            known: ["listen", "target", "proxy"],
+            rejected: ["timeout": shared, "idle_timeout": shared], &diagnostics)
+        guard let listen = table["listen"] else {
+            if table.isValid { diagnostics.report(node.position, "'\(field)' requires 'listen'") }
+            return nil
+        }
+        let hasHeader = table["proxy"].flatMap { diagnostics.parseBool($0, of: "proxy") } ?? false
+        return Self.parseNumbers(listen, table, of: field, &diagnostics).map {
+            JobPort.TCP(
+                name: name.value, listen: $0.listen, target: $0.target, hasProxyHeader: hasHeader)
+        }
+    }
+
+    private static func parseNumbers(
+        _ listen: YAMLNode, _ table: YAMLFieldTable, of field: String,
+        _ diagnostics: inout DiagnosticCollector
+    ) -> (listen: UInt16, target: UInt16?)? {
+        guard let port = diagnostics.parseInteger(listen, of: field, in: 1...65_535) else {
+            return nil
+        }
+        let target = table["target"].flatMap {
+            diagnostics.parseInteger($0, of: "target", in: 1...65_535)
+        }
+        if target == port {
+            diagnostics.report(
+                listen.position,
+                "'target' must differ from 'listen', because every agent listens on port \(port)")
+        }
+        return (UInt16(port), target.map { UInt16($0) })
     }
 
     /// The codec for `socket`.
@@ -86,6 +158,12 @@ extension JobFieldCodec {
     ) -> Self {
         Self(
             read: { node, job, diagnostics in
+                if field == .port, case .sequence = node.content {
+                    return diagnostics.report(
+                        node.position,
+                        "'port' cannot be a list; set one port, and add the others as "
+                            + "'extra_ports: {NAME: 9090}'")
+                }
                 let isShorthand = if case .scalar = node.content { true } else { false }
                 let table = YAMLFieldTable(
                     isShorthand ? .mapping([(subfields[0], node)]) : node, of: field.rawValue,

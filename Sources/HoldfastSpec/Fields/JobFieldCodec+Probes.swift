@@ -193,6 +193,12 @@ extension JobParser {
                 position,
                 "the probe in '\(field.rawValue)' would test the agent, which listens on port "
                     + "\(listen); to test the job, write '\(implicit)'")
+        } else if let extra = self.spec.port?.extraPorts.first(where: { $0.listen == port }) {
+            diagnostics.report(
+                position,
+                "the probe in '\(field.rawValue)' would test the agent, which listens on port "
+                    + "\(extra.listen); to test the job, use the 'target' of '\(extra.name)' in "
+                    + "'extra_ports'")
         }
     }
 }

@@ -12,7 +12,7 @@ extension JobFieldCodec {
     /// The job fields that are not allowed in a queue.
     static let disallowedInQueues: [JobField] = [
         .command, .shell, .number, .port, .socket, .start, .schedule, .restart, .expect,
-        .reload, .pidFile, .dependsOn, .runtimeDirectory, .clusterAlerts,
+        .reload, .pidFile, .dependsOn, .runtimeDirectory, .clusterAlerts, .extraPorts,
     ]
 
     static var queue: Self {

@@ -40,6 +40,13 @@ extension JobParser {
                 "'health.tcp' cannot test a container that has 'ports', because Podman accepts "
                     + "every connection itself; use 'http' or 'command'")
         }
+        for port in self.spec.port?.extraPorts ?? []
+        where container.ports.contains(where: { $0.host == port.listen && !$0.isUDP }) {
+            report(
+                .container,
+                "'container.ports' cannot publish \(port.listen), because every agent listens on "
+                    + "it; set 'target' for '\(port.name)' in 'extra_ports', and publish that port")
+        }
         if case .port(let listen, _)? = self.spec.port?.endpoint {
             guard container.ports.contains(where: { $0.host == listen && !$0.isUDP }) else {
                 return

@@ -9,6 +9,8 @@ struct JobParser {
     var schedule: ParsedSchedule?
     /// Whether `restart` sets more than `move_after`.
     var hasRestartPolicy = false
+    /// Whether `extra_ports` lists a port.
+    var hasExtraPorts = false
     /// Whether this definition is the `defaults` section.
     var isDefaults = false
     /// The source position of each field that is set.
@@ -84,6 +86,12 @@ struct JobParser {
         let initialErrorCount = diagnostics.count
         if self.spec.port?.idleTimeout != nil, self.spec.start != .onDemand {
             diagnostics.report(position, "a job with 'idle_timeout' must have 'start: on-demand'")
+        }
+        if self.hasExtraPorts, self.spec.port == nil, self.isValid {
+            diagnostics.report(
+                self.fieldPositions[.extraPorts] ?? position,
+                "a job with 'extra_ports' must have 'port' or 'socket'; make one of the ports its "
+                    + "'port'")
         }
         if self.commandPosition == nil, self.spec.hasOwnProcess, self.spec.container == nil,
             self.isValid
@@ -228,6 +236,15 @@ extension JobSpec {
         self.environment.reduce(words.reduce(0) { $0 + $1.utf8.count + 1 }) {
             sum, variable in sum + variable.name.utf8.count + variable.value.utf8.count + 2
         }
+    }
+
+    /// Returns the field that reserves a port number or a socket name.
+    func field(reserving name: String) -> JobField {
+        for port in self.port?.extraPorts ?? []
+        where name == "\(port.listen)" || name == port.target.map({ "\($0)" }) {
+            return .extraPorts
+        }
+        return if case .socket? = self.port?.endpoint { .socket } else { .port }
     }
 
     /// Serializes the job as a YAML node.

@@ -49,7 +49,7 @@ extension JobsFile {
                     continue
                 }
                 diagnostics.report(
-                    job.fieldPositions[.port] ?? job.fieldPositions[.socket] ?? job.position,
+                    job.fieldPositions[job.spec.field(reserving: name)] ?? job.position,
                     "\(name) is already used by the job \(quoted(other.key.text)) at "
                         + other.location)
             }

@@ -258,21 +258,27 @@ extension JobsFileParser {
             guard let other = self.ports.updateValue(key, forKey: ByteEqualString(name)) else {
                 continue
             }
-            diagnostics.report(position, "\(name) is already used by the job \(quoted(other.text))")
+            diagnostics.report(
+                job.fieldPositions[job.spec.field(reserving: name)] ?? position,
+                other == key
+                    ? "the job uses port \(name) twice"
+                    : "\(name) is already used by the job \(quoted(other.text))")
         }
         if (countBefore..<self.ports.count).contains(Limits.jobPortCount) {
             diagnostics.report(position, "a cluster can have at most \(Limits.jobPortCount) ports")
         }
         let words = job.spec.command + job.spec.environment.map(\.value)
-        guard case .port(_, to: nil) = port.endpoint,
-            words.contains(where: { $0.split { !$0.isNumber }.contains(port.name[...]) })
-        else { return }
-        self.warnings.append(
-            diagnostics.makeDiagnostic(
-                at: position,
-                "every agent listens on \(port.name); the job must listen on $PORT, or on "
-                    + "the port set as 'target'"
-            ))
+        for tcp in port.tcpPorts where tcp.target == nil {
+            let number = "\(tcp.listen)"
+            guard words.contains(where: { $0.split { !$0.isNumber }.contains(number[...]) }) else {
+                continue
+            }
+            self.warnings.append(
+                diagnostics.makeDiagnostic(
+                    at: job.fieldPositions[job.spec.field(reserving: number)] ?? position,
+                    "every agent listens on \(number); the job must listen on $\(tcp.variable), "
+                        + "or on the port set as 'target'"))
+        }
     }
 
     /// Adds the warnings for a job's schedule.

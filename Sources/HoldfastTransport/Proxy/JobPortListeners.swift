@@ -10,7 +10,55 @@ internal import SystemPackage
 ///
 /// Confined to the event loop of its `PortProxy`.
 package final class JobPortListeners {
-    /// The listener settings for the port or socket of one job.
+    /// The listener settings for one of a job's extra ports.
+    package struct ExtraPort: Sendable {
+        var address: SocketAddress
+        var hasProxyHeader: Bool
+
+        package init(address: SocketAddress, hasProxyHeader: Bool) {
+            (self.address, self.hasProxyHeader) = (address, hasProxyHeader)
+        }
+
+        var number: UInt16 { UInt16(self.address.port ?? 0) }
+    }
+
+    /// The reason why this host cannot listen at an address of a job.
+    package struct ListenError: Sendable {
+        package var key: Key
+        /// The port number, `[::1]:NUMBER`, or the file name of the socket.
+        package var name: String
+        package var why: String
+
+        package init(key: Key, name: String, why: String) {
+            (self.key, self.name, self.why) = (key, name, why)
+        }
+    }
+
+    /// One listening socket of a job.
+    private struct Binding: Hashable {
+        var key: Key
+        /// `PortProxy.mainPort`, or the number of an extra port.
+        var port: UInt16
+        var address: SocketAddress
+        /// Whether this is the socket at ::1 that accompanies one at 127.0.0.1.
+        var isCompanion = false
+
+        var companion: Binding? {
+            guard self.address.ipAddress == "127.0.0.1", let number = self.address.port,
+                let address = try? SocketAddress(ipAddress: "::1", port: number)
+            else { return nil }
+            return Binding(key: self.key, port: self.port, address: address, isCompanion: true)
+        }
+
+        var name: String {
+            guard let number = self.address.port else {
+                return String(self.address.pathname?.split(separator: "/").last ?? "")
+            }
+            return self.isCompanion ? "[::1]:\(number)" : "\(number)"
+        }
+    }
+
+    /// The listener settings for the ports and the socket of one job.
     package struct PortConfiguration: Sendable {
         /// The address to listen at, or `nil` if clients can reach the job only by its key.
         package var address: SocketAddress?
@@ -20,6 +68,7 @@ package final class JobPortListeners {
         /// The access policy of a Unix socket, or `nil` for a TCP port, which is open to every
         /// user.
         package var policy: (any JobSocketAccessPolicy)?
+        package var extraPorts: [ExtraPort] = []
 
         package init(
             address: SocketAddress?, connectTimeout: Duration, hasProxyHeader: Bool,
@@ -33,50 +82,86 @@ package final class JobPortListeners {
     }
 
     package let proxy: PortProxy
-    /// The error message for each job whose address this host cannot listen at.
-    package private(set) var listenErrors: [Key: String] = [:]
     private let sockets: Listeners
     private var ports: [Key: PortConfiguration] = [:]
-    private var listeners: [Key: EventLoopFuture<any Channel>] = [:]
+    private var listeners: [Binding: EventLoopFuture<any Channel>] = [:]
+    /// The sockets that are open, opening, or waiting for a retry, without their companions.
+    private var wanted: Set<Binding> = []
+    /// The companions of the sockets that are open.
+    private var companions: [Binding: Binding] = [:]
+    private var errors: [Binding: String] = [:]
 
     package init(_ proxy: PortProxy, sockets: Listeners) {
         self.proxy = proxy
         self.sockets = sockets
     }
 
+    /// The addresses at which this host cannot listen.
+    package var listenErrors: [ListenError] {
+        self.errors.map { ListenError(key: $0.key, name: $0.name, why: $1) }
+    }
+
     /// Listens on exactly the given ports and closes all other listeners.
     ///
-    /// Addresses that failed earlier are retried.
+    /// A port of 127.0.0.1 is also served at ::1, if the host has that address. Addresses that
+    /// failed earlier are retried.
     package func set(_ ports: [Key: PortConfiguration]) {
-        for (key, old) in self.ports where ports[key]?.address != old.address {
-            self.listenErrors[key] = nil
-            self.listeners.removeValue(forKey: key)?.whenSuccess { [sockets = self.sockets] in
-                sockets.close($0)
+        var wanted: Set<Binding> = []
+        for (key, port) in ports {
+            if let address = port.address {
+                wanted.insert(Binding(key: key, port: PortProxy.mainPort, address: address))
             }
+            for extra in port.extraPorts {
+                wanted.insert(Binding(key: key, port: extra.number, address: extra.address))
+            }
+        }
+        for old in exchange(&self.wanted, with: wanted).subtracting(wanted) {
+            self.close(old)
+            if let companion = self.companions.removeValue(forKey: old) { self.close(companion) }
         }
         let previous = exchange(&self.ports, with: ports)
-        for (key, port) in ports where self.listeners[key] != nil {
+        for (key, port) in ports {
             let old = previous[key]?.policy.map { AnyHashable($0) }
-            if port.policy.map({ AnyHashable($0) }) != old { self.applyPolicy(of: key) }
+            guard port.policy.map({ AnyHashable($0) }) != old, let address = port.address,
+                self.listeners[Binding(key: key, port: PortProxy.mainPort, address: address)] != nil
+            else { continue }
+            self.applyPolicy(of: key)
         }
-        for (key, port) in ports where self.listeners[key] == nil {
-            guard let address = port.address else { continue }
-            let listener = self.listen(at: address) { try self.admit($0, to: key, isFramed: false) }
-            self.listeners[key] = listener
-            listener.assumeIsolated().whenComplete { result in
-                guard self.listeners[key] === listener else { return }
-                guard case .failure(let error) = result else {
-                    self.listenErrors[key] = nil
-                    return self.applyPolicy(of: key)
-                }
-                self.listeners[key] = nil
-                self.listenErrors[key] =
-                    (error as? IOError).map {
-                        Errno(rawValue: $0.errnoCode).fragment
-                    }
-                    ?? "\(error)"
-            }
+        for binding in Array(self.companions.values) + Array(wanted) { self.open(binding) }
+    }
+
+    private func close(_ binding: Binding) {
+        self.errors[binding] = nil
+        self.listeners.removeValue(forKey: binding)?.whenSuccess { [sockets = self.sockets] in
+            sockets.close($0)
         }
+    }
+
+    private func open(_ binding: Binding) {
+        guard self.listeners[binding] == nil else { return }
+        let listener = self.listen(at: binding.address) {
+            try self.admit($0, to: binding.key, port: binding.port, isFramed: false)
+        }
+        self.listeners[binding] = listener
+        listener.assumeIsolated().whenComplete { result in
+            guard self.listeners[binding] === listener else { return }
+            self.errors[binding] = nil
+            guard case .failure(let error) = result else { return self.didOpen(binding) }
+            let code = (error as? IOError)?.errnoCode
+            // The host has no IPv6. The failed listener stays in place, so it is not retried.
+            if binding.isCompanion, code == EAFNOSUPPORT || code == EADDRNOTAVAIL { return }
+            self.listeners[binding] = nil
+            self.errors[binding] = code.map { Errno(rawValue: $0).fragment } ?? "\(error)"
+        }
+    }
+
+    private func didOpen(_ binding: Binding) {
+        if binding.address.pathname != nil { self.applyPolicy(of: binding.key) }
+        // Only now, because ::1 would take the `localhost` clients of a program that has the port
+        // at 127.0.0.1.
+        guard let companion = binding.companion else { return }
+        self.companions[binding] = companion
+        self.open(companion)
     }
 
     private func applyPolicy(of key: Key) {
@@ -91,7 +176,9 @@ package final class JobPortListeners {
         self.listen(at: address) { channel in
             try PassedDescriptorDefense.protectReads(of: channel)
             try channel.pipeline.syncOperations.addHandler(
-                ProxyJobKeyReader { try self.admit(channel, to: $0, isFramed: true) })
+                ProxyJobKeyReader {
+                    try self.admit(channel, to: $0, port: PortProxy.mainPort, isFramed: true)
+                })
         }.map { _ in
             // Every user may connect. `admit` checks the policy of the job that the client names.
             if let path = address.pathname { chmod(path, 0o666) }
@@ -116,9 +203,14 @@ package final class JobPortListeners {
         )
     }
 
-    private func admit(_ channel: any Channel, to key: Key, isFramed: Bool) throws {
-        guard let port = self.ports[key] else { throw ChannelError.ioOnClosedChannel }
-        if let policy = port.policy {
+    private func admit(_ channel: any Channel, to key: Key, port number: UInt16, isFramed: Bool)
+        throws
+    {
+        let extra = self.ports[key]?.extraPorts.first { $0.number == number }
+        guard let port = self.ports[key], extra != nil || number == PortProxy.mainPort else {
+            throw ChannelError.ioOnClosedChannel
+        }
+        if extra == nil, let policy = port.policy {
             let isAdmitted = try channel.pipeline.syncOperations.withUnsafeTransportIfAvailable(
                 of: CInt.self
             ) { policy.admits($0) }
@@ -126,7 +218,7 @@ package final class JobPortListeners {
         }
         let endpoint = ProxySocketEndpoint(
             budget: self.proxy.budget,
-            header: port.hasProxyHeader
+            header: extra?.hasProxyHeader ?? port.hasProxyHeader
                 ? ProxyProtocolHeader.bytes(from: channel.remoteAddress, to: channel.localAddress)
                 : nil)
         endpoint.isFramed = isFramed
@@ -134,7 +226,7 @@ package final class JobPortListeners {
         // The channel does not become active until the next event loop iteration.
         channel.eventLoop.assumeIsolated().execute {
             guard self.ports[key] != nil, !endpoint.isClosed else { return endpoint.reset() }
-            self.proxy.connect(endpoint, to: key, within: port.connectTimeout)
+            self.proxy.connect(endpoint, to: key, port: number, within: port.connectTimeout)
         }
     }
 }

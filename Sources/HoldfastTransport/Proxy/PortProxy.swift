@@ -19,8 +19,10 @@ package final class PortProxy {
         package var token: Token
         /// The host of the run, or `nil` while no run can accept connections.
         package var host: HostName?
-        /// The address at which the run listens, if it is on this host.
-        package var target: SocketAddress?
+        /// The addresses at which the run listens, if it is on this host.
+        ///
+        /// The key is `PortProxy.mainPort`, or the number at which clients reach an extra port.
+        package var targets: [UInt16: SocketAddress] = [:]
         package var processID: Int32 = 0
         /// How long the run may have no connection before it counts as idle, if it is on this host.
         package var idleTimeout: Duration?
@@ -40,20 +42,37 @@ package final class PortProxy {
         }
     }
 
-    /// The route, the waiting clients and the open streams of one job.
-    private final class JobConnections {
-        var route = Route(token: 0)
+    /// The clients that wait for one port of a job.
+    ///
+    /// Each port has its own queue, so that a port that refuses connections delays no other.
+    private final class ConnectQueue {
+        let port: UInt16
         var waiting = CircularBuffer<ProxySocketEndpoint>()
-        var endpoints: [ObjectIdentifier: (end: ProxySocketEndpoint, token: Token)] = [:]
         /// The number of connection attempts in progress, and the current limit on that number.
         var (connectingCount, connectLimit) = (0, 1)
         var isBackingOff = false
+
+        init(port: UInt16) { self.port = port }
+    }
+
+    /// The route, the waiting clients and the open streams of one job.
+    private final class JobConnections {
+        var route = Route(token: 0)
+        var queues: [UInt16: ConnectQueue] = [:]
+        var endpoints: [ObjectIdentifier: (end: ProxySocketEndpoint, token: Token)] = [:]
         /// The time at which the route last changed or a connection to the local run was closed.
         var lastUse = NIODeadline.now()
         let share = ProxyStreamResourceLimits.JobShare()
+
+        var hasWaitingClients: Bool {
+            self.queues.values.contains { $0.waiting.contains { !$0.isClosed } }
+        }
     }
 
-    /// The maximum number of concurrent connection attempts to a job.
+    /// The number that stands for a job's `port` or `socket`, as opposed to an extra port.
+    package static let mainPort: UInt16 = 0
+
+    /// The maximum number of concurrent connection attempts to one port of a job.
     ///
     /// The limit starts at 1 and grows by 1 with each success (slow start).
     private static let maxConcurrentConnects = 32
@@ -108,7 +127,7 @@ package final class PortProxy {
     /// The value is whether any of those clients are waiting for a connection.
     package var keysWithClients: [Key: Bool] {
         self.jobs.compactMapValues { job in
-            let hasWaiters = job.waiting.contains { !$0.isClosed }
+            let hasWaiters = job.hasWaitingClients
             return hasWaiters || !job.endpoints.isEmpty ? hasWaiters : nil
         }
     }
@@ -119,7 +138,8 @@ package final class PortProxy {
     package var idleRuns: [(key: Key, token: Token)] {
         let now = NIODeadline.now()
         return self.jobs.compactMap { key, job in
-            guard let timeout = job.route.idleTimeout, job.endpoints.isEmpty, job.waiting.isEmpty,
+            guard let timeout = job.route.idleTimeout, job.endpoints.isEmpty,
+                !job.hasWaitingClients,
                 now >= job.lastUse + TimeAmount(timeout)
             else { return nil }
             return (key, job.route.token)
@@ -137,7 +157,9 @@ package final class PortProxy {
     /// Pass `nil` if the job no longer has a port.
     package func set(_ route: Route?, of key: Key) {
         let job = self.connections(for: key)
-        (job.route, job.connectLimit) = (route ?? Route(token: .max), 1)
+        job.route = route ?? Route(token: .max)
+        job.queues = job.queues.filter { !$1.waiting.isEmpty || $1.connectingCount > 0 }
+        for queue in job.queues.values { queue.connectLimit = 1 }
         job.lastUse = .now()
         for (endpoint, token) in job.endpoints.values {
             if endpoint.onConnectResult != nil, token != job.route.token || job.route.host == nil {
@@ -148,9 +170,14 @@ package final class PortProxy {
                 endpoint.runDidEnd()
             }
         }
-        guard route == nil else { return self.connectWaitingClients(key, job) }
+        guard route == nil else {
+            for queue in job.queues.values { self.connectWaitingClients(key, job, queue) }
+            return
+        }
         self.jobs[key] = nil
-        for endpoint in job.waiting { endpoint.reset() }
+        for queue in job.queues.values {
+            for endpoint in queue.waiting { endpoint.reset() }
+        }
     }
 
     // MARK: Clients
@@ -169,8 +196,12 @@ package final class PortProxy {
     /// Queues a client until the job accepts its connection.
     ///
     /// The client is reset if `timeout` elapses first.
-    func connect(_ client: ProxySocketEndpoint, to key: Key, within timeout: Duration) {
+    func connect(
+        _ client: ProxySocketEndpoint, to key: Key, port: UInt16, within timeout: Duration
+    ) {
         let job = self.connections(for: key)
+        let queue = job.queues[port] ?? ConnectQueue(port: port)
+        job.queues[port] = queue
         client.share = job.share
         let timer = self.loop.assumeIsolated().scheduleTask(in: TimeAmount(timeout)) {
             if !client.isOpen { client.reset() }
@@ -178,22 +209,25 @@ package final class PortProxy {
         client.onClose = {
             timer.cancel()
             job.endpoints[ObjectIdentifier(client)] = nil
-            while job.waiting.first?.isClosed == true { job.waiting.removeFirst() }
+            while queue.waiting.first?.isClosed == true { queue.waiting.removeFirst() }
         }
-        if job.waiting.isEmpty, job.route.host == nil { self.onDemand(key) }
-        job.waiting.append(client)
-        self.connectWaitingClients(key, job)
+        if queue.waiting.isEmpty, job.route.host == nil { self.onDemand(key) }
+        queue.waiting.append(client)
+        self.connectWaitingClients(key, job, queue)
     }
 
-    private func connectWaitingClients(_ key: Key, _ job: JobConnections) {
-        while let host = job.route.host, !job.isBackingOff, job.connectingCount < job.connectLimit,
-            let client = job.waiting.popFirst()
+    private func connectWaitingClients(_ key: Key, _ job: JobConnections, _ queue: ConnectQueue) {
+        while let host = job.route.host, !queue.isBackingOff,
+            queue.connectingCount < queue.connectLimit,
+            let client = queue.waiting.popFirst()
         {
             guard !client.isClosed else { continue }
-            job.connectingCount += 1
+            queue.connectingCount += 1
             job.endpoints[ObjectIdentifier(client)] = (client, job.route.token)
-            client.onConnectResult = { self.handleConnectResult(client, isAccepted: $0, key, job) }
-            self.request(.open(key, job.route.token), on: host, for: client)
+            client.onConnectResult = {
+                self.handleConnectResult(client, isAccepted: $0, key, job, queue)
+            }
+            self.request(.open(key, job.route.token, port: queue.port), on: host, for: client)
         }
     }
 
@@ -236,26 +270,31 @@ package final class PortProxy {
     }
 
     private func handleConnectResult(
-        _ client: ProxySocketEndpoint, isAccepted: Bool, _ key: Key, _ job: JobConnections
+        _ client: ProxySocketEndpoint, isAccepted: Bool, _ key: Key, _ job: JobConnections,
+        _ queue: ConnectQueue
     ) {
-        job.connectingCount -= 1
+        queue.connectingCount -= 1
         guard !isAccepted else {
-            job.connectLimit = min(job.connectLimit + 1, Self.maxConcurrentConnects)
+            queue.connectLimit = min(queue.connectLimit + 1, Self.maxConcurrentConnects)
             client.open()
             // Continue in the next event loop iteration, because a local job can accept thousands
             // of connections without a delay.
-            return self.loop.assumeIsolated().execute { self.connectWaitingClients(key, job) }
+            return self.loop.assumeIsolated().execute {
+                self.connectWaitingClients(key, job, queue)
+            }
         }
         job.endpoints[ObjectIdentifier(client)] = nil
         guard !client.isClosed else {
-            return self.loop.assumeIsolated().execute { self.connectWaitingClients(key, job) }
+            return self.loop.assumeIsolated().execute {
+                self.connectWaitingClients(key, job, queue)
+            }
         }
-        job.waiting.prepend(client)
-        job.connectLimit = 1
-        guard !exchange(&job.isBackingOff, with: true) else { return }
+        queue.waiting.prepend(client)
+        queue.connectLimit = 1
+        guard !exchange(&queue.isBackingOff, with: true) else { return }
         self.loop.assumeIsolated().scheduleTask(in: Self.retryDelay) {
-            job.isBackingOff = false
-            self.connectWaitingClients(key, job)
+            queue.isBackingOff = false
+            self.connectWaitingClients(key, job, queue)
         }
     }
 
@@ -264,7 +303,7 @@ package final class PortProxy {
     /// Handles the first frame of a stream to a run on this host.
     private func serve(_ frame: ProxyStreamFrame, for client: any ProxyStreamEndpoint) {
         switch frame {
-        case .open(let key, let token): self.open(key, token, for: client)
+        case .open(let key, let token, let port): self.open(key, token, port: port, for: client)
         case .attach(let name, let processID):
             var address = sockaddr_un()
             address.sun_family = sa_family_t(AF_UNIX)
@@ -280,9 +319,10 @@ package final class PortProxy {
 
     /// Connects a client to a run on this host, if the run has the given token and the lease is
     /// valid.
-    private func open(_ key: Key, _ token: Token, for client: any ProxyStreamEndpoint) {
-        guard let job = self.jobs[key], job.route.token == token, let target = job.route.target,
-            .now() < self.leaseDeadline
+    private func open(_ key: Key, _ token: Token, port: UInt16, for client: any ProxyStreamEndpoint)
+    {
+        guard let job = self.jobs[key], job.route.token == token,
+            let target = job.route.targets[port], .now() < self.leaseDeadline
         else { return client.handle(.reset) }
         let (endpoint, processID) = (ProxySocketEndpoint(budget: self.budget), job.route.processID)
         (endpoint.isJob, endpoint.share) = (true, job.share)

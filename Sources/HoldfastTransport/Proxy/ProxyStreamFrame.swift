@@ -4,7 +4,9 @@ internal import NIOCore
 /// A data or control message between the two endpoints of a proxied stream.
 enum ProxyStreamFrame: Equatable {
     /// Requests a connection to the run of the given job that has the given fencing token.
-    case open(Key, Token)
+    ///
+    /// `port` is a key of `PortProxy.Route.targets`.
+    case open(Key, Token, port: UInt16)
     /// Requests a connection to the pipes of an attached run that has the given process.
     case attach(AttachSocketName, processID: Int32)
     /// The job has accepted the connection.
@@ -53,8 +55,13 @@ extension ByteBuffer {
     mutating func write(_ frame: ProxyStreamFrame, of stream: UInt64) {
         let (kind, content): (UInt8, ByteBuffer) =
             switch frame {
-            case .open(let key, let token):
-                (1, ByteBuffer(bytes: Array(buffer: ByteBuffer(integer: token)) + key.text.utf8))
+            case .open(let key, let token, let port):
+                (
+                    1,
+                    ByteBuffer(
+                        bytes: Array(buffer: ByteBuffer(integer: token))
+                            + Array(buffer: ByteBuffer(integer: port)) + Array(key.text.utf8))
+                )
             case .accepted: (2, ByteBuffer())
             case .data(let bytes): (3, bytes)
             case .grantCredit(let count): (4, ByteBuffer(integer: UInt32(count)))
@@ -109,15 +116,16 @@ struct ProxyStreamFrameDecoder {
             (self.buffer, self.partialData) = (rest, (stream, Int(count)))
             return try self.next()
         }
-        guard count <= 8 + Limits.keyBytes else { throw .tooLarge }
+        guard count <= 10 + Limits.keyBytes else { throw .tooLarge }
         guard var content = rest.readSlice(length: Int(count)) else { return nil }
         self.buffer = rest
         switch (kind, count) {
         case (1, _):
             guard let token: Token = content.readInteger(),
+                let port: UInt16 = content.readInteger(),
                 let key = try? Key(String(buffer: content))
             else { throw .badText }
-            return (stream, .open(key, token))
+            return (stream, .open(key, token, port: port))
         case (2, 0): return (stream, .accepted)
         case (4, 4): return (stream, .grantCredit(Int(content.readInteger(as: UInt32.self) ?? 0)))
         case (5, 0): return (stream, .endOfStream)

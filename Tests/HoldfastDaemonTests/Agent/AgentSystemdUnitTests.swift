@@ -18,7 +18,8 @@ struct AgentSystemdUnitTests {
             return try #require(Int(line.dropFirst(setting.count + 1)))
         }
         // Stale job sockets stay in the descriptor store until their replacements have been added.
-        #expect(try number("FileDescriptorStoreMax") > 2 * JobPortPeerMessage.maxPorts + 16)
+        // A port of 127.0.0.1 has a second socket at ::1.
+        #expect(try number("FileDescriptorStoreMax") > 3 * JobPortPeerMessage.maxPorts + 16)
         // With a lower limit, the dynamic loader could not open the agent's libraries.
         #expect(try number("LimitNOFILE") > number("FileDescriptorStoreMax"))
     }

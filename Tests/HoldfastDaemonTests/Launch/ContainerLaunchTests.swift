@@ -13,6 +13,7 @@ struct ContainerLaunchTests {
         var spec = try JobsFile.parse(text: "{version: 1, jobs: {x: {\(fields)}}}", file: "")
             .jobs[0].spec
         spec.environment.append(EnvironmentVariable(name: "PORT", value: "20001"))
+        spec.environment.append(EnvironmentVariable(name: "PORT_METRICS", value: "20002"))
         return try LaunchSpecBuilderTests().prepare(spec, allow: allow).get()
     }
 
@@ -56,5 +57,16 @@ struct ContainerLaunchTests {
     func ports(published: String, options: [String]) throws {
         let launch = try self.prepare("port: 8080, container: {image: app, ports: [\(published)]}")
         #expect(Array(launch.arguments.suffix(options.count + 2)) == options + ["--", "app"])
+    }
+
+    @Test("An extra port is published too, and does not take the container's port of 'port'")
+    func extraPort() throws {
+        let launch = try self.prepare(
+            "port: 8080, extra_ports: {metrics: 9090}, container: {image: app, ports: [80]}")
+        let expected = [
+            "--env=PORT=80", "--env=PORT_METRICS=20002", "--publish=127.0.0.1:20001:80",
+            "--await-port=80", "--publish=127.0.0.1:20002:20002", "--await-port=20002", "--", "app",
+        ]
+        #expect(Array(launch.arguments.suffix(expected.count)) == expected)
     }
 }

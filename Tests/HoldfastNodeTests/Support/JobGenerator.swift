@@ -120,6 +120,9 @@ struct JobGenerator {
                 .socket(ByteEqualString("/run/\(self.count)")),
             ]
             spec.port = self.pick(endpoints).map { JobPort($0) }
+            if self.count.isMultiple(of: 2) {
+                spec.port?.extraPorts = [.init(name: "metrics", listen: 30_000 + self.count)]
+            }
         }
         if bytes <= 2000, spec.orphanPolicy == nil, spec.port == nil, self.oneIn(6) {
             var container = JobContainer(image: "localhost/app:1")

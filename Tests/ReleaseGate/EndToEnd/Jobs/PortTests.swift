@@ -1,5 +1,6 @@
 import Glibc
 import HoldfastAPI
+import TestSupport
 import Testing
 
 @testable import ClusterHarness
@@ -43,6 +44,95 @@ extension EndToEndTests {
                 try cluster.expectCommand(
                     "\(peer) ask 2 \(port + 1) | od -An -tx1 | tr -d ' \n'",
                     prints: "0d0a0d0a000d0a515549540a2111000c7f0000017f000002")
+            }
+        }
+
+        @Test("Every host proxies each port of a job, with readiness, on-demand start and idling")
+        func extraPorts() throws {
+            try Cluster.runFormed(.init(size: 4, hasPorts: true)) { cluster in
+                let (peer, port) = (Self.peer, self.port)
+                let metrics = "PORT=$PORT_METRICS HOLDFAST_TOKEN=metrics \(peer) serve"
+                try cluster.apply(
+                    """
+                      web: {shell: '\(metrics) & exec \(peer) serve', port: {listen: \(port), idle_timeout: 8s}, extra_ports: {metrics: \(port + 1)}, start: on-demand, hosts: {require: {host: h1}}}
+                      half: {command: [\(peer), serve], port: {listen: \(port + 2), timeout: 5s}, extra_ports: {admin: {listen: \(port + 3), target: \(port + 4)}}}
+                      once: {shell: 'PORT=$PORT_ONCE \(peer) once & exec \(peer) serve', port: {listen: \(port + 5), timeout: 5m}, extra_ports: {once: \(port + 6)}, hosts: {require: {host: h2}}}
+                    """)
+                // The first connection goes to the extra port, and starts the job.
+                for host in (1...4).reversed() {
+                    try cluster.retryUntilSuccess("\(peer) ask \(host) \(port + 1) | grep metrics")
+                    try cluster.expectCommand("\(peer) ask \(host) \(port) | grep '^[0-9]'")
+                }
+                try cluster.expectCommand(
+                    "holdfast ps", prints: "port \(port), metrics \(port + 1)")
+                try cluster.expectCommand(
+                    "echo '{version: 1, jobs: {b: {shell: id, port: \(port + 1)}}}' | holdfast apply -",
+                    status: 65, prints: "'web' already uses \(port + 1)")
+
+                // An open connection to the extra port alone keeps the job running.
+                try cluster.expectCommand(
+                    "exec 3<>/dev/tcp/127.0.0.3/\(port + 1); read -u 3; sleep 11; echo open >&3; head -1 <&3",
+                    prints: "open")
+                try cluster.retryUntilSuccess(
+                    "holdfast ps | grep '^web ' | grep -v ' running ' | grep -v ' stopping '")
+                try cluster.retryUntilSuccess(
+                    "holdfast show half | grep 'does not listen on 127.0.0.1:\(port + 4)'")
+
+                // The next agent finds the ports that were assigned to the run.
+                let run = try cluster.waitUntilRunning("once")
+                try cluster.hosts[1].restartAgent()
+                try cluster.retryUntilSuccess("\(peer) ask 2 \(port + 5) | grep bye")
+                try cluster.expectCommand("\(peer) ask 2 \(port + 6) | wc -c", prints: "200000")
+                // That port is now closed. A client that waits for it delays no other port.
+                try cluster.expectCommand(
+                    "exec 3</dev/tcp/127.0.0.2/\(port + 6); sleep 0.5; timeout 20 \(peer) ask 2 \(port + 5)",
+                    prints: "\(run.token ?? 0)\nbye")
+            }
+        }
+
+        @Test(
+            "A port of 127.0.0.1 also answers at ::1, and a host without IPv6 reports no error",
+            .enabled(if: Privileges.canCreateNetworkNamespaces, Privileges.networkRequirement))
+        func bothLoopbackAddresses() throws {
+            try Cluster.runFormed(.init(isNetworked: true)) { cluster in
+                let (peer, hosts) = (Self.peer, cluster.hosts)
+                func ask(_ address: String, _ port: Int) -> String {
+                    "exec 3</dev/tcp/\(address)/\(port) && head -1 <&3 | grep '^[0-9]'"
+                }
+                try cluster.expectCommand(
+                    "echo 1 > /proc/sys/net/ipv6/conf/lo/disable_ipv6", at: hosts[1])
+                // On h3, another program has one port at 127.0.0.1, and the other at ::1.
+                let script =
+                    "import socket as s, time; a = s.create_server(('127.0.0.1', 8080)); "
+                    + "b = s.create_server(('::1', 9090), family=s.AF_INET6); time.sleep(300)"
+                let other = try ChildProcess(
+                    hosts[2].commandPrefix(for: nil) + ["/usr/bin/python3", "-c", script],
+                    output: "/dev/null")
+                defer { other.kill() }
+                try cluster.retryUntilSuccess("exec 3</dev/tcp/::1/9090", at: hosts[2])
+                try cluster.apply(
+                    "  web: {shell: 'PORT=$PORT_B \(peer) serve & exec \(peer) serve', port: 8080, extra_ports: {b: 9090}}"
+                )
+                for port in [8080, 9090] {
+                    try cluster.retryUntilSuccess(ask("::1", port), at: hosts[0])
+                    try cluster.retryUntilSuccess(ask("127.0.0.1", port), at: hosts[0])
+                    try cluster.retryUntilSuccess(ask("127.0.0.1", port), at: hosts[1])
+                }
+                try cluster.retryUntilSuccess(ask("127.0.0.1", 9090), at: hosts[2])
+                try cluster.retryUntilSuccess(
+                    "holdfast status | grep -F 'h3 cannot listen on [::1]:9090'")
+                // The clients of the other program's `localhost:8080` are not diverted.
+                try cluster.expectCommand(
+                    ask("::1", 8080), at: hosts[2], status: 1, prints: "refused")
+                other.kill()
+                for port in [8080, 9090] {
+                    try cluster.retryUntilSuccess(ask("::1", port), at: hosts[2])
+                }
+                try cluster.retryUntilSuccess(
+                    "holdfast status > status; grep -q h2 status && ! grep 'cannot listen' status",
+                    at: hosts[1])
+                try cluster.expectCommand("holdfast delete web")
+                try cluster.retryUntilSuccess("! (exec 3</dev/tcp/::1/9090)", at: hosts[0])
             }
         }
 
