@@ -120,7 +120,7 @@ package struct RunStateMachine: Sendable {
             self.handleExit(of: processID, status, survivor: survivor)
         case .pidFileRead(let result): self.handlePIDFile(result)
         case .notified(let notification): self.handleNotification(notification)
-        case .clientLost: self.fail(.unhealthy, RunStepFailure("the attached client disconnected"))
+        case .clientLost: self.fail(.clientLost, RunStepFailure("the attached client disconnected"))
         }
         self.publishStatus()
         self.nextWakeUp = self.nextDeadline.map { now + max(.zero, $0 - self.clock) }
@@ -307,6 +307,7 @@ package struct RunStateMachine: Sendable {
             case .notReady: "not ready"
             case .unhealthy: "unhealthy"
             case .daemonExited: "daemon died"
+            case .clientLost: "client lost"
             default: "cannot start the job"
             }
         let details = RunDetails(message: failure.message, lastLine: failure.lastLine)

@@ -221,6 +221,13 @@ struct RunStateMachineTests {
         #expect(run.failure?.cause == .daemonExited)
     }
 
+    @Test("The loss of the attached client fails the run with its own cause")
+    func clientLost() {
+        var run = Run { $0.job.attachSecret = 1 }
+        run.send(.clientLost)
+        #expect(run.failure?.cause == .clientLost)
+    }
+
     @Test("The stop command replaces the signal, unless it fails or the run is fenced")
     func stopCommand() {
         var run = Run { $0.job.stopCommand = ["stop"] }

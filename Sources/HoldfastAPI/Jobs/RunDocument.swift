@@ -42,6 +42,8 @@ public struct RunDocument: Codable, Hashable, Sendable {
         case preStartFailed = "pre-start-failed"
         /// The job's command left a daemon behind, which has died or could not be supervised.
         case daemonDied = "daemon-died"
+        /// The client of an attached run disconnected and did not come back.
+        case clientLost = "client-lost"
         /// The run's host lost the quorum.
         case quorumLost = "quorum-lost"
         /// The run's host was shutting down.

@@ -21,6 +21,8 @@ extension RunDocument {
         case .daemonDied?:
             return "check \(logs); run the program in the foreground, or set 'pid_file' to the "
                 + "file in which it writes its PID"
+        case .clientLost?:
+            return "for work that must outlive its client, use 'holdfast run' without --attach"
         case nil: return nil
         case _ where self.killedAfterGrace == true:
             return "set 'stop.signal' to the signal that stops the program, or raise 'stop.grace'; "

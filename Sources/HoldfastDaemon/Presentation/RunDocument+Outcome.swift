@@ -64,6 +64,7 @@ extension RunDocument.Cause {
         case .unhealthy: self = .unhealthy
         case .preStartFailed: self = .preStartFailed
         case .daemonExited: self = .daemonDied
+        case .clientLost: self = .clientLost
         }
     }
 }

@@ -378,6 +378,8 @@ package struct RunExit: Hashable, Sendable {
         case unhealthy = 9
         /// The job's command left a daemon behind, which could not be supervised or has died.
         case daemonExited = 10
+        /// The client of an attached run disconnected and did not come back.
+        case clientLost = 11
     }
 
     package var status: Status

@@ -234,7 +234,7 @@ extension GuardRun {
     var detachReason: ProcessDetachReason {
         switch self.cause {
         case .natural, .outOfMemory, .setupFailed, .preStartFailed, .notReady, .unhealthy,
-            .daemonExited:
+            .daemonExited, .clientLost:
             .exited
         case .stopped: .requested
         case .fenced: .fenced

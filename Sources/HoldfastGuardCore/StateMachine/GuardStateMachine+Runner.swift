@@ -126,7 +126,7 @@ extension RunExit.Cause {
     /// Whether the cause is a failure of the job that a runner can detect.
     var isJobFailure: Bool {
         switch self {
-        case .setupFailed, .preStartFailed, .notReady, .unhealthy, .daemonExited: true
+        case .setupFailed, .preStartFailed, .notReady, .unhealthy, .daemonExited, .clientLost: true
         case .natural, .stopped, .fenced, .outOfMemory, .guardShutdown: false
         }
     }

@@ -116,6 +116,7 @@ extension Node {
             case .notReady: .notReady
             case .unhealthy: .unhealthy
             case .daemonExited: .daemonExited
+            case .clientLost: .clientLost
             case .stopped: .stopped
             case .fenced: .fenced
             case .outOfMemory: .outOfMemory

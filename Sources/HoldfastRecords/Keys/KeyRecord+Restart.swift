@@ -51,7 +51,7 @@ extension KeyRecord {
         case .spontaneous where report.termination == .neverStarted:
             self.delay = max(Self.refusalDelay, job.spec.restart.delay)
         case .spontaneous, .outOfMemory, .timedOut, .notReady, .unhealthy, .preStartFailed,
-            .daemonExited:
+            .daemonExited, .clientLost:
             self.decideRestart(job, outcome, hasUntriedHost: report.hasUntriedHost)
             if self.idleReason == .gaveUp, mustTryAnotherHost {
                 self.idleReason = .none

@@ -266,6 +266,8 @@ package struct RunOutcome: Hashable, Sendable {
         case daemonExited = 11
         /// The job had no connection for its `idle_timeout`.
         case idle = 12
+        /// The client of an attached run disconnected and did not come back.
+        case clientLost = 13
     }
 
     /// The classification of a finished run as successful, failed or interrupted.
@@ -316,7 +318,9 @@ extension RunOutcome.Termination {
         return switch cause {
         case .fenced, .hostShutdown: .interrupted
         case .stopped, .moved, .idle: .none
-        case .timedOut, .outOfMemory, .notReady, .unhealthy, .preStartFailed, .daemonExited: .failed
+        case .timedOut, .outOfMemory, .notReady, .unhealthy, .preStartFailed, .daemonExited,
+            .clientLost:
+            .failed
         case .spontaneous:
             (self == .exited(code: 0)) != details.isExitCodeOverridden ? .succeeded : .failed
         }

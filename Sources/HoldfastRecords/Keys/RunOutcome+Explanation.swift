@@ -4,7 +4,7 @@ extension RunOutcome.Cause {
     /// Whether the job's supervisor ended the run, so that its exit status says nothing about why.
     package var isSupervisionFailure: Bool {
         switch self {
-        case .notReady, .unhealthy, .preStartFailed, .daemonExited: true
+        case .notReady, .unhealthy, .preStartFailed, .daemonExited, .clientLost: true
         case .spontaneous, .stopped, .fenced, .outOfMemory, .hostShutdown, .timedOut, .moved, .idle:
             false
         }
@@ -33,6 +33,7 @@ extension RunOutcome.Cause {
         case .unhealthy: name = "unhealthy"
         case .preStartFailed: name = "pre_start failed"
         case .daemonExited: name = "daemon died"
+        case .clientLost: name = "client lost"
         }
         return name + (details.message.map { ": \($0)" } ?? "")
             + (details.wasKilledAfterGrace ? ", \(RunOutcome.graceText)" : "")

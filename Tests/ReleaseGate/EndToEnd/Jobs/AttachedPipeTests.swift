@@ -85,7 +85,8 @@ extension EndToEndTests {
                     \(Self.wait("grep -q one second")); echo two >&3; \(Self.wait("grep -q two second"))
                     kill -KILL $owner; SECONDS=0; wait $observer; echo status $?
                     cat second; test ! -e ended -a $SECONDS -lt 30 && ! grep -x other first
-                    """, prints: "with input 75", "read-only", "client disconnected", "status 143")
+                    """, prints: "with input 75", "read-only", "client lost", "status 143")
+                #expect(try cluster.whereis("a", at: cluster.hosts[0]).last?.cause == .clientLost)
             }
         }
 
