@@ -246,7 +246,7 @@ extension RecordSamples {
             self.schedule("state") {
                 var run = UnfinishedTick(tick: self.time(2), isManual: true)
                 (run.attempt, run.losses, run.token, run.startedAt) = (4, 2, 8, self.time(3))
-                (run.isReplaced, run.wasQueued) = (true, true)
+                (run.cancellation, run.wasQueued) = (.replaced, true)
                 run.lastResult = self.tickRunResult(.exited(code: 1))
                 $0.run = run
                 $0.decidedThrough = self.time(4)

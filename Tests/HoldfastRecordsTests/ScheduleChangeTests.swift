@@ -309,6 +309,22 @@ struct ScheduleChangeTests {
             ])
     }
 
+    @Test("A run that ends with its schedule was not replaced", arguments: [true, false])
+    func deletedRunIsNotReplaced(hasStarted: Bool) {
+        var key = Self.scheduled(overlap: .replace)
+        key.decide([2000])
+        if hasStarted { key.start(at: 2050) }
+        key.apply(.remove(request: Fixture.nonce(2)))
+        // A new definition does not revive the run.
+        key.define(JobSchedule(.cron("* * * * *")), at: 2100)
+        #expect(key.record?.shouldRun == false)
+        key.end(hasStarted ? .exited(code: 143) : .neverStarted, .stopped, at: 2200)
+        #expect(
+            Self.outcomes(key) == [
+                hasStarted ? "2000 exited(code: 143) after 1" : "2000 skipped stopped"
+            ])
+    }
+
     @Test("'overlap: replace' replaces a pending retry and skips its delay")
     func replacesPendingRetry() {
         var key = Self.scheduled(

@@ -42,7 +42,7 @@ extension KeyRecord {
             host: attempt.host, token: self.token, termination: attempt.termination.truncated,
             cause: attempt.cause,
             attempts: run.attempt, startedAt: started, endedAt: attempt.endedAt,
-            wasReplaced: run.isReplaced, details: attempt.details)
+            wasReplaced: run.cancellation == .replaced, details: attempt.details)
         run.token = nil
         self.delay = .zero
         self.restarts = 0
@@ -69,7 +69,7 @@ extension KeyRecord {
             state.record(
                 TickOutcome(
                     run.tick, isManual: run.isManual,
-                    kind ?? .skipped(run.isReplaced ? .replaced : .stopped)))
+                    kind ?? .skipped(run.cancellation == .replaced ? .replaced : .stopped)))
             state.startNextQueuedTick(policy, at: attempt.endedAt)
         }
         if let limit = self.job?.spec.schedule?.historyLimit { state.trimHistory(to: limit) }
@@ -106,7 +106,7 @@ extension KeyRecord {
         let isKeyHeld = self.holder != nil
         self.schedule?.discardHeldTick()
         self.schedule?.cancelPendingTicks(isKeyHeld: isKeyHeld, historyLimit: schedule.historyLimit)
-        self.schedule?.run?.isReplaced = true
+        self.schedule?.run?.cancellation = .scheduleEnded
         self.schedule?.pause = nil
     }
 
@@ -121,7 +121,7 @@ extension KeyRecord {
     ) -> RetryDecision {
         // mutant c7LostTickObeysPolicy: if attempt.termination == .lost { return .retry(after: .zero) }
         guard let policy else { return .finish }
-        if run.isReplaced {
+        if run.cancellation != .notCanceled {
             return attempt.isInterrupted && policy.onLost == .hold ? .hold : .finish
         }
         // No process was executed, so the tick must still run.

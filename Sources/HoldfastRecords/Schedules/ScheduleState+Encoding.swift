@@ -26,7 +26,7 @@ extension ByteWriter {
         self.write(run.losses)
         self.write(run.token) { $0.write($1) }
         self.write(run.startedAt) { $0.write($1) }
-        self.write(run.isReplaced)
+        self.write(run.cancellation.rawValue)
         self.write(run.wasQueued)
         self.write(run.lastResult) { $0.write($1) }
     }
@@ -112,7 +112,7 @@ extension ByteReader {
         run.losses = try self.integer(in: 0...run.attempt)
         run.token = try self.optional { (r) throws(WireFormatError) in try r.counter() }
         run.startedAt = try self.optional { (r) throws(WireFormatError) in try r.wallTime() }
-        run.isReplaced = try self.bool()
+        run.cancellation = try self.tag()
         run.wasQueued = try self.bool()
         run.lastResult = try self.optional { (r) throws(WireFormatError) in try r.tickRunResult() }
         return run

@@ -60,7 +60,7 @@ extension ScheduleState {
                 self.run = nil
                 self.startNextQueuedTick(schedule, at: tick)
             } else {
-                self.run?.isReplaced = true
+                self.run?.cancellation = .replaced
             }
         }
     }
@@ -169,7 +169,7 @@ extension ScheduleState {
             self.run?.attempt += 1
             self.run?.losses += 1
             self.run?.startedAt = nil
-            self.run?.isReplaced = false
+            self.run?.cancellation = .notCanceled
             self.run?.lastResult = held.result
         } else {
             self.record(

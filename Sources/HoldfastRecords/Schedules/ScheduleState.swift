@@ -48,11 +48,20 @@ package struct ScheduleState: Hashable, Sendable {
     package var isBusy: Bool { self.run != nil || self.held != nil }
 
     /// Whether a host should be running the current tick.
-    package var shouldRun: Bool { self.run.map { !$0.isReplaced } ?? false }
+    package var shouldRun: Bool { self.run.map { $0.cancellation == .notCanceled } ?? false }
 }
 
 /// A tick that is running or waiting for its next attempt, and has no outcome yet.
 package struct UnfinishedTick: Hashable, Sendable {
+    /// The reason that a tick's run must stop and is not retried.
+    package enum Cancellation: UInt8, Hashable, Sendable {
+        case notCanceled = 0
+        /// A newer tick is waiting to replace this one (`overlap: replace`).
+        case replaced = 1
+        /// The job was deleted, or its new definition has no schedule.
+        case scheduleEnded = 2
+    }
+
     package var tick: WallTime
     /// Whether a user requested the run with `run-now`, so that it is not a tick of the schedule.
     package var isManual: Bool
@@ -64,8 +73,7 @@ package struct UnfinishedTick: Hashable, Sendable {
     package var token: Token?
     /// The cluster time at which the current or last attempt started.
     package var startedAt: WallTime?
-    /// Whether a newer tick is waiting to replace this one (`overlap: replace`).
-    package var isReplaced = false
+    package var cancellation = Cancellation.notCanceled
     package var wasQueued = false
     /// The result of the latest attempt that was launched.
     package var lastResult: TickRunResult?

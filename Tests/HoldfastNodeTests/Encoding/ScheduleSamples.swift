@@ -36,7 +36,7 @@ enum ScheduleSamples {
         state.run?.losses = 2
         state.run?.token = 8
         state.run?.startedAt = now
-        state.run?.isReplaced = true
+        state.run?.cancellation = .replaced
         state.run?.wasQueued = true
         state.run?.lastResult = runResult
         state.trimmedThrough = now
