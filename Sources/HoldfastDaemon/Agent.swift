@@ -28,6 +28,7 @@ import SystemPackage
 package final class Agent: Sendable {
     private let source: AgentConfiguration
     private let configuration: HostConfiguration
+    private let userName = UserAccount.ownEntry?.name ?? "\(getuid())"
     /// The listen and advertise addresses, or `nil` if this host does not listen for peers.
     private let addressPlan: PeerListenAddressPlan?
     private let startupAdvice: DataDirectoryAdvice
@@ -376,6 +377,7 @@ package final class Agent: Sendable {
         }
         var settings = Self.settings(configuration, incarnation: incarnation)
         settings.address = self.addressPlan.map { "\($0.advertised)" } ?? ""
+        settings.defaultJobUser = configuration.user ?? self.userName
         settings.vmGeneration = Self.vmGeneration(of: vmClock)
         invariant(settings.lease.validate().isEmpty, "S6: processes stop before a lease expires")
         let node = Node(
@@ -658,7 +660,7 @@ extension APIAuthorizationPolicy {
             agentUserID: getuid(), adminGroupID: UserAccount.groupID(of: name),
             operatorGroupID: access.operators.flatMap(UserAccount.groupID), others: access.others)
         self.lockNames = access.locks
-        self.agentUserName = UserAccount.name(of: getuid())
+        self.agentUserName = UserAccount.ownEntry?.name
         self.adminGroupName = name
     }
 }

@@ -89,7 +89,7 @@ package final class LaunchSpecBuilder {
             }
         }
         let lookup: Lookup =
-            user == nil && group == nil && !policy.needsLookups
+            user == nil && group == nil && !policy.needsLookups && UserAccount.ownEntry != nil
             ? self.loop.makeSucceededFuture(resolve())
             : self.threads.runIfActive(eventLoop: self.loop, resolve)
         if self.lookups.count >= Self.lookupLimit { self.lookups.removeAll() }

@@ -33,6 +33,11 @@ struct UserAccount: Sendable {
     /// The prefix of the error message for a failed user database lookup.
     static let lookupFailurePrefix = "cannot look up users and groups"
 
+    /// The entry of this process's user without its groups, or `nil` if the first lookup found none.
+    ///
+    /// The first access may block, so the agent makes it before it starts the lease loop.
+    static let ownEntry = try? Self.lookUp { getpwuid_r(getuid(), $0, $1, $2, $3) }
+
     private static let bufferBytes = 1024 * 1024
 
     /// Looks up the account for a job's user and group.
@@ -70,7 +75,7 @@ struct UserAccount: Sendable {
     private static func current() -> UserAccount {
         var groups = [gid_t](repeating: 0, count: Int(max(0, getgroups(0, nil))))
         let count = getgroups(Int32(groups.count), &groups)
-        let found = try? Self.lookUp { getpwuid_r(getuid(), $0, $1, $2, $3) }
+        let found = Self.ownEntry ?? (try? Self.lookUp { getpwuid_r(getuid(), $0, $1, $2, $3) })
         return UserAccount(
             name: found?.name ?? "\(getuid())", home: found?.home ?? "/", userID: getuid(),
             groupID: getgid(), groups: Array(groups.prefix(Int(max(0, count)))))

@@ -400,8 +400,8 @@ struct KeyDocumentBuilder {
         guard step == .directory, let record, let spec = record.job?.spec else {
             return "cannot \(stepDescription): \(error)"
         }
-        let user = spec.user.map { "user \($0)" } ?? "the host's default job user"
-        let location = TerminalSanitizer.sanitize("\(spec.directory ?? "/") as \(user)")
+        let user = (spec.user ?? record.lastOutcome?.details.message).map { " as user \($0)" }
+        let location = TerminalSanitizer.sanitize((spec.directory ?? "/") + (user ?? ""))
         // A new job definition resets both fields, in which case the failure may belong to an older
         // definition.
         return record.restarts > 0 || record.idleReason != .none

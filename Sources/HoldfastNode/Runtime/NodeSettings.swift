@@ -15,6 +15,8 @@ package struct NodeSettings: Sendable {
     package var address: String
     /// The software version of this agent, which it publishes in its session record.
     package var release = ""
+    /// The user of jobs that specify none, for error messages.
+    package var defaultJobUser: String?
     package var lease: LeaseSettings
     /// The maximum duration of a user request.
     ///

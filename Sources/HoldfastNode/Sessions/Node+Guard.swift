@@ -19,11 +19,14 @@ extension Node {
         case .refused(let name, let reason):
             self.runDidEnd(name, Self.runExit(of: reason, at: self.wall))
         case .launchFailed(let name, let step, let errorNumber):
+            // Other hosts do not know this host's default user.
+            let user = step == .directory ? self.settings.defaultJobUser : nil
             self.runDidEnd(
                 name,
                 KeyRecordChange.ExitReport(
                     termination: .launchFailed(step: step.rawValue, errorNumber: errorNumber),
-                    cause: .spontaneous, endedAt: self.wall, duration: .zero))
+                    cause: .spontaneous, endedAt: self.wall, duration: .zero,
+                    details: RunDetails(message: user)))
         case .exited(let name, let end):
             self.runDidEnd(name, Self.runExit(of: end, at: self.wall))
         case .revoked(let name): self.didRevoke(name)

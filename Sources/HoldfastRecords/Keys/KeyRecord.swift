@@ -288,6 +288,10 @@ package struct RunOutcome: Hashable, Sendable {
     /// The time at which the run ended, by the wall clock of the reporting host.
     package var endedAt: WallTime
     package var duration: Duration
+    /// The resource use of the run and the explanation of its end.
+    ///
+    /// If the launch could not change to the job's directory, `message` is the name of the host's
+    /// default job user.
     package var details: RunDetails
 
     package init(

@@ -17,6 +17,11 @@ extension EndToEndTests {
             var testDescription: String { self.name }
         }
 
+        static let jobUser =
+            Cluster.Options().users == .packaged
+            ? TestAccount.jobs.name
+            : getpwuid(getuid()).map { String(cString: $0.pointee.pw_name) } ?? "\(getuid())"
+
         static let unlaunchableJobs = [
             UnlaunchableJob(
                 name: "user", job: "command: [sleep, '1'], user: nobody-of-that-name",
@@ -35,7 +40,7 @@ extension EndToEndTests {
                 name: "format", job: "command: [FOLDER/text]", reason: "Exec format error"),
             UnlaunchableJob(
                 name: "directory", job: "command: [sleep, '1'], directory: /no/such/folder",
-                reason: "/no/such/folder as the host's default job user: No such file or directory"),
+                reason: "/no/such/folder as user \(Self.jobUser): No such file or directory"),
         ]
 
         @Test(
