@@ -35,6 +35,9 @@ struct EachCommand: TimeLimitedCommand, Sendable {
               # Compress the files in a list, four at a time on each host.
               holdfast each -j 4 -- gzip {} < files.txt
 
+              # Use at most five connections to a database, on any number of hosts.
+              holdfast each -j 5 --max-running 5 -- /opt/app/import {} < files.txt
+
               # Process 100 shards on the hosts labeled gpu=yes.
               seq 100 | holdfast each --require gpu=yes -- /opt/app/render --shard {}
 
@@ -73,6 +76,12 @@ struct EachCommand: TimeLimitedCommand, Sendable {
         name: .shortAndLong,
         help: .init("The number of commands to run at once on each host.", valueName: "count"))
     var jobs = 1
+
+    @Option(
+        help: .init(
+            "The maximum number of commands to run at once on all hosts together.",
+            valueName: "count"))
+    var maxRunning = Self.maxConcurrency
 
     @Flag(
         name: [.customShort("0"), .long],
@@ -133,8 +142,9 @@ struct EachCommand: TimeLimitedCommand, Sendable {
         guard !self.command.isEmpty else {
             throw ValidationError("missing command after '--'")
         }
-        guard (1...Self.maxConcurrency).contains(self.jobs) else {
-            throw ValidationError("-j must be between 1 and \(Self.maxConcurrency)")
+        for (option, count) in [("-j", self.jobs), ("--max-running", self.maxRunning)]
+        where !(1...Self.maxConcurrency).contains(count) {
+            throw ValidationError("\(option) must be between 1 and \(Self.maxConcurrency)")
         }
         guard self.timeout != .zero else {
             throw ValidationError("--timeout must be greater than 0")

@@ -180,7 +180,9 @@ final class EachRunner: Sendable {
             return state.attempts.isEmpty && (state.hasInputEnded || state.window.isClosed)
                 ? .end : nil
         }
-        let hosts = state.usableHosts
+        // An abandoned command may still be running, so it counts toward the total.
+        let maxAttempts = self.command.maxRunning - state.abandoned.count
+        let hosts = maxAttempts > 0 ? state.usableHosts : []
         // If all commands wait for the output of a line that must run again, none frees its slot.
         let isStuck = number == state.window.first && state.attempts.values.allSatisfy(\.isBlocked)
         guard !hosts.isEmpty else {
@@ -193,7 +195,8 @@ final class EachRunner: Sendable {
                     exitStatus: .unavailable))
             return state.attempts.isEmpty ? .end : nil
         }
-        guard state.attempts.count < EachCommand.maxConcurrency || isStuck else { return nil }
+        // The total needs no exception, because a line that runs again has left room for itself.
+        guard state.attempts.count < maxAttempts else { return nil }
         for index in 1...(self.command.jobs + (isStuck ? 1 : 0)) {
             for slot in hosts.map({ Slot(host: $0, index: index) })
             where state.attempts[slot] == nil {

@@ -52,6 +52,24 @@ extension EndToEndTests {
             }
         }
 
+        @Test("--max-running limits the commands on all hosts together")
+        func limitsTotal() throws {
+            try Cluster.runFormed { cluster in
+                // Each command holds one of two directories, so a third command would fail.
+                let script =
+                    "for d in a b; do mkdir $d && { echo $d; sleep 1; exec rmdir $d; }; done; exit 1"
+                try cluster.expectCommand(
+                    "set -o pipefail; seq 8 | holdfast each -j 2 --max-running 2 -- sh -c '\(script)' | sort -u | xargs",
+                    prints: "a b")
+                // The retry of the first line starts while the second waits with its output.
+                try cluster.expectCommand(
+                    "set -o pipefail; seq 3 | holdfast each --max-running 2 --retries 1 -- sh -c '[ {} = 1 ] && mkdir first && sleep 3 && exit 1; head -c 20M /dev/zero' | wc -c",
+                    prints: "62914560")
+                try cluster.expectCommand(
+                    "holdfast each --max-running 0 -- true", status: 64, prints: "between 1 and")
+            }
+        }
+
         @Test("The timeout of each holds if the agent of another host hangs")
         func survivesFrozenHost() throws {
             // The lease outlasts the test, so only the timeout can end a line.
