@@ -33,7 +33,8 @@ struct RunCommand: ParsableCommand {
 
             With --attach, the exit status is the command's, or 128 plus its signal number. It is \
             127 if the command could not start. It is 74 if the host was lost, or if the command \
-            succeeded but some output is missing.
+            succeeded but some output is missing. It is 1 if the command was cut short and exited \
+            with 0.
 
             EXIT STATUS:
               0   The job is running or has finished.

@@ -254,12 +254,12 @@ extension RunDocument {
 
     /// The run's exit status as a shell would report it, or 74 if its host was lost.
     ///
-    /// It is 0 for every code in `success_codes`, and never 0 for a run that failed.
+    /// It is 0 for every code in `success_codes`, and never 0 for a run that did not succeed.
     var shellExitStatus: Int32 {
         if self.wasLost { return ExitStatusCode.inputOutput.rawValue }
         if self.hasSucceeded { return 0 }
-        // A run can fail with status 0, for example if a child ran out of memory.
-        if self.failed, self.code == 0 { return ExitStatusCode.negative.rawValue }
+        // A run can exit with 0 after it was stopped halfway, or after a child ran out of memory.
+        if self.code == 0 { return ExitStatusCode.negative.rawValue }
         return self.code ?? self.signal.map { 128 + $0 } ?? 127
     }
 }

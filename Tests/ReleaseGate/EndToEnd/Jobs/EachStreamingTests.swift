@@ -47,6 +47,14 @@ extension EndToEndTests {
                 try cluster.expectCommand(resume, status: 1)
                 try cluster.expectCommand(
                     "touch go; \(resume) && printf '%s\\n' 1 2 3 2 | cmp - ran")
+                // A command that exits with 0 when it is stopped has not finished its line.
+                try cluster.expectCommand(
+                    """
+                    seq 2 | holdfast each -j 2 --halt now --joblog halted -- sh -c '
+                      if [ {} = 1 ]; then until [ -e trapped ]; do sleep 0.1; done; exit 3; fi
+                      trap "exit 0" TERM; touch trapped; sleep 1000 & wait'
+                    echo logged $(tail -n +2 halted | cut -f 1,5) only
+                    """, prints: "logged 1 3 only")
                 try cluster.expectCommand(
                     "echo 1 | holdfast each -- echo > /dev/full", status: 255, prints: "no space")
             }
