@@ -114,6 +114,39 @@ extension EndToEndTests {
             }
         }
 
+        @Test(
+            "A viewer cannot attach, and an operator cannot attach to a job of root",
+            .enabled(if: Privileges.isRoot))
+        func roles() throws {
+            try Cluster.run(.init(size: 2)) { cluster in
+                // Only h2 runs jobs as root, because a host with operators does not.
+                try cluster.hosts[0].configure("access", "{operators: sys}")
+                try cluster.start()
+                let asUser = "setpriv --reuid 65533 --regid 65533"
+                let (asOperator, asViewer) = ("\(asUser) --groups 3", "\(asUser) --clear-groups")
+                let request =
+                    "curl -s -m 5 -X POST -w 'status %{http_code}' "
+                    + "--unix-socket \(cluster.hosts[0].socket) http://holdfast/v1/keys"
+                for (key, user) in [("rooted", "root"), ("plain", TestAccount.jobs.name)] {
+                    try cluster.expectCommand(
+                        """
+                        holdfast run \(key) --attach --require host=h2 --user \(user) -- sh -c 'id -un; sleep 100' </dev/null &>\(key) &
+                        \(Self.wait("grep -qx \(user) \(key)"))
+                        """)
+                }
+                try cluster.expectCommand(
+                    "\(asOperator) \(request)/rooted/attach",
+                    prints: "an operator cannot attach", "status 403")
+                try cluster.expectCommand(
+                    "\(asViewer) \(request)/plain/attach", prints: "status 403")
+                // An accepted connection stays open until curl gives up.
+                for command in ["\(asOperator) \(request)/plain", "\(request)/rooted"] {
+                    try cluster.expectCommand("\(command)/attach", status: 28, prints: "status 200")
+                }
+                try cluster.expectCommand("holdfast stop rooted && holdfast stop plain")
+            }
+        }
+
         @Test("An archive of 2 GB from another host is correct, and no process grows with it")
         func largeArchive() throws {
             try Cluster.runFormed { cluster in
