@@ -143,6 +143,8 @@ extension EndToEndTests {
                 for command in ["\(asOperator) \(request)/plain", "\(request)/rooted"] {
                     try cluster.expectCommand("\(command)/attach", status: 28, prints: "status 200")
                 }
+                try cluster.retryUntilSuccess(
+                    "holdfast events --audit | grep 'plain attach by .*uid 65533'")
                 try cluster.expectCommand("holdfast stop rooted && holdfast stop plain")
             }
         }
