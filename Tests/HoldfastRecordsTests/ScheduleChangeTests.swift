@@ -321,7 +321,8 @@ struct ScheduleChangeTests {
         key.end(hasStarted ? .exited(code: 143) : .neverStarted, .stopped, at: 2200)
         #expect(
             Self.outcomes(key) == [
-                hasStarted ? "2000 exited(code: 143) after 1" : "2000 skipped stopped"
+                "redeclared",
+                hasStarted ? "2000 exited(code: 143) after 1" : "2000 skipped stopped",
             ])
     }
 
