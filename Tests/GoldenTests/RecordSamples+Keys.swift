@@ -45,6 +45,9 @@ extension RecordSamples {
             },
             self.keyRecord("restarted") {
                 $0.totals = RunTotals(restartCount: 300, lastSuccessAt: self.time(8))
+                $0.totals?.definitionRuns.hasFailed = true
+                $0.totals?.definitionRuns.longestCrashMilliseconds = 20_000
+                $0.totals?.definitionRuns.longestOtherRunMilliseconds = 90_000
             },
             self.keyRecord("moving") { $0.destination = self.otherHost },
             self.keyRecord("paused-queue") {

@@ -70,16 +70,15 @@ struct JobUpdater {
             guard case .chosen(let record) = response else { return completion(response, []) }
             self.node.request(.readEntry(Self.entry(key), within: nil)) { stored in
                 guard case .entry(let entry, _) = stored else { return completion(stored, []) }
-                self.currentRevision(of: key, record) { current in
-                    let saved = JobRevision.list(in: entry)
-                    // The entry was read later, so it can have revisions that are newer still.
-                    let all = current.map { current in
-                        saved.filter { $0.number <= current.number }.merging(current)
-                    }
-                    completion(
-                        response,
-                        (all ?? saved).map { .init($0, isCurrent: $0.number == current?.number) })
+                let current = self.currentRevision(of: key, record)
+                let saved = JobRevision.list(in: entry)
+                // The entry was read later, so it can have revisions that are newer still.
+                let all = current.map { current in
+                    saved.filter { $0.number <= current.number }.merging(current)
                 }
+                completion(
+                    response,
+                    (all ?? saved).map { .init($0, isCurrent: $0.number == current?.number) })
             }
         }
     }
@@ -95,11 +94,9 @@ struct JobUpdater {
         _ completion: @escaping (_ floor: UInt64?) -> Void
     ) {
         if record?.job?.revision != nil {
-            guard record?.job?.spec != spec else { return completion(0) }
-            return self.currentRevision(of: key, record) { current in
-                guard let current else { return completion(0) }
-                self.save(current, of: key, successor: spec) { completion($0 ? 0 : nil) }
-            }
+            guard record?.job?.spec != spec, let current = self.currentRevision(of: key, record)
+            else { return completion(0) }
+            return self.save(current, of: key, successor: spec) { completion($0 ? 0 : nil) }
         }
         guard spec != nil else { return completion(0) }
         func resume(_ entry: EntryRecord?) {
@@ -117,21 +114,14 @@ struct JobUpdater {
         }
     }
 
-    private func currentRevision(
-        of key: Key, _ record: KeyRecord?, _ completion: @escaping (JobRevision?) -> Void
-    ) {
-        guard let record, let job = record.job, let info = job.revision else {
-            return completion(nil)
-        }
-        self.node.controllers.runs(of: key, stale: true) { _, runs in
-            let status = record.revisionStatus(
-                runs: runs, tasks: self.node.cache.tasks[key],
-                at: self.node.cache.clusterTime(at: NodeDriver.now()))
-            completion(
-                JobRevision(
-                    number: info.number, status: status, applied: Timestamp.format(info.appliedAt),
-                    set: info.set, job: JobDocument(job.spec).fields))
-        }
+    private func currentRevision(of key: Key, _ record: KeyRecord?) -> JobRevision? {
+        guard let record, let job = record.job, let info = job.revision else { return nil }
+        let status = record.revisionStatus(
+            tasks: self.node.cache.tasks[key], at: self.node.cache.clusterTime(at: NodeDriver.now())
+        )
+        return JobRevision(
+            number: info.number, status: status, applied: Timestamp.format(info.appliedAt),
+            set: info.set, job: JobDocument(job.spec).fields)
     }
 
     /// Saves a revision, and tells `completion` whether the update may proceed.

@@ -11,13 +11,10 @@ extension KeyRecord {
     /// Returns how the job's present definition has run.
     ///
     /// - Parameters:
-    ///   - runs: The job's run history, which may include runs of earlier definitions.
     ///   - tasks: The index of the tasks, if the job is a queue.
     ///   - now: The cluster time.
     /// - Returns: `good` if any run or task went well, even if others have failed.
-    func revisionStatus(runs: [RunOutcome], tasks: TaskIndex?, at now: WallTime)
-        -> JobRevision.Status
-    {
+    func revisionStatus(tasks: TaskIndex?, at now: WallTime) -> JobRevision.Status {
         guard let job = self.job else { return .untested }
         // The cluster alerts have no run that could fail.
         if job.spec.isClusterAlerts { return .good }
@@ -27,32 +24,26 @@ extension KeyRecord {
             if let start = tasks?.lastFailureStart, start >= since { return .failed }
             return .untested
         }
-        let runs = (runs + [self.lastOutcome].compactMap(\.self)).filter {
-            $0.token > self.definitionToken
-        }
-        // Only a ready run is stopped for being idle.
-        if runs.contains(where: { $0.status == .succeeded || $0.cause == .idle }) { return .good }
+        let runs = self.totals?.definitionRuns ?? DefinitionRuns()
+        if runs.hasSucceeded { return .good }
         let mustExit =
             job.spec.schedule != nil || job.spec.restart.condition == .never && !job.spec.isService
         if !mustExit, self.hasStayedUp(job.spec, runs, at: now) { return .good }
-        return runs.contains { $0.status == .failed } ? .failed : .untested
+        return runs.hasFailed ? .failed : .untested
     }
 
     /// Returns whether a run has stayed up for long enough to show that the definition works.
-    private func hasStayedUp(_ spec: JobSpec, _ runs: [RunOutcome], at now: WallTime) -> Bool {
-        let started = runs.filter {
-            !$0.failedBeforeCommand && $0.cause != .notReady && $0.termination != .lost
-                && $0.termination != .neverStarted
-        }
-        // The history does not say when a run became ready, so the latest possible time is assumed.
-        func uptime(_ run: RunOutcome) -> Duration { run.duration - (spec.readinessLimit ?? .zero) }
-        let crashes = started.filter { $0.status == .failed }
-        var uptimes = started.filter { spec.isService || $0.status != .failed }.map(uptime)
+    private func hasStayedUp(_ spec: JobSpec, _ runs: DefinitionRuns, at now: WallTime) -> Bool {
+        let longestCrash = Duration.milliseconds(runs.longestCrashMilliseconds)
+        let longestRun = max(
+            .milliseconds(runs.longestOtherRunMilliseconds), spec.isService ? longestCrash : .zero)
+        // The time at which a run became ready is unknown, so the latest possible one is assumed.
+        var uptimes = [longestRun - (spec.readinessLimit ?? .zero)]
         if let holder = self.holder, holder.isReady, self.token > self.definitionToken {
             uptimes.append(.milliseconds(now.milliseconds - holder.since.milliseconds))
         }
         // A definition that crashes after 20 s must not count as good 10 s into its next run.
-        let afterCrashes = min((crashes.map(\.duration).max() ?? .zero) * 2, Self.conclusiveUptime)
+        let afterCrashes = min(longestCrash * 2, Self.conclusiveUptime)
         let required = max(Self.minimumUptime, afterCrashes, spec.plan.health?.verdictTime ?? .zero)
         return uptimes.contains { $0 >= required }
     }

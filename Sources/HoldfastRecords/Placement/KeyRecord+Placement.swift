@@ -60,7 +60,10 @@ extension KeyRecord {
     /// The runs of a different specification say nothing about the new one.
     mutating func prepare(for spec: JobSpec) {
         let isSame = self.job?.spec.isRunEquivalent(to: spec) == true
-        if !isSame { self.definitionToken = self.token }
+        if !isSame {
+            self.definitionToken = self.token
+            self.totals?.definitionRuns = DefinitionRuns()
+        }
         if !isSame || spec.restart.moveAfter == nil { self.hostFailures = JobFailuresByHost() }
         if spec.queue == nil { self.queuePause = nil }
     }
