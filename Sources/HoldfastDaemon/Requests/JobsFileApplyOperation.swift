@@ -11,6 +11,9 @@ import HoldfastServer
 ///
 /// Every key is first read from a quorum. If any key is a lock, no job is applied. A job is applied
 /// after its dependencies, so that it waits for their new definitions.
+///
+/// A change that timed out before it was proposed is repeated. One that may have been proposed is
+/// only looked up, because a repetition could replace the change of another client.
 final class JobsFileApplyOperation {
     enum Outcome {
         case declared([ApplyResult.JobResult])
@@ -23,7 +26,7 @@ final class JobsFileApplyOperation {
     private let jobs: [(Key, JobSpec)]
     private let node: APILoopNodeClient
     private let options: [Key: JobUpdater.Options]
-    private let concurrency: Int
+    private let batch: AdaptiveBatch
     private let auditor: Auditor
     private let finish: (Outcome) -> Void
     private var locked: [(index: Int, lock: LockState)] = []
@@ -31,7 +34,9 @@ final class JobsFileApplyOperation {
     private var records: [Int: KeyRecord] = [:]
     private var hasReadFailed = false
     private var isCancelled = false
-    private var noQuorumCount = 0
+    /// The job that each change with an unknown outcome would have replaced.
+    private var unconfirmed: [Int: JobDefinition?] = [:]
+    private var unproposedCount = 0
     /// The jobs whose outcome is a failure or unknown.
     private var unappliedKeys: Set<Key> = []
     private var rows: [ApplyResult.JobResult?]
@@ -44,45 +49,21 @@ final class JobsFileApplyOperation {
         self.jobs = jobs
         self.node = node
         self.options = options
-        self.concurrency = concurrency
+        self.batch = AdaptiveBatch(concurrency: concurrency)
         self.auditor = auditor
         self.finish = finish
         self.rows = Array(repeating: nil, count: jobs.count)
     }
 
     func start() {
-        self.forEachJob(
-            Array(self.jobs.indices), { self.checkKey($0, then: $1) }, then: self.didCheckKeys)
+        self.batch.run(Array(self.jobs.indices)) { index, done in
+            self.checkKey(index) { done(.completed) }
+        } then: { _ in
+            self.didCheckKeys()
+        }
     }
 
     func cancel() { self.isCancelled = true }
-
-    /// Runs `body` for the given jobs, at most `concurrency` at a time, and then calls `finish`.
-    ///
-    /// `body` may complete synchronously. `isDispatching` prevents recursion in that case.
-    private func forEachJob(
-        _ indices: [Int], _ body: @escaping (Int, _ done: @escaping () -> Void) -> Void,
-        then finish: @escaping () -> Void
-    ) {
-        let count = indices.count
-        guard count > 0 else { return finish() }
-        var (next, inFlight, remaining, isDispatching) = (0, 0, count, false)
-        func dispatch() {
-            guard !isDispatching else { return }
-            isDispatching = true
-            defer { isDispatching = false }
-            while next < count, inFlight < self.concurrency {
-                next += 1
-                inFlight += 1
-                body(indices[next - 1]) {
-                    inFlight -= 1
-                    remaining -= 1
-                    if remaining == 0 { finish() } else { dispatch() }
-                }
-            }
-        }
-        dispatch()
-    }
 
     private func checkKey(_ index: Int, then done: @escaping () -> Void) {
         // No job will be applied, so the remaining keys need not be read.
@@ -111,41 +92,73 @@ final class JobsFileApplyOperation {
 
     private func declare(_ levels: ArraySlice<[Int]>) {
         guard let level = levels.first, !self.isCancelled else { return self.didDeclareJobs() }
-        self.forEachJob(level, { self.declare($0, then: $1) }) {
+        self.batch.run(level, { self.declare($0, then: $1) }) { incomplete in
+            for index in incomplete {
+                self.unproposedCount += self.unconfirmed[index] == nil ? 1 : 0
+                self.finishJob(index, self.unconfirmed[index] == nil ? .noQuorum : .unknown, nil)
+            }
             // Unwind the stack, because a level of skipped jobs completes synchronously.
             self.node.loop.assumeIsolated().execute { self.declare(levels.dropFirst()) }
         }
     }
 
-    private func declare(_ index: Int, then done: @escaping () -> Void) {
+    private func declare(_ index: Int, then done: @escaping (AdaptiveBatch.StepResult) -> Void) {
         // Stop after a cancellation, because a later request may define these jobs differently.
-        guard !self.isCancelled else { return done() }
+        guard !self.isCancelled else { return done(.completed) }
         let (key, spec) = self.jobs[index]
         if let other = spec.dependencies.first(where: self.unappliedKeys.contains) {
             self.unappliedKeys.insert(key)
             self.rows[index] = ApplyResult.JobResult(
                 key: key.text, outcome: .failed,
                 error: "not attempted, because its dependency '\(other)' may not have been applied")
-            return done()
+            return done(.completed)
+        }
+        if let old = self.unconfirmed[index] {
+            return self.confirm(index, replacing: old, then: done)
         }
         JobUpdater(self.node).update(
-            key, to: spec, self.options[key] ?? .init(),
-            over: self.records.removeValue(forKey: index), isActive: { !self.isCancelled }
+            key, to: spec, self.options[key] ?? .init(), over: self.records[index],
+            isActive: { !self.isCancelled }
         ) { response, old in
             self.auditor.record(old == nil ? "apply (create)" : "apply (change)", of: key, response)
-            self.rows[index] = Self.row(key, spec, response, replacing: old)
-            if [.failed, .unknown].contains(self.rows[index]?.outcome) {
-                self.unappliedKeys.insert(key)
+            if case .noQuorum = response { return done(.timedOut) }
+            if case .unknown = response {
+                self.unconfirmed[index] = .some(old)
+                return done(.timedOut)
             }
-            if case .noQuorum = response { self.noQuorumCount += 1 }
-            done()
+            self.finishJob(index, response, old)
+            done(.completed)
         }
+    }
+
+    /// Reads a job from a quorum, to learn whether a change with an unknown outcome took effect.
+    private func confirm(
+        _ index: Int, replacing old: JobDefinition?,
+        then done: @escaping (AdaptiveBatch.StepResult) -> Void
+    ) {
+        let (key, spec) = self.jobs[index]
+        self.node.request(.read(key)) { response in
+            guard case .chosen(let record) = response else { return done(.timedOut) }
+            let (job, set) = (record?.job, self.options[key]?.set)
+            let isApplied =
+                job?.spec == spec && job?.revision != nil
+                && (set == nil || set.hasSameBytes(as: job?.revision?.set))
+            self.finishJob(index, isApplied ? response : .unknown, old)
+            done(.completed)
+        }
+    }
+
+    private func finishJob(_ index: Int, _ response: NodeResponse, _ old: JobDefinition?) {
+        let (key, spec) = self.jobs[index]
+        let row = Self.row(key, spec, response, replacing: old)
+        (self.rows[index], self.records[index]) = (row, nil)
+        if [.failed, .unknown].contains(row.outcome) { self.unappliedKeys.insert(key) }
     }
 
     private func didDeclareJobs() {
         guard !self.isCancelled else { return }
         let rows = self.rows.compactMap { $0 }
-        let isNothingDone = !rows.isEmpty && self.noQuorumCount == rows.count
+        let isNothingDone = !rows.isEmpty && self.unproposedCount == rows.count
         self.finish(isNothingDone ? .failed : .declared(rows))
     }
 
