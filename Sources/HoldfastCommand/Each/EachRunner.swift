@@ -93,6 +93,8 @@ final class EachRunner: Sendable {
     private static let tick = Duration.milliseconds(50)
     private static let hostRefreshInterval = Duration.seconds(10)
     private static let hostExclusionTime = Duration.seconds(60)
+    /// The time to delete the jobs if an attempt has already used up the grace period.
+    private static let lateDeletionTimeout = Duration.milliseconds(500)
     private static let startTimeout = Duration.seconds(15)
     /// The exit status that is logged for a timeout, as in timeout(1).
     private static let timeoutStatus: Int32 = 124
@@ -101,6 +103,8 @@ final class EachRunner: Sendable {
     private let client: HoldfastClient
     private let log: EachJobLog?
     private let state: Monitor<State>
+    /// The time spent to reach the agent, which counts toward the first timeout of each slot.
+    private let connectTime: Duration
     private let name = ReservedKeyPrefixes.each + String(UInt64.random(in: 0..<1 << 48), radix: 36)
 
     init(_ command: EachCommand, _ client: HoldfastClient, log: EachJobLog?) throws {
@@ -111,6 +115,7 @@ final class EachRunner: Sendable {
             State(
                 window: EachWindow(retries: command.retries),
                 hosts: command.eligibleHosts(try client.send(.listHosts))))
+        self.connectTime = (CommandDeadline.limit ?? .zero) - (CommandDeadline.remaining ?? .zero)
     }
 
     /// Runs all lines, and returns the number of those that failed.
@@ -172,8 +177,11 @@ final class EachRunner: Sendable {
             }
         }
         if TerminationSignalRecorder.exitStatus != nil { state.cancelAll() }
-        let limit = self.command.stopGrace + CommandDeadline.gracePeriod
         for (slot, attempt) in state.attempts where !attempt.hasEnded {
+            // A command that was never asked to stop has no use for its grace period.
+            let isAgentSilent = attempt.hasTimedOut && !attempt.run.isStopAccepted
+            let limit =
+                CommandDeadline.gracePeriod + (isAgentSilent ? .zero : self.command.stopGrace)
             if let time = attempt.canceledAt, time + limit < .now { return .abandon(slot) }
         }
         guard let number = state.window.pending.first else {
@@ -204,7 +212,9 @@ final class EachRunner: Sendable {
                 else { return nil }
                 let run = ForegroundRun(key, self.client, startsWithin: Self.startTimeout)
                 state.attempts[slot] = Attempt(number: number, text: line.text, run: run)
-                state.usedSlots.insert(slot)
+                if state.usedSlots.insert(slot).inserted {
+                    state.attempts[slot]?.clockStart -= self.connectTime
+                }
                 return .start(slot, number: number, text: line.text, run)
             }
         }
@@ -223,17 +233,13 @@ final class EachRunner: Sendable {
     ///
     /// The cluster deletes any that remain after a day.
     private func deleteJobs() {
-        var client = self.client
-        if self.command.timeout != nil || self.state.update({ !$0.abandoned.isEmpty }) {
-            client.timeout = CommandDeadline.gracePeriod
-        }
-        for key in self.state.update({ $0.usedSlots }).map(self.key) {
-            do {
-                _ = try client.wait { try await $0.deleteJob(key) }
-            } catch {
-                guard error.exitStatus == .unknownKey else { return }
-            }
-        }
+        let (slots, isLate) = self.state.update { ($0.usedSlots, !$0.abandoned.isEmpty) }
+        guard !slots.isEmpty else { return }
+        let usual = self.command.timeout == nil ? .seconds(30) : CommandDeadline.gracePeriod
+        let request = BulkJobDeletionRequest(keys: slots.map(self.key))
+        _ = try? self.client.send(
+            try EndpointRequest(.deleteJobs, body: request),
+            timeout: isLate ? Self.lateDeletionTimeout : usual)
     }
 
     private static var threadFailure: CommandFailure {

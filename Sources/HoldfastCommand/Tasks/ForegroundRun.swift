@@ -19,6 +19,7 @@ final class ForegroundRun: Sendable {
     /// The streams of the latest run that this client has attached to.
     private let stream = Mutex<AttachedStream?>(nil)
     private let isCanceled = Atomic(false)
+    private let hasAcceptedStop = Atomic(false)
 
     init(_ key: Key, _ client: HoldfastClient, startsWithin startTimeout: Duration) {
         self.key = key
@@ -35,6 +36,9 @@ final class ForegroundRun: Sendable {
 
     /// Whether any bytes were taken from the input, so that another run would miss them.
     var hasReadInput: Bool { self.status.hasReadInput }
+
+    /// Whether the agent has accepted the request to stop the job.
+    var isStopAccepted: Bool { self.hasAcceptedStop.load(ordering: .relaxed) }
 
     /// Stops the job as an interrupt would, without waiting for it.
     func cancel() { self.isCanceled.store(true, ordering: .relaxed) }
@@ -129,6 +133,7 @@ final class ForegroundRun: Sendable {
                 _ = try self.withRetries {
                     try self.client.send(EndpointRequest(.stopJob, self.key.text))
                 }
+                self.hasAcceptedStop.store(true, ordering: .relaxed)
             }
             usleep(UInt32(min(200_000, 2000 + elapsed.wholeNanoseconds / 10_000)))
             document = try self.withRetries {

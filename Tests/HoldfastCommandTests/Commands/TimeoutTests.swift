@@ -97,16 +97,13 @@ struct TimeoutTests {
                     ], input: line[0] == "each" ? "1\n2\n3\n4\n" : CommandTests.jobs)
                 return (line, agent, process)
             }
-            let others = runs.filter { $0.0[0] != "each" }
-            for (line, agent, process) in others + runs.filter({ $0.0[0] == "each" }) {
+            for (line, agent, process) in runs {
                 let result = process.waitForExit(within: 20)
                 agent.stop()
                 #expect(result.status == 0, "\(line) did not end")
                 #expect(!result.output.contains("invalid command line"), "\(result.output)")
                 // The timeout, the grace period, and time to start eight processes.
-                // `each` lists the hosts first, and then stops and deletes its jobs.
-                let limit = Duration.seconds(line[0] == "each" ? 10.5 : 5.5)
-                timeLimit.expect(.now - start, below: limit, "\(line): \(result.output)")
+                timeLimit.expect(.now - start, below: .seconds(5.5), "\(line): \(result.output)")
             }
         }
     }
