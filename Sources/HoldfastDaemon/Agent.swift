@@ -179,11 +179,16 @@ package final class Agent: Sendable {
             self.watchDiskSpace(NIOLoopBound(node, eventLoop: apiLoop), on: apiLoop)
             if let peerWarning { self.waitForPeerAddress(warning: peerWarning, on: node) }
             let client = NIOLoopBound(node, eventLoop: apiLoop)
+            if self.source.hasNewGuardSocket {
+                node.onFirstGuard = {
+                    logs.loop.execute { self.saveConfiguration(warning: client) }
+                }
+            }
             return api.listen(with: self.listeners).map { client }
         }.wait()
         self.listeners.closeUnused(.host)
         try loop.submit { state.value?.start() }.wait()
-        self.saveConfiguration(warning: client)
+        if !self.source.hasNewGuardSocket { self.saveConfiguration(warning: client) }
         self.startMemoryTrimming()
         logs.loop.scheduleRepeatedTask(initialDelay: .minutes(1), delay: .hours(1)) { _ in
             logs.deleteOldLogs(

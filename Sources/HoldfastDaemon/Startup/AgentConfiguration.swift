@@ -78,6 +78,11 @@ struct AgentConfiguration: Sendable {
         }
     }
 
+    /// Whether `guard_socket` has changed, so that only a guard can prove the file good.
+    var hasNewGuardSocket: Bool {
+        self.previous.map { $0.guardSocket != self.settings.guardSocket } ?? false
+    }
+
     /// Saves the file as the last good copy, if the agent runs with it.
     func saveAsLastGood() throws(Errno) {
         guard self.rejection == nil else { return }

@@ -48,7 +48,10 @@ struct CheckConfigurationCommand {
         if let previous = check.previous, check.isAgentUser {
             let change = ConfigurationChange(
                 from: previous, to: check.settings, isRunning: check.isRunning)
-            check.problems += change.silentHazards + change.refusals
+            let found = check.problems
+            check.problems += (change.silentHazards + change.refusals).filter {
+                !found.contains($0)
+            }
             if check.settings.socket != previous.socket {
                 check.notes.append(
                     "'socket' has changed, so clients need HOLDFAST_SOCKET=\(check.settings.socket)"
@@ -172,9 +175,7 @@ struct CheckConfigurationCommand {
             }
         }
         for (field, name) in users where !UserAccount.userExists(name) {
-            self.report(
-                field, "user '\(name)' does not exist", next: "create the user, or correct the name"
-            )
+            self.problems.append(.unknownUser(name, in: field))
         }
         let access = self.settings.access
         for (field, name) in [("group", access.group), ("operators", access.operators)] {

@@ -36,7 +36,8 @@ struct ConfigurationChange {
         }
     }
 
-    /// The changes with which the agent would start, but lose its data, its peers or its guard.
+    /// The changes with which the agent would start, but lose its data, its peers, its guard or its
+    /// default user.
     var silentHazards: [ConfigurationProblem] {
         var problems: [ConfigurationProblem] = []
         let (old, new) = (self.old, self.new)
@@ -66,6 +67,11 @@ struct ConfigurationChange {
                     "the guard listens on \(old.guardSocket), not on \(new.guardSocket)",
                     next: "set 'guard_socket: \(old.guardSocket)', or move the guard with its "
                         + "option --socket"))
+        }
+        if let user = new.user, user != old.user, !UserAccount.userExists(user),
+            old.user.map(UserAccount.userExists) ?? true
+        {
+            problems.append(.unknownUser(user, in: "user"))
         }
         return problems
     }
@@ -145,6 +151,10 @@ struct ConfigurationProblem: UserFacingError, Hashable {
 
     init(_ field: String, _ why: String, next: String) {
         (self.field, self.why, self.next) = (field, why, next)
+    }
+
+    static func unknownUser(_ name: String, in field: String) -> Self {
+        Self(field, "user '\(name)' does not exist", next: "create the user, or correct the name")
     }
 
     var summary: String { "cannot use '\(self.field)'" }

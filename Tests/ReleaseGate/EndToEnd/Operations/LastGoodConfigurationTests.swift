@@ -43,6 +43,7 @@ extension EndToEndTests {
                     ("logs", "/proc/logs", "/proc/logs"),
                     ("socket", "/proc/api.sock", "/proc"),
                     ("guard_socket", "other.sock", "the guard listens on"),
+                    ("user", "no-such-user", "'no-such-user' does not exist"),
                     ("listen", "203.0.113.1:7411", "203.0.113.1"),
                     ("listen", cluster.hosts[1].address, "in use"),
                     ("listen", nil, "could no longer reach"),
@@ -86,6 +87,45 @@ extension EndToEndTests {
                     "curl -s http://\(http)/metrics",
                     prints: "holdfast_problem{kind=\"config-invalid\"} 1")
                 #expect(TestFile.read(host.agentLog).contains("starting with the last good one"))
+            }
+        }
+
+        @Test("A new 'guard_socket' is saved only after a guard has connected to it")
+        func guardSocketWithoutGuard() throws {
+            try Cluster.runFormed(.init(size: 1, leaseSeconds: 10)) { cluster in
+                let host = cluster.hosts[0]
+                let (file, copy) = (host.configurationPath, host.configurationPath + ".last-good")
+                let good = TestFile.read(file)
+                _ = try host.stop()
+                try #require(symlink("guard", host.directory + "/other") == 0)
+                try host.configure("guard_socket", "other/guard.sock")
+                let offset = TestFile.size(host.agentLog)
+                try host.startAgent()
+                try MonotonicClock.wait(20, until: "the agent to serve") {
+                    TestFile.read(host.agentLog, from: offset).contains("serving")
+                }
+                #expect(TestFile.read(copy).hasSuffix(good))
+                try host.startGuard()
+                try MonotonicClock.wait(20, until: "the copy to be replaced") {
+                    TestFile.read(copy).contains("other/guard.sock")
+                }
+            }
+        }
+
+        @Test("The open HTTP address does not quote the file")
+        func errorIsNotPublic() throws {
+            try Cluster.runFormed(.init(size: 1, leaseSeconds: 10)) { cluster in
+                let host = cluster.hosts[0]
+                let http = "127.0.0.1:\(try FreePorts.find(1)[0])"
+                try host.configure("http", http)
+                try Self.restart(host)
+                try host.configure("s3cret", "{}")
+                try Self.restart(host)
+                #expect(try Self.problem(of: host)?.contains("s3cret") == true)
+                let pages =
+                    "curl -sL http://\(http)/ http://\(http)/ui/events http://\(http)/readyz"
+                try cluster.expectCommand(pages, prints: "last good configuration")
+                try cluster.expectCommand("\(pages) | grep s3cret", status: 1)
             }
         }
 
