@@ -16,7 +16,9 @@ extension ClusterService {
         }
         router.handle(.openAPI) { $0.respond(OpenAPI.document, type: MediaType.json) }
         router.handle(.status) { request in
-            self.status { result in
+            let showsSecrets =
+                request.anonymousVisibility == nil && request.access.maySeeSecrets(request.peer)
+            self.status(showsSecrets: showsSecrets) { result in
                 guard request[.checkJobs], case .success(var status) = result, status.quorum.ok
                 else { return request.reply(result) }
                 request.withRedactionPolicy { redaction in

@@ -90,8 +90,13 @@ final class ClusterService {
         return document
     }
 
-    func status(_ completion: @escaping ReplyHandler<StatusDocument>) {
-        self.node.refresh(.warnings) { completion(.success(self.statusDocument())) }
+    /// Reports the status.
+    ///
+    /// With `showsSecrets`, it may quote the host configuration.
+    func status(showsSecrets: Bool = false, _ completion: @escaping ReplyHandler<StatusDocument>) {
+        self.node.refresh(.warnings) {
+            completion(.success(self.statusDocument(showsSecrets: showsSecrets)))
+        }
     }
 
     /// The diagnosis of this host as of the last refresh, without the problems of jobs.
@@ -102,13 +107,14 @@ final class ClusterService {
         return diagnosis
     }
 
-    private func statusDocument() -> StatusDocument {
+    private func statusDocument(showsSecrets: Bool) -> StatusDocument {
         let cache = self.node.cache
         let now = NodeDriver.now()
         let status = cache.health.status
         var jobs = StatusDocument.JobCounts()
         let builder = self.context.documentBuilder
         var diagnosis = self.hostDiagnosis
+        diagnosis.showsSecrets = showsSecrets
         let time = cache.clusterTime(at: now)
         diagnosis.blockedSchedules = cache.keys.compactMap {
             $0.value.record.scheduleBlockedUntil(at: time) == nil ? nil : $0.key
@@ -152,6 +158,8 @@ final class ClusterService {
             summary: StatusFormatter.summary(
                 status, jobs, problems: problems, isLocalOnly: isLocalOnly))
         document.problems = problems
+        let portErrors = self.node.portErrors.sorted { $0.key < $1.key }.flatMap(\.value)
+        document.portErrors = portErrors.isEmpty ? nil : portErrors
         document.configurationFile = self.hostInfo.configurationFile
         document.replica = status.replica?.text
         document.guardPrivileges = self.node.guardPrivileges

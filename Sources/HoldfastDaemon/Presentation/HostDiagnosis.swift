@@ -75,6 +75,8 @@ package struct HostDiagnosis {
     /// Jobs and locks whose processes on this host were killed but have not exited (G11).
     package var stuckKeys: [Key] = []
     var rejectedConfiguration: RejectedConfiguration?
+    /// Whether the texts may include the error in the host configuration, which can quote the file.
+    var showsSecrets = false
     package var diskSpace: DiskSpace?
     package var slowCommit: SlowCommit?
     /// The reasons for the agent's crashes within `reportingPeriod`, oldest first.
@@ -163,8 +165,9 @@ package struct HostDiagnosis {
 
     private var invalidConfiguration: Description? {
         guard let rejected = self.rejectedConfiguration else { return nil }
+        let reason = self.showsSecrets ? rejected.reason : "\(rejected.file) cannot be used"
         return (
-            "this host runs with its last good configuration: \(rejected.reason). No later change "
+            "this host runs with its last good configuration: \(reason). No later change "
                 + "is in effect, so access that the file revokes is still granted",
             "fix the file until 'holdfast check \(rejected.file)' passes, then restart the agent "
                 + "(with systemd: 'systemctl restart holdfast-agent'). The last good copy is "

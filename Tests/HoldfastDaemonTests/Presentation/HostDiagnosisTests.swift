@@ -18,6 +18,16 @@ struct HostDiagnosisTests {
         return HostDiagnosis(host: try HostName("h1"), status: status)
     }
 
+    @Test("An error in the host configuration is quoted only on request")
+    func rejectedConfiguration() throws {
+        var diagnosis = try self.diagnosis()
+        diagnosis.rejectedConfiguration = .init(file: "/f", copy: "/c", reason: "'s3cret' is wrong")
+        #expect(diagnosis.problems.count == 1 && diagnosis.alertProblems.count == 1)
+        #expect(!"\(diagnosis.problems) \(diagnosis.alertProblems)".contains("s3cret"))
+        diagnosis.showsSecrets = true
+        #expect(diagnosis.problems.first?.text.contains("s3cret") == true)
+    }
+
     @Test("A slow commit is a problem until a fast one follows, and then a warning for a while")
     func slowCommit() throws {
         var diagnosis = try self.diagnosis()
