@@ -70,6 +70,22 @@ public struct StatusDocument: Codable, Hashable, Sendable {
         }
     }
 
+    /// A port or socket of a job on which a host cannot listen.
+    public struct PortError: Codable, Hashable, Sendable {
+        /// The name of the host.
+        public var host: String
+        /// The key of the job.
+        public var key: String
+        /// A human-readable description of the error, which is also in `warnings`.
+        public var text: String
+
+        package init(host: String, key: String, text: String) {
+            self.host = host
+            self.key = key
+            self.text = text
+        }
+    }
+
     /// The session under whose lease a host runs jobs and holds locks.
     public struct Session: Codable, Hashable, Sendable {
         /// The number of the session, or 0 if the host has no active session.
@@ -198,6 +214,10 @@ public struct StatusDocument: Codable, Hashable, Sendable {
     public var problems: [ClusterProblemDocument] = []
     /// Human-readable descriptions of conditions that deserve attention.
     public var warnings: [String]
+    /// The ports of jobs on which hosts cannot listen, at most 10 for each host.
+    ///
+    /// It is absent if there are none. A non-voter knows only its own.
+    public var portErrors: [PortError]?
     /// The prerequisites of jobs that are missing on their eligible hosts.
     ///
     /// It is present only if the request has `check_jobs` and there is a quorum.
@@ -240,6 +260,7 @@ public struct StatusDocument: Codable, Hashable, Sendable {
         case session
         case containment, users, warnings, jobs, loop, summary, problems, address, replica
         case prerequisites
+        case portErrors = "port_errors"
         case configurationFile = "configuration_file"
         case guardPrivileges = "guard"
     }

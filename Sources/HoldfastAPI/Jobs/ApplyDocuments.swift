@@ -103,6 +103,10 @@ public struct ApplyResult: Codable, Hashable, Sendable {
 
     /// The result for each job, in the order of the request.
     public var results: [JobResult]
+    /// The keys of the jobs that were deleted because the files no longer declare them.
+    ///
+    /// It is set only by `holdfast apply --prune`, after a successful rollout.
+    public var pruned: [String]?
 
     package init(results: [JobResult]) {
         self.results = results

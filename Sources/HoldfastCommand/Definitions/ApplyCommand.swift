@@ -77,16 +77,21 @@ struct ApplyCommand: ParsableCommand {
                     key: $0.key.text, job: JobDocument($0.spec, includesDefaults: false),
                     set: inputs.sets[$0.file])
             },
-            from: jobs.file, onFailure: self.autoRevert ? .revert : .adviseUndo, client)
-        if self.sources.prune { try Self.prune(pruned, inputs, jobs, client) }
+            from: jobs.file, onFailure: self.autoRevert ? .revert : .adviseUndo, client
+        ) { result in
+            guard self.sources.prune else { return }
+            var deleted: [String] = []
+            defer { result.pruned = deleted }
+            try Self.prune(pruned, inputs, jobs, client, deleted: &deleted)
+        }
     }
 
     // MARK: Pruning
 
-    /// Deletes the confirmed jobs that can still be pruned.
+    /// Deletes the confirmed jobs that can still be pruned, and adds their keys to `deleted`.
     private static func prune(
         _ confirmed: [JobRemovalPlan.Job], _ inputs: JobsFileInputs, _ jobs: JobsFile,
-        _ client: HoldfastClient
+        _ client: HoldfastClient, deleted: inout [String]
     ) throws {
         CommandDeadline.restart()
         // A queue may have received tasks during the rollout, and a job may have a new dependent.
@@ -96,7 +101,7 @@ struct ApplyCommand: ParsableCommand {
         guard !confirmed.isEmpty else { return }
         let kept = Set(plan.kept.map { ByteEqualString($0.key) })
         plan.deleted = confirmed.filter { !kept.contains(ByteEqualString($0.key)) }
-        let result = try plan.execute(client)
+        let result = try plan.execute(client, deleted: &deleted)
         Output.error("holdfast: \(Formatting.count(result.deleted, "job")) deleted")
         guard let first = result.failures.first else { return }
         let count = result.failures.count + result.notAttempted

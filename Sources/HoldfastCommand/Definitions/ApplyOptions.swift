@@ -48,32 +48,37 @@ struct ApplyOptions: ParsableArguments {
     ///   - source: A short description of their origin, for the progress message.
     ///   - action: What to do about the jobs that fail.
     ///   - client: The client for the agent.
+    ///   - finish: The step that follows a successful rollout. It can add to the JSON output.
     /// - Throws: `CommandFailure` if a job was not applied or is not running, or `APIFailure` if
     ///   the first request fails.
     func apply(
         _ jobs: [ApplyRequest.Job], from source: String, onFailure action: FailureAction,
-        _ client: HoldfastClient
+        _ client: HoldfastClient, then finish: (inout ApplyResult) throws -> Void = { _ in }
     ) throws {
         var (result, hints) = try self.rollOut(jobs, from: source, onFailure: action, client)
         if action == .revert { AutoRevert(options: self, client: client).run(&result, of: jobs) }
+        let outcome = Result {
+            try Self.checkResult(result, of: jobs, hints)
+            if !self.noWait {
+                client.warnOfMissingPrerequisites(of: jobs)
+                Self.warnOfPortErrors(of: jobs, client)
+            }
+            try finish(&result)
+        }
         if self.json { try Output.json(result) }
-        try Self.checkResult(result, of: jobs, hints)
-        guard !self.noWait else { return }
-        client.warnOfMissingPrerequisites(of: jobs)
-        Self.warnOfListenErrors(of: jobs, client)
+        try outcome.get()
     }
 
-    /// Repeats the warnings of `status` about hosts that cannot open the ports of these jobs.
-    private static func warnOfListenErrors(of jobs: [ApplyRequest.Job], _ client: HoldfastClient) {
-        let subjects = jobs.filter { job in
-            [JobField.port, .socket].contains { job.job.fields[$0.rawValue] != nil }
-        }.map { " for job '\($0.key)': " }
-        guard !subjects.isEmpty, let status = try? client.send(EndpointRequest(.status)) else {
-            return
-        }
-        let warnings = status.warnings.filter { text in subjects.contains { text.contains($0) } }
-        for text in warnings.prefix(Self.maxProgressLines) {
-            Output.error("warning: \(TerminalSanitizer.sanitize(text))")
+    /// Warns about the hosts that cannot open the ports of these jobs.
+    private static func warnOfPortErrors(of jobs: [ApplyRequest.Job], _ client: HoldfastClient) {
+        let keys = Set(
+            jobs.filter { job in
+                [JobField.port, .socket].contains { job.job.fields[$0.rawValue] != nil }
+            }.map { ByteEqualString($0.key) })
+        guard !keys.isEmpty, let status = try? client.send(EndpointRequest(.status)) else { return }
+        let errors = (status.portErrors ?? []).filter { keys.contains(ByteEqualString($0.key)) }
+        for error in errors.prefix(Self.maxProgressLines) {
+            Output.error("warning: \(TerminalSanitizer.sanitize(error.text))")
         }
     }
 

@@ -34,7 +34,7 @@ struct AutoRevert {
         var reverted: [String] = []
         // A new job is deleted last, because the revisions that failed may depend on it.
         Self.attempt(restored.map(\.key)) { reverted += try self.restore(restored) }
-        Self.attempt(created.map(\.key)) { reverted += try self.delete(created) }
+        Self.attempt(created.map(\.key)) { try self.delete(created, deleted: &reverted) }
         let keys = Set(reverted.map(ByteEqualString.init))
         for (index, row) in result.results.enumerated() where row.isModified && row.runs == false {
             result.results[index].reverted = keys.contains(ByteEqualString(row.key))
@@ -97,19 +97,20 @@ struct AutoRevert {
         return rows.filter { $0.error == nil }.map(\.key)
     }
 
-    /// Deletes the new jobs that nothing needs, and returns their keys.
-    private func delete(_ jobs: [JobRemovalPlan.Job]) throws -> [String] {
+    /// Deletes the new jobs that nothing needs, and adds their keys to `deleted`.
+    private func delete(_ jobs: [JobRemovalPlan.Job], deleted: inout [String]) throws {
         let plan = JobRemovalPlan(jobs, among: try self.client.keysWithDefinitions())
         for (key, reason) in plan.kept { Self.warn(key, reason) }
-        let result = try plan.execute(self.client)
-        guard result.notAttempted == 0 else { throw Obstacle("there is no quorum") }
-        for failure in result.failures { Self.warn(failure.key, failure.error.cause) }
-        let failed = Set(result.failures.map { ByteEqualString($0.key) })
-        let deleted = plan.deleted.map(\.key).filter { !failed.contains(ByteEqualString($0)) }
-        for key in deleted {
+        let earlierCount = deleted.count
+        let result = try plan.execute(self.client, deleted: &deleted)
+        for key in deleted.dropFirst(earlierCount) {
             Output.error("holdfast: deleted the new job \(TerminalSanitizer.shellQuote(key))")
         }
-        return deleted
+        for failure in result.failures { Self.warn(failure.key, failure.error.cause) }
+        for key in result.unknownKeys { Self.warn(key, "another client has deleted the job") }
+        guard result.notAttempted > 0 else { return }
+        let count = Formatting.count(result.notAttempted, "new job")
+        Output.error("warning: there is no quorum to delete \(count)")
     }
 }
 

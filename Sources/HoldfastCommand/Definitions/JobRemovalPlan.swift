@@ -84,13 +84,22 @@ struct JobRemovalPlan {
     }
 
     /// Deletes the jobs, except those that another client has changed in the meantime.
-    func execute(_ client: HoldfastClient) throws(APIFailure) -> BulkJobDeletionResult {
+    ///
+    /// The key of each deleted job is added to `deleted`, even if a later request fails.
+    func execute(
+        _ client: HoldfastClient, deleted: inout [String]
+    ) throws(APIFailure) -> BulkJobDeletionResult {
         var result = BulkJobDeletionResult()
         for start in stride(from: 0, to: self.deleted.count, by: Self.batchSize) {
             let batch = self.deleted[start...].prefix(Self.batchSize)
             let request = BulkJobDeletionRequest(
                 keys: batch.map(\.key), ifRevisions: batch.map(\.revision))
-            result.add(try client.send(try EndpointRequest(.deleteJobs, body: request)))
+            let part = try client.send(try EndpointRequest(.deleteJobs, body: request))
+            let others = Set(
+                (part.failures.map(\.key) + part.unknownKeys).map(ByteEqualString.init))
+            deleted += request.keys.dropLast(max(0, part.notAttempted))
+                .filter { !others.contains(ByteEqualString($0)) }
+            result.add(part)
         }
         return result
     }

@@ -29,6 +29,8 @@ package final class APILoopNodeClient {
     private(set) var guardProcessID: Int32?
     /// The warnings that components other than the node add to `holdfast status`, by subject.
     private(set) var warnings: [String: [String]] = [:]
+    /// The ports of jobs on which each host cannot listen.
+    var portErrors: [HostName: [StatusDocument.PortError]] = [:]
     /// The most recent slow commit, as of the last refresh that requested warnings.
     private var slowCommit: HostDiagnosis.SlowCommit?
     /// The free space of the data directory.
@@ -76,6 +78,8 @@ package final class APILoopNodeClient {
     var addresses: AdvertisedAddressManager?
     /// The connections of lock clients, shared with the guard channel.
     var lockClients: LockClientConnections?
+    /// Called once, when a guard first connects.
+    var onFirstGuard: (() -> Void)?
     /// Called after the member list has changed.
     var onMembers: (() -> Void)?
     /// Called when `releaseSession` has stopped all processes and released the session.
@@ -305,7 +309,9 @@ package final class APILoopNodeClient {
             self.slowCommit = slowCommit
             (self.counters.commits, self.counters.queueLengths["disk"]) = (commits, waiting)
         case .guardPrivileges(let privileges): self.guardPrivileges = privileges
-        case .guardProcess(let id): self.guardProcessID = id
+        case .guardProcess(let id):
+            self.guardProcessID = id
+            self.onFirstGuard.take()?()
         case .refreshed(let id): self.refreshHandlers.removeValue(forKey: id)?()
         case .event(let event, let time): self.recordEvent(event, at: time)
         case .lock(let id, let notification): self.onLock?(id, notification)

@@ -11,8 +11,9 @@ enum JobPortPeerMessage: Equatable {
     case listRequest(UInt32)
     /// All jobs that have a port, sent to a host whose list differs.
     case list([Key: PublishedPort])
-    /// The error messages for the ports on which the sender cannot listen.
-    case listenErrors([String])
+    /// The error messages for the ports on which the sender cannot listen, and the number of errors
+    /// that were omitted.
+    case listenErrors([Key: String], omitted: UInt32)
 
     /// The maximum number of jobs with a port in a cluster.
     ///
@@ -36,9 +37,13 @@ enum JobPortPeerMessage: Equatable {
                 $0.write($1.value.port)
                 $0.write($1.value.user ?? "")
             }
-        case .listenErrors(let texts):
+        case .listenErrors(let texts, let omitted):
             out.write(UInt8(3))
-            out.write(list: texts) { $0.write($1) }
+            out.write(list: texts.sorted { $0.key < $1.key }) {
+                $0.write($1.key.text)
+                $0.write($1.value)
+            }
+            out.write(omitted)
         }
     }
 
@@ -53,10 +58,10 @@ enum JobPortPeerMessage: Equatable {
             }
             self = .list(Dictionary(pairs) { $1 })
         case 3:
-            self = .listenErrors(
-                try input.list(limit: Self.maxListenErrors) { (r) throws(WireFormatError) in
-                    try r.text(limit: Limits.textBytes)
-                })
+            let pairs = try input.list(limit: Self.maxListenErrors) { (r) throws(WireFormatError) in
+                (try r.key(), try r.text(limit: Limits.textBytes))
+            }
+            self = .listenErrors(Dictionary(pairs) { $1 }, omitted: try input.integer())
         default: throw .unknown
         }
     }

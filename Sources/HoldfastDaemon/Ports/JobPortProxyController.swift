@@ -180,7 +180,7 @@ final class JobPortProxyController {
         }
         for (host, round) in self.listenErrorRounds
         where self.round - round > 3 * Self.roundsPerReport {
-            self.recordListenErrors([], of: host)
+            self.recordListenErrors([:], omitted: 0, of: host)
         }
         guard !self.ports.isEmpty || !self.routes.isEmpty else { return }
         self.portListeners.eventLoop.submit { [box = self.portListeners] in
@@ -405,7 +405,8 @@ final class JobPortProxyController {
         case .list(let ports):
             self.portsFromVoter = ports
             self.scheduleUpdate()
-        case .listenErrors(let texts): self.recordListenErrors(texts, of: host)
+        case .listenErrors(let texts, let omitted):
+            self.recordListenErrors(texts, omitted: omitted, of: host)
         }
     }
 
@@ -415,24 +416,30 @@ final class JobPortProxyController {
         where (try? self.listenAddress(of: published.port)) == nil {
             errors.append(.init(key: key, name: published.port.name, why: "the path is too long"))
         }
-        var texts = errors.map {
-            "\(self.node.host) cannot listen on \($0.name) for job '\($0.key)': \($0.why) "
+        let all = Dictionary(grouping: errors, by: \.key).map { key, errors -> (Key, String) in
+            let first = errors.map { "\($0.name) for job '\(key)': \($0.why)" }.min() ?? ""
+            let others = errors.count > 1 ? ", nor on \(errors.count - 1) more of its ports" : ""
+            let text =
+                "\(self.node.host) cannot listen on \(first)\(others) "
                 + "(retrying; 'holdfast connect' still works on that host)"
-        }.sorted()
-        if texts.count > JobPortPeerMessage.maxListenErrors {
-            let shown = JobPortPeerMessage.maxListenErrors - 1
-            texts[shown...] = [
-                "\(self.node.host) cannot listen on \(texts.count - shown) more ports"
-            ]
-        }
-        self.recordListenErrors(texts, of: self.node.host)
+            return (key, text)
+        }.sorted { $0.0 < $1.0 }
+        let texts = Dictionary(uniqueKeysWithValues: all.prefix(JobPortPeerMessage.maxListenErrors))
+        let omitted = UInt32(all.count - texts.count)
+        self.recordListenErrors(texts, omitted: omitted, of: self.node.host)
         for voter in self.voters where voter != self.node.host && !texts.isEmpty {
-            self.node.send(.port(.listenErrors(texts)), to: voter)
+            self.node.send(.port(.listenErrors(texts, omitted: omitted)), to: voter)
         }
     }
 
-    private func recordListenErrors(_ errors: [String], of host: HostName) {
-        self.listenErrorRounds[host] = errors.isEmpty ? nil : self.round
-        self.node.setWarnings(errors, about: "ports of \(host)")
+    private func recordListenErrors(_ texts: [Key: String], omitted: UInt32, of host: HostName) {
+        self.listenErrorRounds[host] = texts.isEmpty ? nil : self.round
+        let errors = texts.sorted { $0.key < $1.key }.map {
+            StatusDocument.PortError(host: host.text, key: $0.key.text, text: $0.value)
+        }
+        self.node.portErrors[host] = errors.isEmpty ? nil : errors
+        let summary = "\(host) cannot listen for \(omitted) more \(omitted == 1 ? "job" : "jobs")"
+        self.node.setWarnings(
+            errors.map(\.text) + (omitted > 0 ? [summary] : []), about: "ports of \(host)")
     }
 }

@@ -61,7 +61,8 @@ final class DeploymentTests {
         try self.run("diff d/a.yaml")
         #expect(try self.run("diff --prune d/a.yaml", status: 2).hasPrefix("a2  (deleted)\nhold"))
         try self.run("apply --prune d/a.yaml", status: 64)
-        try self.run("apply --prune --yes ./d/../d/a.yaml")
+        let output = try self.run("apply --prune --yes --json ./d/../d/a.yaml")
+        #expect(output.filter { !$0.isWhitespace }.contains(#""pruned":["a2"]"#))
         #expect(try self.keys() == ["a1", "a3", "b", "c", "once"])
 
         try FileManager.default.removeItem(atPath: self.directory + "/d/a.yaml")
