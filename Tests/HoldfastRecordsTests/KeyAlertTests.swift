@@ -123,4 +123,26 @@ struct KeyAlertTests {
         #expect(record.schedule?.pause == nil && record.overdueAlert(at: Self.now) == nil)
         #expect(record.overdueAlert(at: Fixture.time(1_051_000)) != nil)
     }
+
+    @Test("C14: A second request for a delivered alert does not run it again")
+    func deliveryRunsOnce() {
+        func delivery(_ id: String, _ text: String) -> JobSpec {
+            JobSpec(
+                command: ["/page"],
+                environment: [
+                    EnvironmentVariable(name: "HOLDFAST_ALERT_ID", value: id),
+                    EnvironmentVariable(name: AlertJobRules.textVariable, value: text),
+                ])
+        }
+        let delivered = Fixture.defined {
+            $0.job?.spec = delivery("alerts/1", "with logs")
+            $0.job?.isTransient = true
+            $0.idleReason = .finished
+        }
+        for (id, isRepeated) in [("alerts/1", true), ("alerts/2", false)] {
+            let change = KeyRecordChange.run(delivery(id, "no logs"), request: Fixture.nonce(9))
+            let result = change.apply(to: delivered, counter: 8) { _ in false }
+            #expect((result == .keep(.already)) == isRepeated)
+        }
+    }
 }

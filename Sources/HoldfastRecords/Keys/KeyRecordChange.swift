@@ -151,6 +151,10 @@ package enum KeyRecordChange: Hashable, Sendable {
                 return .keep(.declared)
             }
             if next.shouldRun, next.holder != nil { return .keep(.running) }
+            // C14: a second sender of an alert, or a repeated request, must not run it again.
+            if let job = next.job, AlertJobRules.isSameMessage(spec, job.spec) {
+                return .keep(.already)
+            }
             if next.shouldRun, next.delay == .zero, next.job?.isTransient == true,
                 next.job?.spec == spec
             {

@@ -1,4 +1,4 @@
-import HoldfastRecords
+import HoldfastCore
 
 /// Identifies and limits the jobs that run an `on_failure` or `on_recovery` command.
 ///
@@ -9,9 +9,17 @@ package enum AlertJobRules {
     /// The command also receives the message on standard input.
     package static let textVariable = "HOLDFAST_ALERT_TEXT"
     /// The time after which a run of an alert command is stopped and retried.
-    static let timeout = Duration.seconds(300)
+    package static let timeout = Duration.seconds(300)
 
-    static func matches(_ spec: JobSpec) -> Bool {
+    package static func matches(_ spec: JobSpec) -> Bool {
         spec.environment.contains { $0.name == Self.textVariable }
+    }
+
+    /// Returns whether two jobs deliver the same message, although their texts may differ.
+    static func isSameMessage(_ spec: JobSpec, _ other: JobSpec) -> Bool {
+        guard Self.matches(spec),
+            let id = spec.environment.first(where: { $0.name == "HOLDFAST_ALERT_ID" })
+        else { return false }
+        return other.environment.contains(id)
     }
 }
