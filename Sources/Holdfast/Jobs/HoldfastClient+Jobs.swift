@@ -57,7 +57,8 @@ extension HoldfastClient {
     ///
     /// - Throws: ``HoldfastError/Code/unreachable`` if no agent is running.
     public func keys() async throws(HoldfastError) -> [KeyStatus] {
-        try await self.call(EndpointRequest(.listKeys)).keys.map(KeyStatus.init)
+        try await self.call(EndpointRequest(.listKeys)).keys.filter { !$0.isClusterAlerts }
+            .map(KeyStatus.init)
     }
 
     /// Lists the outcomes of a job's recent runs, oldest first.

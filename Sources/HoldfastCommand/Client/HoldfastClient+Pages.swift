@@ -25,14 +25,21 @@ extension HoldfastClient {
 
     /// Calls `body` with each page of the jobs and locks that match `pattern` and `states`, in key
     /// order.
+    ///
+    /// The cluster alerts are not a job. They match only a pattern that starts with a period, or
+    /// `nil`.
     func forEachPage(
         matching pattern: KeyPattern?, in states: Set<KeyDocument.State> = [],
         withJobs: Bool = false, _ body: ([KeyDocument]) throws -> Void
     ) throws {
+        func isSelected(_ key: KeyDocument) -> Bool {
+            guard let pattern else { return true }
+            return pattern.matches(key.key) && !(key.isClusterAlerts && pattern.prefix.isEmpty)
+        }
         try self.forEachPage(
             of: EndpointRequest(.listKeys).with(.keyStates, states)
                 .with(.omitDefinitions, !withJobs),
             prefix: pattern?.prefix ?? ""
-        ) { keys in try body(keys.filter { pattern?.matches($0.key) ?? true }) }
+        ) { keys in try body(keys.filter(isSelected)) }
     }
 }

@@ -62,7 +62,8 @@ struct PsCommand: ParsableCommand {
         var table = Self.table
         var isEmpty = true
         var hints: [String] = []
-        try client.forEachPage(matching: self.pattern, in: states, withJobs: self.json) { keys in
+        try client.forEachPage(matching: self.pattern, in: states, withJobs: self.json) { page in
+            let keys = page.filter { self.pattern != nil || !$0.isClusterAlerts }
             guard !self.json else {
                 all += keys
                 isEmpty = isEmpty && keys.isEmpty

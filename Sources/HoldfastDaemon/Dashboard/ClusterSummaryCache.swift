@@ -64,7 +64,6 @@ final class ClusterSummaryCache {
             // The runs of a queue's slots are shown as tasks.
             guard let record = cache.keys[key]?.record, record.isListed(key), record.task == nil
             else { return nil }
-            guard record.lock != nil || !ClusterAlerts.owns(key.text) else { return nil }
             let holder = record.holder.flatMap { cache.isClosed($0.session) ? nil : $0 }
             return JobSummary(
                 key: key, kind: Self.kind(of: record),

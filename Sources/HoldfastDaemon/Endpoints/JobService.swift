@@ -165,8 +165,10 @@ final class JobService {
             let keys = self.node.sortedKeys().dropSortedPrefix { range.starts(after: $0) }
             for key in keys {
                 guard range.contains(key) else { break }
+                // `get` and `apply --prune` find the cluster alerts in this list.
                 guard let record = builder.cache.keys[key]?.record,
-                    record.isListed(key) || listsDeliveries && record.isInUse
+                    record.isListed(key)
+                        || record.isInUse && (listsDeliveries || key == ClusterAlerts.key)
                 else {
                     continue
                 }

@@ -429,7 +429,7 @@ extension KeyDocument.Failure {
 extension KeyRecord {
     /// Returns whether lists and counts include this record as a job, queue or lock.
     func isListed(_ key: Key) -> Bool {
-        self.isInUse && !self.isIdleSlot
+        self.isInUse && !self.isIdleSlot && self.job?.spec.isClusterAlerts != true
             && (self.lock != nil || !ReservedKeyPrefixes.isAlertDelivery(key.text))
     }
 }
