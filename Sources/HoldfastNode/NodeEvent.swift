@@ -64,6 +64,9 @@ package enum NodeRequest: Equatable, Sendable {
     indirect case changeEntry(EntryID, RequestedEntryChange, within: Duration?)
     /// Lists all keys that have a record, by scanning a majority of voters (P8).
     case listKeys
+    /// Lists the entry keys of a queue's tasks that may be newer than this host's cache, by
+    /// scanning a majority of voters (P8).
+    case listUnlearnedTasks(Key)
     /// Makes this host cache all records for one minute.
     ///
     /// A non-voter otherwise caches only the records that involve it.
@@ -120,7 +123,8 @@ extension NodeRequest {
             true
         case .setReplacementDelay: true
         case .backup, .syncClock: false
-        case .read, .change, .readEntry, .changeEntry, .listKeys, .syncAll: false
+        case .read, .change, .readEntry, .changeEntry, .listKeys, .listUnlearnedTasks, .syncAll:
+            false
         }
     }
 }

@@ -13,7 +13,8 @@ extension HoldfastClient {
     ///
     /// With `wait`, the call returns as soon as no task is pending or running, or after that
     /// duration, which can be up to one hour. It also returns if dependencies block all pending
-    /// tasks. Check `isIdle` and `blocked` in the result.
+    /// tasks. Check `isIdle` and `blocked` in the result. A quorum confirms these two states only
+    /// with `wait`. Otherwise, the counts come from the host's cache.
     ///
     /// - Throws: ``HoldfastError/Code/notFound`` if the queue does not exist;
     ///   ``HoldfastError/Code/unavailable`` if there is no quorum.

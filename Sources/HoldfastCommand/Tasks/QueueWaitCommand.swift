@@ -77,7 +77,9 @@ struct QueueWaitCommand: ParsableCommand {
         with request: EndpointRequest<Document>, until isOver: (Document) -> Bool
     ) throws -> Document {
         let client = try self.connection.client()
-        var (document, isInterrupted) = (try client.send(request), false)
+        // The agent confirms an idle queue with a quorum only in a request that waits.
+        let first = self.task == nil ? request.with(.wait, .milliseconds(1)) : request
+        var (document, isInterrupted) = (try client.send(first), false)
         if !isOver(document),
             let note = try? client.send(EndpointRequest(.getQueue, self.queue.text)).note
         {

@@ -4,6 +4,7 @@ import HoldfastCore
 import HoldfastNode
 import HoldfastRecords
 import HoldfastServer
+import NIOCore
 
 /// Looks up, waits for, pauses and resumes queues.
 extension QueueService {
@@ -34,23 +35,37 @@ extension QueueService {
     // MARK: Waiting
 
     /// Replies with the state of a queue once it is idle or blocked, or after `wait`.
+    ///
+    /// With `wait`, a quorum confirms that the queue is idle or blocked.
     func queue(_ queue: Key, wait: Duration?, _ reply: CancellableReply<QueueDocument>) {
         let summary = "cannot read queue '\(queue)'"
-        // Without the quorum read, an isolated host would report an outdated queue as idle.
-        self.node.request(.read(queue)) { response in
-            guard case .chosen = response else {
-                return reply(.failure(self.context.failure(summary, .noQuorum)))
-            }
+        let deadline = wait.map { NIODeadline.now() + .nanoseconds($0.wholeNanoseconds) }
+        func isIdle() -> Bool { self.node.cache.tasks[queue]?.isIdle != false }
+        func respond() { reply(.success(self.context.documentBuilder.queue(queue))) }
+        func failWithoutQuorum() { reply(.failure(self.context.failure(summary, .noQuorum))) }
+        func check() {
             self.context.requireCompleteCache(summary, { reply(.failure($0)) }) {
                 guard self.isKnown(queue) else { return reply(.failure(self.unknownQueue(queue))) }
-                func isIdle() -> Bool { self.node.cache.tasks[queue]?.isIdle != false }
-                func respond() { reply(.success(self.context.documentBuilder.queue(queue))) }
-                guard let wait, wait > .zero, !isIdle(), !reply.isCancelled else {
-                    return respond()
+                guard let deadline, !reply.isCancelled else { return respond() }
+                guard isIdle() else {
+                    let remaining = Duration.nanoseconds((deadline - .now()).nanoseconds)
+                    guard remaining > .zero else { return respond() }
+                    reply.onCancel = self.waiters.wait(
+                        for: queue, within: remaining, until: { _, _ in isIdle() }, check)
+                    return
                 }
-                reply.onCancel = self.waiters.wait(
-                    for: queue, within: wait, until: { _, _ in isIdle() }, respond)
+                self.verifier.verify(queue) {
+                    switch $0 {
+                    case .current where self.node.isCacheComplete && isIdle(): respond()
+                    case .current, .changed: check()
+                    case .noQuorum: failWithoutQuorum()
+                    }
+                }
             }
+        }
+        // Without the quorum read, an isolated host would report outdated counts.
+        self.node.request(.read(queue)) {
+            if case .chosen = $0 { check() } else { failWithoutQuorum() }
         }
     }
 

@@ -17,6 +17,7 @@ final class QueueService {
 
     let context: APIServiceContext
     let waiters: QueueWaiters
+    let verifier: QueueCacheVerifier
     /// The timestamp in the most recently generated task ID.
     private var lastIDMicroseconds: Int64 = 0
 
@@ -26,6 +27,7 @@ final class QueueService {
     init(_ context: APIServiceContext) {
         self.context = context
         self.waiters = QueueWaiters(context.node)
+        self.verifier = QueueCacheVerifier(context.node)
     }
 
     // MARK: Listing

@@ -57,8 +57,12 @@ extension Node {
     mutating func handleBallotPage(
         _ attempt: UInt64, _ ballots: [BallotScanEntry], isLast: Bool, from host: HostName
     ) {
-        guard let majority = self.configuration?.majority else { return }
-        let page = BallotScan.Page(ballots: ballots, isLast: isLast)
+        guard let configuration = self.configuration else { return }
+        let (page, majority) = (
+            BallotScan.Page(ballots: ballots, isLast: isLast), configuration.majority
+        )
+        self.keyScans.handleTaskPage(
+            page, from: host, for: attempt, self.learner, configuration, &self.outbox)
         if self.antiEntropy.record(page, attempt: attempt, from: host, majority: majority) {
             self.compareBallots(majority: majority)
         }

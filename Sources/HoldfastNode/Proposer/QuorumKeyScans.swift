@@ -1,15 +1,21 @@
 import HoldfastCore
 import HoldfastPaxos
+import HoldfastRecords
 
 /// Lists all keys by scanning a majority of voters, instead of relying on the local cache (P8).
 ///
 /// A record that was chosen before the request is stored on a majority, so every other majority
 /// includes a voter that reports its key. The result may also include keys without a chosen record.
 /// A read of such a key finds no record.
+///
+/// A scan of a queue's tasks works in the same way, but lists only the tasks for which a voter
+/// reports a ballot that this host has not learned.
 struct QuorumKeyScans: Sendable {
     private struct Scan: Sendable {
         /// The client request that receives the result.
         var request: RequestID
+        /// The position just before the registers of a queue's tasks, or `nil` in a scan of keys.
+        var taskPrefix: RegisterID?
         /// The maximum time to wait for each page.
         var timeout: Duration
         var deadlineNanoseconds: Int64
@@ -17,6 +23,13 @@ struct QuorumKeyScans: Sendable {
         /// The last key that each voter has reported.
         var cursors: [HostName: Key] = [:]
         var done: Set<HostName> = []
+
+        /// Returns the request for the page that follows `last`.
+        func pageRequest(_ id: UInt64, after last: Key?) -> PeerMessage {
+            guard let prefix = self.taskPrefix else { return .listKeys(attempt: id, after: last) }
+            let register = RegisterID(bucket: prefix.bucket, key: last?.text ?? prefix.key)
+            return .listBallots(attempt: id, after: register)
+        }
     }
 
     private static let retryInterval = Duration.milliseconds(300)
@@ -27,15 +40,17 @@ struct QuorumKeyScans: Sendable {
     init(host: HostName) { self.host = host }
 
     mutating func start(
-        for request: RequestID, within timeout: Duration, _ configuration: ClusterConfiguration,
-        _ outbox: inout Outbox
+        for request: RequestID, tasksOf queue: Key? = nil, within timeout: Duration,
+        _ configuration: ClusterConfiguration, _ outbox: inout Outbox
     ) {
         let id = outbox.nextID()
-        self.scans[id] = Scan(
-            request: request, timeout: timeout, deadlineNanoseconds: outbox.deadline(after: timeout)
-        )
+        let scan = Scan(
+            request: request,
+            taskPrefix: queue.map { RegisterID(bucket: BucketName.tasks.text, key: $0.text + "/") },
+            timeout: timeout, deadlineNanoseconds: outbox.deadline(after: timeout))
+        self.scans[id] = scan
         outbox.setTimer(.keyScanRetry(id), after: Self.retryInterval)
-        outbox.send(.listKeys(attempt: id, after: nil), toVotersOf: configuration)
+        outbox.send(scan.pageRequest(id, after: nil), toVotersOf: configuration)
     }
 
     /// Restarts all scans with the voters of a new configuration, because only their responses
@@ -48,16 +63,39 @@ struct QuorumKeyScans: Sendable {
         }
     }
 
+    /// Adds a page of the ballots that a voter has accepted, if `id` is a scan of tasks.
+    mutating func handleTaskPage(
+        _ page: BallotScan.Page, from host: HostName, for id: UInt64, _ learner: Learner,
+        _ configuration: ClusterConfiguration, _ outbox: inout Outbox
+    ) {
+        guard let prefix = self.scans[id]?.taskPrefix else { return }
+        let tasks = page.ballots.prefix {
+            $0.register.bucket == prefix.bucket
+                && $0.register.key.utf8.starts(with: prefix.key.utf8)
+        }
+        let unlearned = tasks.filter { task in
+            learner.ballot(of: task.register).map { $0 < task.ballot } ?? true
+        }
+        self.handlePage(
+            tasks.compactMap { try? Key($0.register.key) },
+            listing: unlearned.compactMap { try? Key($0.register.key) },
+            isLast: page.isLast || tasks.count < page.ballots.count, from: host, for: id,
+            configuration, &outbox)
+    }
+
     /// Adds a page of the keys that a voter has accepted, and responds once a majority has sent all
     /// pages.
+    ///
+    /// `listed` are the keys that belong in the result, or `nil` if all of them do.
     mutating func handlePage(
-        _ keys: [Key], isLast: Bool, from host: HostName, for id: UInt64,
+        _ keys: [Key], listing listed: [Key]? = nil, isLast: Bool, from host: HostName,
+        for id: UInt64,
         _ configuration: ClusterConfiguration, _ outbox: inout Outbox
     ) {
         // The scan is removed from the dictionary first, so that adding a page does not copy all
         // earlier keys.
         guard var listing = self.scans.removeValue(forKey: id) else { return }
-        listing.keys.formUnion(keys)
+        listing.keys.formUnion(listed ?? keys)
         let before = listing.cursors[host]
         // A duplicate or late page must not move the cursor.
         guard keys.first.map({ first in before.map { first > $0 } ?? true }) ?? isLast else {
@@ -81,13 +119,13 @@ struct QuorumKeyScans: Sendable {
         guard host != self.host else {
             return outbox.setTimer(.localKeyScanPage(id), after: .nanoseconds(1))
         }
-        outbox.send(.listKeys(attempt: id, after: keys.last), to: host)
+        outbox.send(listing.pageRequest(id, after: keys.last), to: host)
     }
 
     /// Requests the next page of keys from the local acceptor.
     func requestLocalPage(_ id: UInt64, _ outbox: inout Outbox) {
         guard let listing = self.scans[id] else { return }
-        outbox.send(.listKeys(attempt: id, after: listing.cursors[self.host]), to: self.host)
+        outbox.send(listing.pageRequest(id, after: listing.cursors[self.host]), to: self.host)
     }
 
     /// Repeats the outstanding page requests of a scan, or fails the scan if it has timed out.
@@ -103,7 +141,7 @@ struct QuorumKeyScans: Sendable {
         outbox.setTimer(.keyScanRetry(id), after: Self.retryInterval)
         for voter in configuration?.voters ?? [] where !listing.done.contains(voter.host) {
             outbox.send(
-                .listKeys(attempt: id, after: listing.cursors[voter.host]), to: voter.host)
+                listing.pageRequest(id, after: listing.cursors[voter.host]), to: voter.host)
         }
     }
 }

@@ -37,6 +37,31 @@ struct QuorumKeyScanTests {
         #expect(cluster.perform(.listKeys, at: a) == .keys([key("new"), key("old")]))
     }
 
+    @Test("P8: A scan of a queue lists exactly the tasks that the local host has not learned")
+    func listsUnlearnedTasks() throws {
+        var cluster = try TestCluster.serving()
+        let a = self.a
+        func put(_ text: String, at host: HostName) {
+            let put = EntryPut(value: [1], condition: .any, at: WallTime(milliseconds: 1))
+            let entry = EntryID(bucket: .tasks, key: key(text))
+            _ = cluster.perform(.changeEntry(entry, .put(put), within: nil), at: host)
+        }
+        for task in ["q/changed", "q/known"] { put(task, at: a) }
+        #expect(cluster.perform(.listUnlearnedTasks(key("q")), at: a) == .keys([]))
+        cluster.shouldDeliver = { envelope, _, to in
+            guard to == a else { return true }
+            return switch envelope.message {
+            case .accept, .acceptChosen, .prepare, .chosen, .digest, .inventory, .read: false
+            default: true
+            }
+        }
+        for task in ["p/other", "q/changed", "q/new", "q2/other"] { put(task, at: self.b) }
+        let expected = NodeResponse.keys([key("q/changed"), key("q/new")])
+        #expect(cluster.perform(.listUnlearnedTasks(key("q")), at: a) == expected)
+        cluster.shouldDeliver = { _, from, to in from != a && to != a }
+        #expect(cluster.perform(.listUnlearnedTasks(key("q")), at: a) == .noQuorum)
+    }
+
     @Test("P8: A listing fails without a majority")
     func failsWithoutQuorum() throws {
         var cluster = try TestCluster.serving()

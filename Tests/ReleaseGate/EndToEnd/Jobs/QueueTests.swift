@@ -285,6 +285,29 @@ extension EndToEndTests {
             }
         }
 
+        @Test(
+            "P8: A wait for all tasks includes a task that was added during a partition",
+            .enabled(if: Privileges.canCreateNetworkNamespaces))
+        func waitAfterPartition() throws {
+            try Cluster.runFormed(.init(isNetworked: true)) { cluster in
+                let stale = cluster.hosts[2]
+                try self.declare("q: {}", cluster)
+                try cluster.expectCommand("holdfast queue wait q", at: stale, prints: "0 pending")
+                try cluster.network.isolate([stale.name])
+                // The other hosts stop sending to a host that is down, so it misses the task.
+                try MonotonicClock.wait(60, until: "h3 to be down") {
+                    try cluster.hosts[0].api.send(.listHosts).hosts.contains { $0.state == .down }
+                }
+                try cluster.expectCommand("holdfast queue add q --in 1h -- true")
+                try cluster.network.heal()
+                let status = try MonotonicClock.wait(60, for: "a result of the wait") {
+                    let result = try cluster.shell("holdfast queue wait q --timeout 2s", at: stale)
+                    return [0, 3].contains(result.status) ? result.status : nil
+                }
+                #expect(status == 3)
+            }
+        }
+
         @Test("Tasks restored from a backup are held until they are retried")
         func restoredTasksAreHeld() throws {
             try Cluster.run(.init(size: 2)) { cluster in

@@ -1,0 +1,78 @@
+import HoldfastCore
+import HoldfastNode
+import HoldfastRecords
+
+/// Checks with a quorum that the cache has the current state of every task of a queue (P8).
+///
+/// A check scans the ballots of a majority, and reads the tasks that this host has not learned. If
+/// no task changes in the cache meanwhile, the cache was current when the check began.
+///
+/// Only one check runs at a time, because it puts load on all voters. Confined to the API loop.
+final class QueueCacheVerifier {
+    enum Outcome {
+        case current
+        /// The cache has changed during the check, so that another check is needed.
+        case changed
+        case noQuorum
+    }
+
+    private static let maxConcurrentReads = 64
+
+    private let node: APILoopNodeClient
+    /// The callers whose check has not begun, oldest first.
+    private var pending: [(queue: Key, completion: (Outcome) -> Void)] = []
+    /// The queue of the check in progress.
+    private var queue: Key?
+    private var outcome = Outcome.current
+
+    init(_ node: APILoopNodeClient) {
+        self.node = node
+        node.onEntryChange.append { [weak self] entry, before, record in
+            guard let self, let queue = self.queue, self.outcome == .current,
+                QueuedTaskID(entry)?.queue == queue, before != record
+            else { return }
+            // The finished tasks of a large queue expire all the time.
+            if before?.task?.phase != .done || record.hasValue { self.outcome = .changed }
+        }
+    }
+
+    /// Calls `completion` with the outcome of a check that begins after this call.
+    func verify(_ queue: Key, _ completion: @escaping (Outcome) -> Void) {
+        self.pending.append((queue, completion))
+        self.startNext()
+    }
+
+    private func startNext() {
+        guard self.queue == nil, let queue = self.pending.first?.queue else { return }
+        let callers = self.pending.filter { $0.queue == queue }
+        self.pending.removeAll { $0.queue == queue }
+        (self.queue, self.outcome) = (queue, .current)
+        let finish = {
+            let outcome = self.outcome
+            self.queue = nil
+            self.startNext()
+            for caller in callers { caller.completion(outcome) }
+        }
+        self.node.request(.listUnlearnedTasks(queue)) { response in
+            guard case .keys(let keys) = response else {
+                self.outcome = .noQuorum
+                return finish()
+            }
+            self.read(Array(keys)[...]) { self.node.refresh(.basic, finish) }
+        }
+    }
+
+    /// Reads tasks from a quorum, which also updates the cache.
+    private func read(_ keys: ArraySlice<Key>, _ completion: @escaping () -> Void) {
+        guard !keys.isEmpty, self.outcome != .noQuorum else { return completion() }
+        let batch = keys.prefix(Self.maxConcurrentReads)
+        var remainingCount = batch.count
+        for key in batch {
+            self.node.request(.readEntry(EntryID(bucket: .tasks, key: key), within: nil)) {
+                if case .entry = $0 {} else { self.outcome = .noQuorum }
+                remainingCount -= 1
+                if remainingCount == 0 { self.read(keys.dropFirst(batch.count), completion) }
+            }
+        }
+    }
+}
