@@ -46,7 +46,7 @@ struct AlertControllerTests {
             }
         }
 
-        init() {
+        init(voterCount: Int = 3) {
             let id = Identifier128(high: 1, low: 1)
             for host in self.hosts {
                 let node = Node(
@@ -58,7 +58,7 @@ struct AlertControllerTests {
                 cache.members = self.hosts.map { Member(host: $0, acceptor: id, address: "") }
                 cache.health.status.configuration = ClusterConfiguration(
                     cluster: id, name: "c", version: 1,
-                    voters: self.hosts.map { .init(host: $0, acceptor: id) },
+                    voters: self.hosts.prefix(voterCount).map { .init(host: $0, acceptor: id) },
                     leaseDuration: .seconds(6))
                 cache.health.status.quorum = .init(reachable: 3, required: 2, total: 3)
                 cache.health.status.peers = self.hosts.map {
@@ -258,6 +258,19 @@ struct AlertControllerTests {
         #expect(self.voters.tasks == [["b"]] && self.voters.messages.count == 1)
     }
 
+    @Test("A task that fails while its queue is paused is reported when the queue resumes")
+    mutating func pausedQueue() throws {
+        self.voters.change(self.queue) {
+            $0.queuePause = SchedulePause(since: WallTime(milliseconds: 0), until: nil, note: "")
+        }
+        try self.voters.fail(task: "a", in: self.queue)
+        self.voters.run(70)
+        #expect(self.voters.messages.isEmpty)
+        self.voters.change(self.queue) { $0.queuePause = nil }
+        self.voters.run(10)
+        #expect(self.voters.tasks == [["a"]])
+    }
+
     @Test("The end of a silence repeats a reported failure once")
     mutating func reminderAfterSilence() throws {
         self.voters.declare(self.job)
@@ -335,5 +348,24 @@ struct AlertControllerTests {
         self.voters.report([], on: 1)
         self.voters.run(10)
         #expect(self.voters.reasons == [["on h2, full"], ["+recovered"]])
+    }
+
+    @Test("A problem whose text keeps changing is reported after the delay")
+    mutating func changingText() {
+        self.declareClusterAlerts()
+        for free in [3, 2, 1] {
+            self.voters.report([HostProblem(.diskFull, "\(free) MiB free")], on: 1)
+            self.voters.run(10)
+        }
+        #expect(self.voters.reasons == [["on h2, 1 MiB free"]])
+    }
+
+    @Test("Fewer than three voters raise no alert about failure tolerance", arguments: [1, 2])
+    mutating func smallCluster(voterCount: Int) {
+        self.voters = Voters(voterCount: voterCount)
+        self.declareClusterAlerts()
+        self.voters.set(2, isUp: false)
+        self.voters.run(30)
+        #expect(self.voters.reasons == [["host h3 is down"]])
     }
 }

@@ -171,7 +171,10 @@ package struct AlertPolicy: Sendable {
             if isMuted, let alert, alert.kind != .waiting { continue }
             guard let state = Self.nextState(job, alert, now) else { continue }
             let isStarting = alert?.kind == .waiting
-            let isSame = isStarting ? before?.alert == alert : before?.alert?.kind != .waiting
+            // The text of a cluster problem can change while the problem lasts.
+            let isSameWait =
+                job.spec.isClusterAlerts ? before?.alert != nil : before?.alert == alert
+            let isSame = isStarting ? isSameWait : before?.alert?.kind != .waiting
             let since = isSame ? min(now, before?.sinceMilliseconds ?? now) : now
             self.pending[job.key] = PendingAlert(sinceMilliseconds: since, alert: alert)
             // A recovery is sent even while muted, so that no reported failure stays unresolved.
