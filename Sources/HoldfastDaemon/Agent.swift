@@ -148,7 +148,14 @@ package final class Agent: Sendable {
             didCommit: { tickets in
                 loop.execute { state.value?.driver.didCommit(through: tickets.upperBound) }
             },
-            onFailure: { self.terminate($0) })
+            onFailure: { failure in
+                // No further write is confirmed, so the delay is like a stalled disk (D2).
+                if case .diskFull = failure {
+                    notifications.post(.diskFull)
+                    usleep(HostProblemReporter.exitDelayMicroseconds)
+                }
+                self.terminate(failure)
+            })
         CurrentThread.disableRealtimePriority()
         let sequences = self.startSequences(commands)
         let health = try loop.submit {
@@ -535,7 +542,8 @@ package final class APILoopState {
             directory: JobSocketDirectory(beside: configuration.socket).path, logger: logger
         ).start(sequences)
         node.controllers.jobs = service.jobs
-        HostProblemReporter(service.cluster).start()
+        let problems = HostProblemReporter(service.cluster)
+        problems.start()
         node.onWatchProcess = { processes.startWatching($0) }
         let ports = JobPortProxyController(
             APIServiceContext(node: node, hostInfo: hostInfo), configuration, portListeners)
@@ -553,6 +561,7 @@ package final class APILoopState {
             case .deadlockProbe(let probe): service.locks.handle(probe)
             case .clearLockQueue(let key): service.locks.rejectWaiters(for: key)
             case .prerequisites(let message): prerequisites.receive(message, from: host)
+            case .hostProblems(let list): problems.receive(list, from: host)
             // The lease loop passes these directly to the sequence loop.
             case .sequence: break
             }

@@ -56,6 +56,8 @@ package final class APILoopNodeClient {
     var onEntryChange: [(EntryID, EntryRecord?, EntryRecord) -> Void] = []
     /// Called when some changes may never be passed to `onEntryChange` (X5).
     var onMissedChanges: (() -> Void)?
+    /// Called shortly before the agent exits because its disk is full.
+    var onDiskFull: (() -> Void)?
     /// Called with the request number and the result of each action that was sent by `control`.
     var onControlResult: ((UInt64, RunControl.Result) -> Void)?
     /// Called with each status update of a lock request.
@@ -300,6 +302,7 @@ package final class APILoopNodeClient {
             }
         case .collected(let registers): self.cache.remove(registers)
         case .missedChanges: self.onMissedChanges?()
+        case .diskFull: self.onDiskFull?()
         case .scheduled(let key, let calendar): self.cache.setCalendar(key, calendar)
         case .health(let health): self.cache.health = health
         case .response(let id, let response):

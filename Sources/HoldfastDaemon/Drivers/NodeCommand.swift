@@ -57,6 +57,8 @@ package indirect enum NodeNotification: Sendable {
     case collected([RegisterID])
     /// Some changes may never be reported by `learned` (X5).
     case missedChanges
+    /// A write has failed because the disk is full, and the agent is about to exit (D2).
+    case diskFull
     case scheduled(Key, TickCalendar?)
     case health(NodeHealth)
     case response(RequestID, NodeResponse)

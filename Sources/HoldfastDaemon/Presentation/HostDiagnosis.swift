@@ -114,8 +114,8 @@ package struct HostDiagnosis {
 
     /// The problems of this host that the cluster alerts report.
     ///
-    /// Low disk space counts as a full disk, because a host cannot report anything once its writes
-    /// fail. A slow write counts for a while, so that fast writes in between do not hide it. It also
+    /// Low disk space counts as a full disk, so that the alert arrives before the first write
+    /// fails. A slow write counts for a while, so that fast writes in between do not hide it. It also
     /// counts until the next write, because an idle host writes too rarely to stay slow otherwise.
     var alertProblems: [HostProblem] {
         func text(_ problem: Description?) -> String? {

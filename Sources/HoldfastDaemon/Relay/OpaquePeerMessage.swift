@@ -1,4 +1,6 @@
+import HoldfastControllers
 import HoldfastCore
+import HoldfastRecords
 
 /// A message that one agent sends to another through their nodes, which do not interpret it.
 ///
@@ -14,10 +16,13 @@ enum OpaquePeerMessage: Equatable {
     case clearLockQueue(Key)
     case control(RunControlMessage)
     case prerequisites(PrerequisiteMessage)
+    /// Asks a voter to store the problems of the sender, which cannot write to its own disk.
+    case hostProblems([HostProblem])
 
     private enum Kind: UInt8 {
         case log = 1
         case sequence, audit, port, deadlockProbe, clearLockQueue, control, prerequisites
+        case hostProblems
     }
 
     /// The maximum size of a sequence message that is sent ahead of bulk data.
@@ -48,6 +53,12 @@ enum OpaquePeerMessage: Equatable {
         case .prerequisites(let message):
             out.write(Kind.prerequisites.rawValue)
             message.write(to: &out)
+        case .hostProblems(let problems):
+            out.write(Kind.hostProblems.rawValue)
+            out.write(list: problems) {
+                $0.write($1.kind.rawValue)
+                $0.write($1.text)
+            }
         }
         return out.bytes
     }
@@ -69,8 +80,19 @@ enum OpaquePeerMessage: Equatable {
         case .clearLockQueue: self = .clearLockQueue(try input.key())
         case .control: self = .control(try RunControlMessage(reading: &input))
         case .prerequisites: self = .prerequisites(try PrerequisiteMessage(reading: &input))
+        case .hostProblems:
+            self = .hostProblems(
+                try input.list(limit: ClusterAlerts.Problem.allCases.count, Self.problem))
         }
         try input.finish()
+    }
+
+    private static func problem(_ input: inout ByteReader) throws(WireFormatError) -> HostProblem {
+        let (name, text) = (try input.text(limit: 64), try input.text(limit: 4096))
+        guard let problem = ClusterAlerts.Problem(rawValue: name).map({ HostProblem($0, text) }),
+            problem.text == text
+        else { throw .unknown }
+        return problem
     }
 
     /// Returns whether an encoded message is for the sequence loop, without decoding it.

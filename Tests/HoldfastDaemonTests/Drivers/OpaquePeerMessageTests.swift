@@ -1,4 +1,6 @@
+import HoldfastControllers
 import HoldfastCore
+import HoldfastRecords
 import Testing
 
 @testable import HoldfastDaemon
@@ -15,8 +17,9 @@ struct OpaquePeerMessageTests {
             .clearLockQueue(key), .control(.request(id: 9, key, 2, .reload)),
             .control(.request(id: 9, key, 2, .control(.signal(10)))),
             .control(.response(id: 9, .failed("exited 1"))),
+            .hostProblems([HostProblem(.diskFull, "full")]),
         ]
-        #expect(messages.map(\.bytes.first) == [1, 2, 3, 4, 5, 6, 7, 7, 7])
+        #expect(messages.map(\.bytes.first) == [1, 2, 3, 4, 5, 6, 7, 7, 7, 9])
         for message in messages {
             #expect(try OpaquePeerMessage(bytes: message.bytes) == message)
             #expect(OpaquePeerMessage.isSequence(message.bytes) == (message == messages[1]))
@@ -28,7 +31,7 @@ struct OpaquePeerMessageTests {
 
     @Test("An empty message, an unknown kind and trailing bytes are rejected")
     func malformed() {
-        for bytes in [[], [0], [9], OpaquePeerMessage.log(.end(id: 2)).bytes + [0]] {
+        for bytes in [[], [0], [99], OpaquePeerMessage.log(.end(id: 2)).bytes + [0]] {
             #expect(throws: WireFormatError.self) { try OpaquePeerMessage(bytes: bytes) }
         }
     }
