@@ -1,4 +1,5 @@
 import Foundation
+import Glibc
 import HoldfastAPI
 import HoldfastCommand
 import Testing
@@ -79,6 +80,13 @@ extension EndToEndTests {
                     END
                     """, prints: "reports cluster problems")
                 try cluster.expectCommand("holdfast show .cluster", prints: "after: 1s")
+                try cluster.expectCommand("holdfast get", prints: "cluster_alerts")
+                for command in ["ps", "ps --json", "silence '*l*' --for 1s"] {
+                    let output = try cluster.shell("holdfast \(command)").output
+                    #expect(!output.contains(".cluster"), "\(command): \(output)")
+                }
+                let jobs = try cluster.hosts[0].api.send(.status).jobs
+                #expect(jobs.scheduled == 2, "\(jobs)")
                 try cluster.expectCommand(
                     "holdfast alert test pay", prints: "[TEST] FAILED: pay", "succeeded on h")
                 try cluster.expectCommand(
@@ -106,14 +114,79 @@ extension EndToEndTests {
                 try cluster.expectCommand("holdfast queue add pay --key second -- false")
                 try cluster.retryUntilSuccess("grep \"task 'second'\" mail", within: 90)
 
+                // A delivery whose host fails before its outcome is stored would be repeated.
+                try MonotonicClock.wait(60, until: "the deliveries to finish") {
+                    try cluster.hosts[0].api.send(
+                        EndpointRequest(.listKeys).with(.prefix, "alerts/")
+                    ).keys.allSatisfy {
+                        $0.phase == .finished
+                            || !TestFile.exists("\(mail).\($0.key.dropFirst("alerts/".count))")
+                    }
+                }
                 cluster.hosts[2].kill()
                 try cluster.retryUntilSuccess("grep 'host h3 is down' mail", within: 90)
                 try cluster.hosts[2].start()
                 try cluster.retryUntilSuccess("grep 'host-down/h3: recovered' mail", within: 90)
-                // Each file is one message. The crash of h3 may have repeated a delivery.
                 for text in ["task 'first'", "task 'second'", "host h3 is down"] {
-                    try cluster.expectCommand("[ $(grep -l \"\(text)\" mail.* | wc -l) = 1 ]")
+                    try cluster.expectCommand("[ $(grep -c \"\(text)\" mail) = 1 ]")
                 }
+            }
+        }
+
+        /// Defines cluster alerts whose messages are appended to the file `mail`.
+        private func defineClusterAlerts(_ cluster: Cluster) throws {
+            let hook = "'cat >> \(cluster.scratch.path)/mail'"
+            try cluster.expectCommand(
+                """
+                holdfast apply - <<'END'
+                version: 1
+                cluster_alerts: {after: 1s, on_failure: \(hook), on_recovery: \(hook)}
+                END
+                """)
+        }
+
+        @Test(
+            "A disk that fills suddenly is reported, whether or not a write fails first",
+            .enabled(if: Privileges.isRoot), .timeLimit(.minutes(5)), arguments: [false, true])
+        func fullDisk(isWriting: Bool) throws {
+            try Cluster.run { cluster in
+                let host = cluster.hosts[2]
+                let data = host.directory + "/data"
+                mkdir(data, 0o700)
+                try #require(mount("tmpfs", data, "tmpfs", 0, "size=16m") == 0)
+                try TestAccount.agent.takeOwnership(of: data)
+                defer {
+                    host.kill()
+                    umount2(data, Int32(MNT_DETACH))
+                }
+                try cluster.start()
+                try self.defineClusterAlerts(cluster)
+
+                try TestFile.fillDisk(data + "/ballast")
+                if isWriting {
+                    try cluster.expectCommand("holdfast kv put big \"$(seq 5000)\"")
+                    try #require(host.agent?.waitForExit(30) == .exited(74))
+                }
+                try cluster.retryUntilSuccess(
+                    "grep 'disk-full/h3: on h3, the disk is full' mail", within: 90)
+                unlink(data + "/ballast")
+                try host.startAgent()
+                try cluster.retryUntilSuccess("grep 'disk-full/h3: recovered' mail", within: 90)
+            }
+        }
+
+        @Test(
+            "A stalled disk is reported as slow, although its host cannot write",
+            .enabled(if: Privileges.canStallDisks), .timeLimit(.minutes(3)))
+        func stalledDisk() throws {
+            try Cluster.runFormed(.init(hasStallingDisks: true)) { cluster in
+                try self.defineClusterAlerts(cluster)
+                let disk = try #require(cluster.hosts[2].disk)
+                try disk.stall()
+                defer { disk.resume() }
+                try cluster.expectCommand("holdfast kv put key value")
+                try cluster.retryUntilSuccess(
+                    "grep 'disk-slow/h3: on h3, disk writes are stalled' mail", within: 90)
             }
         }
     }
