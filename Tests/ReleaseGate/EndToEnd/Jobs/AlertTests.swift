@@ -2,6 +2,7 @@ import Foundation
 import Glibc
 import HoldfastAPI
 import HoldfastCommand
+import TestSupport
 import Testing
 
 @testable import ClusterHarness

@@ -2,6 +2,7 @@ import Glibc
 import HoldfastAPI
 import HoldfastCommand
 import HoldfastCore
+import TestSupport
 import Testing
 
 @testable import ClusterHarness
