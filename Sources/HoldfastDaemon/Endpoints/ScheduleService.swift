@@ -236,7 +236,7 @@ final class ScheduleService {
         let summary = "cannot \(verb) '\(key)'"
         return switch refusal {
         case .unknownKey: .unknownKey(key)
-        case .notScheduled where verb == "pause":
+        case .notScheduled where verb == "pause" && key != ClusterAlerts.key:
             APIFailure(
                 status: 409, summary: "'\(key)' is not a scheduled job",
                 why: "the job has no schedule",
