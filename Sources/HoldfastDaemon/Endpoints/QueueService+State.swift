@@ -56,7 +56,7 @@ extension QueueService {
                 }
                 self.verifier.verify(queue) {
                     switch $0 {
-                    case .current where self.node.isCacheComplete && isIdle(): respond()
+                    case .current where isIdle(): respond()
                     case .current, .changed: check()
                     case .noQuorum: failWithoutQuorum()
                     }
