@@ -37,8 +37,10 @@ enum DashboardBenchmark {
         let log = host.hostDirectory + "/ui.log"
         let port = try PortAllocator.allocate(1)[0]
         let process = try SpawnedProcess(
-            [BenchmarkExecutables.cli, "ui", "--socket", host.socketPath, "--port", "\(port)"],
-            output: log)
+            [
+                try BenchmarkExecutables.find("setpriv"), "--pdeathsig", "TERM",
+                BenchmarkExecutables.cli, "ui", "--socket", host.socketPath, "--port", "\(port)",
+            ], output: log)
         defer { process.terminate(within: 5) }
         let origin = "http://127.0.0.1:\(port)"
         var url: Substring?
