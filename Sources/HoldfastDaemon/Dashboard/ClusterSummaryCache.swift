@@ -45,8 +45,8 @@ final class ClusterSummaryCache {
         let start = loop.now
         // This also completes the cache of a non-voter.
         self.service.hosts { hosts in
-            self.service.status { status in
-                let result = hosts.flatMap { hosts in status.map { self.summary($0, hosts) } }
+            self.service.node.refresh(.warnings) {
+                let result = hosts.map { self.summary(self.service.statusWithoutJobCounts(), $0) }
                 let reuseTime = max(Self.minReuseTime, (loop.now - start) * Self.reuseFactor)
                 let until = loop.now + min(reuseTime, Self.maxReuseTime)
                 self.latest = (try? result.get()).map { ($0, until) }
@@ -61,26 +61,26 @@ final class ClusterSummaryCache {
         let builder = self.service.context.documentBuilder
         let cache = builder.cache
         let keys = sorted.compactMap { key -> JobSummary? in
+            guard let record = cache.keys[key]?.record, record.isListed(key) else { return nil }
+            // Each access copies the specification.
+            let spec = record.job?.spec
             // The runs of a queue's slots are shown as tasks.
-            guard let record = cache.keys[key]?.record, record.isListed(key), record.task == nil
-            else { return nil }
+            guard spec?.task == nil else { return nil }
+            let kind: JobSummary.Kind =
+                record.lock != nil
+                ? .lock : spec?.queue != nil ? .queue : spec?.schedule != nil ? .schedule : .service
             let holder = record.holder.flatMap { cache.isClosed($0.session) ? nil : $0 }
             return JobSummary(
-                key: key, kind: Self.kind(of: record),
+                key: key, kind: kind,
                 state: KeyDocument.State(
                     phase: builder.phase(key, record),
                     hasFailure: builder.failure(key, record) != nil),
-                host: holder?.session.host, description: record.job?.spec.summary)
+                host: holder?.session.host, description: spec?.summary)
         }
         let deletedQueues = cache.tasks.filter { !$1.isDone && !cache.queueKeys.contains($0) }
         return DashboardPage.Cluster(
             status: status, hosts: hosts, keys: keys, deletedQueues: deletedQueues.keys.sorted(),
             // A non-voter has loaded all keys if it can reach a quorum.
             isComplete: cache.isComplete || status.quorum.ok)
-    }
-
-    private static func kind(of record: KeyRecord) -> JobSummary.Kind {
-        if record.lock != nil { return .lock }
-        return record.job?.spec.queue != nil ? .queue : record.isScheduled ? .schedule : .service
     }
 }

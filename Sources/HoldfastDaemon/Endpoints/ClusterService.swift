@@ -27,10 +27,10 @@ final class ClusterService {
         let cache = self.node.cache
         let now = NodeDriver.now()
         var running: [HostName: Int] = [:]
-        for (key, cached) in cache.keys where cached.record.isListed(key) {
-            guard let holder = cached.record.holder, !cache.isClosed(holder.session) else {
-                continue
-            }
+        for (key, cached) in cache.keys {
+            guard let holder = cached.record.holder, !cache.isClosed(holder.session),
+                cached.record.isListed(key)
+            else { continue }
             running[holder.session.host, default: 0] += 1
         }
         let members = cache.hosts.map { host in
@@ -99,6 +99,11 @@ final class ClusterService {
         }
     }
 
+    /// Returns the status as of the last refresh, without valid job counts.
+    ///
+    /// Counting takes most of the time, and the dashboard derives the state of each job itself.
+    func statusWithoutJobCounts() -> StatusDocument { self.statusDocument(countsJobs: false) }
+
     /// The diagnosis of this host as of the last refresh, without the problems of jobs.
     var hostDiagnosis: HostDiagnosis {
         var diagnosis = self.node.diagnosis
@@ -107,7 +112,9 @@ final class ClusterService {
         return diagnosis
     }
 
-    private func statusDocument(showsSecrets: Bool) -> StatusDocument {
+    private func statusDocument(showsSecrets: Bool = false, countsJobs: Bool = true)
+        -> StatusDocument
+    {
         let cache = self.node.cache
         let now = NodeDriver.now()
         let status = cache.health.status
@@ -130,7 +137,9 @@ final class ClusterService {
         var failures: [(Key, RunOutcome)] = []
         for (key, cached) in cache.keys
         where !isLocalOnly || cached.record.holder?.session.host == self.hostInfo.host {
-            guard cached.record.isListed(key) else { continue }
+            guard countsJobs || cached.record.lastOutcome.map(Self.hasNotableCause) == true,
+                cached.record.isListed(key)
+            else { continue }
             let phase = builder.phase(key, cached.record)
             let hasFailure = builder.failure(key, cached.record) != nil
             // A frozen lock holder does not count as a paused job.

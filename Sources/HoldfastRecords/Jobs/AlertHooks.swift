@@ -137,11 +137,11 @@ extension KeyRecord {
     ///
     /// - Returns: `nil` if the schedule is not blocked, or is blocked for less than a minute.
     package func scheduleBlockedUntil(at now: WallTime) -> WallTime? {
-        guard let state = self.schedule, self.isScheduled, self.job?.isWanted == true else {
-            return nil
-        }
+        guard let state = self.schedule else { return nil }
         let until = max(state.decidedThrough, state.since)
-        return until.milliseconds > now.milliseconds + 60_000 ? until : nil
+        // The time is tested first, because that is cheaper than reading the job.
+        guard until.milliseconds > now.milliseconds + 60_000 else { return nil }
+        return self.isScheduled && self.job?.isWanted == true ? until : nil
     }
 
     /// Returns an alert if the job has had no successful run for longer than expected, or if its
