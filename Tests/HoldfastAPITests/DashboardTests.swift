@@ -141,11 +141,10 @@ struct DashboardTests {
             $0.node.rejectedConfiguration = .init(file: "/a", copy: "/b", reason: "'hunter2'")
         }
         let open = try server.serveStatusPage()
-        for (page, secret) in [("", "hunter2"), ("output?key=deploy", "of user")] {
-            #expect(try Self.get(server, "/ui/" + page).text.contains(secret))
-            #expect(try !Self.get(server, "/" + page, on: open).text.contains(secret))
-        }
-        #expect(try Self.get(server, "/", on: open).text.contains("last good configuration"))
+        #expect(try Self.get(server, "/ui/output?key=deploy").text.contains("of user"))
+        #expect(try !Self.get(server, "/output?key=deploy", on: open).text.contains("of user"))
+        let overview = try Self.get(server, "/", on: open).text
+        #expect(overview.contains("/a cannot be used") && !overview.contains("hunter2"))
         #expect(try !Self.get(server, "/readyz", on: open).text.contains("hunter2"))
         _ = consume holder
     }

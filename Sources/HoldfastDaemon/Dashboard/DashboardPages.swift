@@ -77,10 +77,7 @@ final class DashboardPages {
                 request.whenScheduled {
                     switch result {
                     case .failure(let failure): request.fail(failure)
-                    case .success(var cluster):
-                        if request.anonymousVisibility != nil {
-                            cluster.status.problems = cluster.status.problems.map(Self.redacted)
-                        }
+                    case .success(let cluster):
                         let page = DashboardPage(
                             cluster, url: url, mayWrite: request.access.mayWrite(request.peer),
                             now: self.node.cache.clusterTime(at: NodeDriver.now()))
@@ -91,14 +88,6 @@ final class DashboardPages {
             }
             request.cancelOnDisconnect(cancel)
         }
-    }
-
-    /// Removes the error in the host configuration, which can quote any part of the file.
-    private static func redacted(_ problem: ClusterProblemDocument) -> ClusterProblemDocument {
-        guard problem.kind == .configInvalid else { return problem }
-        return ClusterProblemDocument(
-            problem.kind, "this host runs with its last good configuration",
-            hint: "run 'holdfast status' on this host to see the error")
     }
 
     // MARK: Lists
