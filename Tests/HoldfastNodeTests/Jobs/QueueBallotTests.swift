@@ -134,6 +134,8 @@ struct QueueBallotTests {
                     switch step.action {
                     case .write(let task, let token, _):
                         self.write(task, step.task, if: .token(token))
+                    case .release(let task, let token):
+                        self.write(task, step.task, if: .token(token))
                     case .run(let slot, let spec):
                         self.cluster.submit(.change(slot, .run(spec)), at: self.host)
                     case .read, .reserve:
