@@ -258,7 +258,9 @@ struct ClusterLimitTests {
         // The stored definition adds a generation and flags to the job.
         #expect(record.bytes.count + Limits.jobBytes + 64 <= Limits.recordBytes)
 
-        // A deleted job leaves its history, and the key can then become a lock.
+        // A deleted job leaves its history, and the key can then become a lock. The deletion clears
+        // the exit times and the failures by host.
+        (record.recentExitTimes, record.hostFailures) = ([], JobFailuresByHost())
         var queueEntry = LockQueueEntry(session: session, nonce: nonce, processID: 1, since: time)
         queueEntry.owner = LockOwner(
             userID: 1, name: String(repeating: "x", count: LockOwner.nameBytes), isPrivileged: false
