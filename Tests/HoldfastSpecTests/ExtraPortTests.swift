@@ -42,7 +42,7 @@ struct ExtraPortTests {
     }
 
     @Test(
-        "Each mistake has one error",
+        "Each invalid field has one error",
         arguments: [
             ("extra_ports: {m: 90}", "must have 'port' or 'socket'"),
             ("port: [80, 90]", "'extra_ports: {NAME: 9090}'"),
@@ -63,7 +63,7 @@ struct ExtraPortTests {
                 "cannot publish 90"
             ),
         ])
-    func mistakes(fields: String, message: String) {
+    func invalidFields(fields: String, message: String) {
         let found = parseErrors(jobsFile("command: [a]\n" + fields))
         #expect(found.count == 1 && found[0].contains(message), "\(found)")
     }
