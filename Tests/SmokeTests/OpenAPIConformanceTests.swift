@@ -5,6 +5,11 @@ import Testing
 
 @Suite("OpenAPI conformance", .timeLimit(.minutes(5)))
 struct OpenAPIConformanceTests {
+    /// Returns the end of the script's output, last line first, because that line has the error.
+    private static func failure(in output: String) -> String {
+        output.split(separator: "\n").suffix(20).reversed().joined(separator: "\n")
+    }
+
     @Test("Real responses of every endpoint match the OpenAPI document, without unknown fields")
     func responses() throws {
         // The script twice waits for a lease to expire, so the lease is as short as load allows.
@@ -23,7 +28,7 @@ struct OpenAPIConformanceTests {
             let directory = "/" + #filePath.split(separator: "/").dropLast().joined(separator: "/")
             let script = "/usr/bin/python3 '\(directory)/validate-responses.py' "
             let result = try cluster.shell(script + hosts.joined(separator: " "), timeout: 240)
-            try #require(result.status == 0, "\(result.output.suffix(4000))")
+            try #require(result.status == 0, "\(Self.failure(in: result.output))")
             let requests = result.output.split(separator: "\n").map { $0.split(separator: " ") }
             let covered = requests.compactMap { words in
                 AnyEndpoint.all.first { endpoint in

@@ -3,7 +3,7 @@
 Each argument is the SOCKET:PID of an agent. Two of the agents are killed. For each successful
 request, prints the method, the path template and the names of the query parameters.
 """
-import http.client, json, os, signal, socket, subprocess, sys, time, urllib.parse
+import contextlib, http.client, json, os, signal, socket, subprocess, sys, time, urllib.parse
 import jsonschema
 
 h1, h2, h3 = [argument.rsplit(":", 1) for argument in sys.argv[1:]]
@@ -262,6 +262,16 @@ def other_reads():
                 call("GET", template, *[samples[name] for name in names])
 
 
+def wait_for_restart(host):
+    """Waits for the agent of a host that has left its cluster. The old agent drops connections."""
+    for _ in range(450):
+        with contextlib.suppress(OSError, http.client.HTTPException):
+            if "cluster_id" not in json.load(send(host, "GET", "/v1/status")):
+                return
+        time.sleep(0.1)
+    raise TimeoutError("the agent did not restart")
+
+
 def recovery():
     backup = call("GET", "/v1/cluster/backup")
     os.kill(int(h1[1]), signal.SIGKILL)
@@ -270,6 +280,7 @@ def recovery():
     call("POST", "/v1/cluster/recover", at=h2, lost="h1", name="test")
     call("POST", "/v1/sequences/{sequence}/resume", "agreed", at=h2, after=5)
     call("POST", "/v1/cluster/leave", at=h2, destroy="test")
+    wait_for_restart(h2)
     call("POST", "/v1/cluster/restore", at=h2, offset=0, body=backup)
     call("POST", "/v1/cluster/restore", at=h2, name="restored")
 

@@ -70,6 +70,8 @@ extension HoldfastClient {
     ///
     /// The last host must pass the cluster's name, because leaving deletes all jobs and values.
     ///
+    /// The agent restarts after it responds, so a request can fail during the next second.
+    ///
     /// - Throws: ``HoldfastError/Code/conflict`` if `cluster` is missing or wrong;
     ///   ``HoldfastError/Code/unavailable`` if there is no quorum.
     @discardableResult

@@ -65,7 +65,8 @@ extension AnyEndpoint {
 
     package static let leave = Endpoint(
         .post, "/v1/cluster/leave", permission: .administer,
-        summary: "Remove this host from its cluster.", parameters: [.destroy],
+        summary: "Remove this host from its cluster. The agent then restarts.",
+        parameters: [.destroy],
         response: .json(MembershipDocument.self), extraTime: reconfigurationTime,
         clientTimeout: .seconds(60),
         checkWith: "holdfast hosts")
