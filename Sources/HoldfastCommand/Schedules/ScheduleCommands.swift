@@ -77,14 +77,14 @@ struct PauseCommand: ParsableCommand {
 
     func run() throws {
         let client = try self.connection.client()
-        guard try !client.isQueue(self.key) else {
+        let timer = try client.unlessQueue(self.key) {
+            try await $0.pauseSchedule(self.key.text, for: self.duration, note: self.note)
+        }
+        guard let timer else {
             return try self.options.show(
                 client.wait {
                     try await $0.pauseQueue(self.key.text, for: self.duration, note: self.note)
                 })
-        }
-        let timer = try client.wait {
-            try await $0.pauseSchedule(self.key.text, for: self.duration, note: self.note)
         }
         let note = timer.state == .paused ? timer.note : nil
         try self.options.show(
@@ -118,18 +118,33 @@ struct ResumeCommand: ParsableCommand {
 
     func run() throws {
         let client = try self.connection.client()
-        guard try !client.isQueue(self.key) else {
+        let timer = try client.unlessQueue(self.key) { try await $0.resumeSchedule(self.key.text) }
+        guard let timer else {
             return try self.options.show(client.wait { try await $0.resumeQueue(self.key.text) })
         }
-        let timer = try client.wait { try await $0.resumeSchedule(self.key.text) }
         let next = timer.next.map { "; next run: \($0)" } ?? ""
         try self.options.show(timer, "resumed the schedule of '\(self.key)'\(next)")
     }
 }
 
 extension HoldfastClient {
-    fileprivate func isQueue(_ key: Key) throws(APIFailure) -> Bool {
-        try self.wait { try await $0.describe(key.text) }.tasks != nil
+    /// Changes the schedule of `key`, or returns `nil` if `key` is a queue.
+    ///
+    /// A failed lookup is ignored, so that the user sees the error of the change itself.
+    fileprivate func unlessQueue(
+        _ key: Key,
+        _ change: @escaping @Sendable (HoldfastClient) async throws -> ScheduledJobDocument
+    ) throws(APIFailure) -> ScheduledJobDocument? {
+        func isQueue(stale: Bool) -> Bool {
+            (try? self.wait { try await $0.describe(key.text, stale: stale) })?.tasks != nil
+        }
+        if isQueue(stale: true) { return nil }
+        do {
+            return try self.wait(for: change)
+        } catch  where error.status == 409 && isQueue(stale: false) {
+            // This host had not learned of the queue yet.
+            return nil
+        }
     }
 }
 

@@ -114,7 +114,9 @@ final class JobService {
                 .failure(
                     self.context.failure(
                         "cannot locate '\(key)'", response,
-                        next: "try again later, or use --stale for the last known location")))
+                        next: "try again later, or run 'holdfast whereis --stale "
+                            + "\(TerminalSanitizer.shellQuote(key.text))' for the last known host"))
+            )
             return
         }
         guard let record, record.isInUse else {

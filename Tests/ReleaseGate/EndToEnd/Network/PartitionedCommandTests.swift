@@ -43,7 +43,8 @@ extension EndToEndTests.NetworkTests {
                     arguments: ["ps"], status: 0, output: "h2 has been unreachable for "),
                 CommandExpectation(
                     arguments: ["whereis", "web"], status: 69,
-                    output: "cannot locate 'web'\(noQuorum)try again later, or use --stale"),
+                    output: "cannot locate 'web'\(noQuorum)try again later, or run "
+                        + "'holdfast whereis --stale web'"),
                 CommandExpectation(
                     arguments: ["whereis", "web", "--wait", "30s"], status: 69,
                     output: "cannot locate 'web'\(noQuorum)"),
