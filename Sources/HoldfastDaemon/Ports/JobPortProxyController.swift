@@ -417,10 +417,12 @@ final class JobPortProxyController {
             errors.append(.init(key: key, name: published.port.name, why: "the path is too long"))
         }
         let all = Dictionary(grouping: errors, by: \.key).map { key, errors -> (Key, String) in
-            let first = errors.map { "\($0.name) for job '\(key)': \($0.why)" }.min() ?? ""
-            let others = errors.count > 1 ? ", nor on \(errors.count - 1) more of its ports" : ""
+            // A job has at most 19 listeners, so the text fits in a peer message.
+            let errors = errors.sorted { $0.name < $1.name }
+            let first = errors.prefix(1).map { "\($0.name) for job '\(key)': \($0.why)" }
+            let others = errors.dropFirst().map { ", nor on \($0.name): \($0.why)" }
             let text =
-                "\(self.node.host) cannot listen on \(first)\(others) "
+                "\(self.node.host) cannot listen on \((first + others).joined()) "
                 + "(retrying; 'holdfast connect' still works on that host)"
             return (key, text)
         }.sorted { $0.0 < $1.0 }

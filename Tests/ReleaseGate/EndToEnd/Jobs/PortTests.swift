@@ -120,7 +120,8 @@ extension EndToEndTests {
                 }
                 try cluster.retryUntilSuccess(ask("127.0.0.1", 9090), at: hosts[2])
                 try cluster.retryUntilSuccess(
-                    "holdfast status | grep -F 'h3 cannot listen on [::1]:9090'")
+                    "holdfast status | grep 'h3 cannot listen on 8080' | grep -F 'nor on [::1]:9090'"
+                )
                 // The clients of the other program's `localhost:8080` are not diverted.
                 try cluster.expectCommand(
                     ask("::1", 8080), at: hosts[2], status: 1, prints: "refused")
