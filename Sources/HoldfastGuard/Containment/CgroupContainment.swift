@@ -140,11 +140,11 @@ final class CgroupContainment: ContainmentStrategy {
 
     /// Waits for the previous guard's sentinel to finish, because only the sentinel knows the lock
     /// holders outside `runs`.
-    private static func awaitSentinel(in home: Cgroup) {
+    private static func awaitSentinel(in home: Cgroup, for timeout: Duration = sentinelTimeout) {
         guard let leaf = try? home.open("guard") else { return }
         let start = Clocks.read()
         while leaf.state?.contains(.populated) == true,
-            Clocks.read().holderElapsed(since: start) < Self.sentinelTimeout
+            Clocks.read().holderElapsed(since: start) < timeout
         {
             CurrentProcess.sleep(milliseconds: 1)
         }
@@ -474,6 +474,8 @@ final class CgroupContainment: ContainmentStrategy {
                 }
                 try self.parentCgroup.enter()
             }
+            // On a busy host, the killed sentinel and helpers may not have exited yet.
+            Self.awaitSentinel(in: self.guardRoot, for: .seconds(1))
             try self.parentCgroup.remove(self.name)
         } catch {
             GuardLog.write("cannot remove the guard's cgroup", ["error": error.why])
