@@ -404,11 +404,14 @@ struct TaskSelection: ParsableArguments {
         }
         for id in ids {
             do throws(APIFailure) {
-                try client.send(
+                let task = try client.send(
                     EndpointRequest(endpoint, self.queue.text, id)
                         .with(.taskStates, self.states.selected),
                     checkWith: QueueCommand.list(self.queue))
                 count += 1
+                if task.state == .pending, let text = task.dependencyText {
+                    Output.error("note: task \(TerminalSanitizer.shellQuote(id)) is still \(text)")
+                }
             } catch {
                 // Skip a task that has changed state or disappeared since it was listed.
                 guard self.tasks.isEmpty, [.negative, .unknownKey].contains(error.exitStatus) else {

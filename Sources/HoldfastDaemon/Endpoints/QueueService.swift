@@ -163,18 +163,25 @@ final class QueueService {
                         self.result(ofAdding: name, .entry(entry, .exists), isNewQueue: false))
                 }
             }
-            self.ensureQueue(
-                queue, creates: request.create == true, auditor, { completion(.failure($0)) }
-            ) { isNew in
-                self.resolve(after) { result in
-                    switch result {
-                    case .success(let dependencies):
-                        task.dependencies = dependencies
-                        write(task, if: .absent, isNew: isNew, tries: 5)
-                    case .failure(let failure) where failure.exitStatus == .unknownKey:
-                        reportExistingTask(or: failure)
-                    case .failure(let failure): completion(.failure(failure))
+            let creates = request.create == true
+            // The dependencies are read first, so that a refused request creates no queue.
+            self.resolve(after) { result in
+                switch result {
+                case .success(let dependencies):
+                    task.dependencies = dependencies
+                    self.ensureQueue(queue, creates: creates, auditor, { completion(.failure($0)) })
+                    {
+                        write(task, if: .absent, isNew: $0, tries: 5)
                     }
+                case .failure(let failure) where failure.exitStatus == .unknownKey:
+                    self.ensureQueue(
+                        queue, creates: false, auditor,
+                        {
+                            completion(
+                                .failure(creates && $0.exitStatus == .unknownKey ? failure : $0))
+                        }
+                    ) { _ in reportExistingTask(or: failure) }
+                case .failure(let failure): completion(.failure(failure))
                 }
             }
         } catch {

@@ -279,6 +279,13 @@ extension EndToEndTests {
                     prints: "waiting for a, b; blocked because task 'a' has failed")
                 try cluster.expectCommand(
                     "holdfast queue wait q", at: worker, status: 1, prints: "2 tasks are blocked")
+                try cluster.expectCommand(
+                    "holdfast queue retry q b", at: worker, prints: "task b is still waiting for a")
+                try cluster.expectCommand(
+                    "holdfast queue add new --create --after a -- id", status: 4,
+                    prints: "the dependency 'a' was never added")
+                try cluster.expectCommand(
+                    "holdfast queue add new --after a -- id", status: 4, prints: "pass --create")
                 try cluster.expectCommand("touch fixed && holdfast queue retry q a", at: worker)
                 cluster.hosts[0].kill()
                 try cluster.retryUntilSuccess("holdfast queue wait q c --timeout 5s", at: worker)
