@@ -122,7 +122,11 @@ struct ResumeCommand: ParsableCommand {
         guard let timer else {
             return try self.options.show(client.wait { try await $0.resumeQueue(self.key.text) })
         }
-        let next = timer.next.map { "; next run: \($0)" } ?? ""
+        let start = "holdfast start \(TerminalSanitizer.shellQuote(self.key.text))"
+        let next =
+            timer.state == .stopped
+            ? ", but the job is stopped; run '\(start)' to start it"
+            : timer.next.map { "; next run: \($0)" } ?? ""
         try self.options.show(timer, "resumed the schedule of '\(self.key)'\(next)")
     }
 }

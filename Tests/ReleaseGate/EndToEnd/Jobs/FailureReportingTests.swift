@@ -82,6 +82,8 @@ extension EndToEndTests {
                     prints: "no successful run for more than 1s")
                 try cluster.expectCommand("holdfast resume yearly", prints: "03:00")
                 try cluster.expectCommand(
+                    "holdfast stop yearly && holdfast resume yearly", prints: "the job is stopped")
+                try cluster.expectCommand(
                     "mv h1/logs/web.log old; holdfast logs web", prints: "moved or deleted")
             }
         }
