@@ -38,7 +38,8 @@ extension Runner {
     // MARK: - Sockets
 
     private func listenerFailure(_ listener: RunnerPlan.Listener) -> RunStepFailure? {
-        ListenerOwnershipCheck(membership: self.membership).failure(at: listener)
+        ListenerOwnershipCheck(membership: self.membership, environment: self.run.environment)
+            .failure(at: listener)
     }
 
     private func startProbe(_ task: RunTask, port: UInt16?, path: String?) {

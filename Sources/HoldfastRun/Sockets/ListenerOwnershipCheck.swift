@@ -8,6 +8,7 @@ import HoldfastRunCore
 /// It asks the kernel instead of connecting, because a job would mistake that for a client.
 struct ListenerOwnershipCheck {
     let membership: RunOwnershipCheck
+    let environment: RunEnvironment
 
     /// Returns why the run does not listen at an address, or `nil` if it does.
     func failure(at listener: RunnerPlan.Listener) -> RunStepFailure? {
@@ -37,7 +38,8 @@ struct ListenerOwnershipCheck {
                     + "another port")
         }
         guard listeners.contains(where: self.owns) else {
-            return RunStepFailure("the job does not listen on 127.0.0.1:\(port)")
+            let variable = self.environment.variable(forPort: port).map { " ($\($0))" } ?? ""
+            return RunStepFailure("the job does not listen on 127.0.0.1:\(port)\(variable)")
         }
         return RunStepFailure(
             "the job listens on port \(port) only at another address, such as ::1; make it listen "

@@ -79,6 +79,12 @@ package struct RunEnvironment: Sendable {
         return kept.map { entries[$0] }
     }
 
+    /// Returns the name of the variable that passes `port` to the job, such as `PORT_METRICS`.
+    package func variable(forPort port: UInt16) -> Substring? {
+        self.launchEntries.last { $0.hasPrefix("PORT") && $0.hasSuffix("=\(port)") }?
+            .prefix { $0 != "=" }
+    }
+
     /// Converts a line of the job's output to a text that may leave the host.
     ///
     /// The values of environment files become `***`, and control characters become spaces.

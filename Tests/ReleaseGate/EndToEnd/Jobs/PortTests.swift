@@ -76,7 +76,8 @@ extension EndToEndTests {
                 try cluster.retryUntilSuccess(
                     "holdfast ps | grep '^web ' | grep -v ' running ' | grep -v ' stopping '")
                 try cluster.retryUntilSuccess(
-                    "holdfast show half | grep 'does not listen on 127.0.0.1:\(port + 4)'")
+                    "holdfast show half | grep 'does not listen on 127.0.0.1:\(port + 4) (.PORT_ADMIN)'"
+                )
 
                 // The next agent finds the ports that were assigned to the run.
                 let run = try cluster.waitUntilRunning("once")
