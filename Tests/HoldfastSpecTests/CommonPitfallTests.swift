@@ -32,6 +32,7 @@ struct CommonPitfallTests {
             ("shell: id\non_failure: [mail, -s, 'a $SUBJECT']", "'$SUBJECT' is not expanded"),
             ("container: {image: a}\ncommand: [serve, $PORT]", "'$PORT' is not expanded"),
             ("container: {image: a, command: [serve, $PORT]}", "arguments; use 'shell'"),
+            ("command: [holdfast, lock, a, --, echo, $HOLDFAST_NUMBER]", "after '--' as: sh, -c"),
             ("shell: id\nenv: {SHELL: /bin/bash}", "[/bin/bash, -c, …]"),
             ("command: [id]\nenv: {MAILTO: a@b}", "'MAILTO' sends no mail"),
             ("shell: id\nenv: {CRON_TZ: CET}\nschedule: {every: 1h}", "'CRON_TZ' does not"),
@@ -91,6 +92,18 @@ struct CommonPitfallTests {
         guard let expected, let note = notes.first else { return }
         #expect(note.message.contains(expected), "\(note)")
         #expect(note.description.contains("'timezone: Local/Zone'"))
+    }
+
+    @Test("The note about a zone that differs from UTC only in summer says so in winter")
+    func seasonalTimeZone() throws {
+        let text = "version: 1\njobs: {a: {shell: id, schedule: {cron: '0 2 * * *'}}}"
+        let zone = TimeZoneRules(
+            name: .utc, firstOffsetSeconds: 0,
+            transitions: [.init(second: 1_806_000_000, offsetSeconds: 3600)], rule: nil)
+        let notes = try JobsFile.parse(text: text, file: "f").timeZoneNotes(
+            in: zone, named: nil, now: WallTime(milliseconds: 1_800_000_000_000))
+        #expect(
+            notes.first?.message.hasSuffix("03:00 on this machine during part of the year") == true)
     }
 
     @Test(

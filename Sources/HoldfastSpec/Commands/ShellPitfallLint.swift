@@ -75,10 +75,14 @@ struct ShellPitfallLint {
             guard let variable = LiteralVariableLint.unexpandedVariable(in: command) else {
                 return nil
             }
+            // A shell around `holdfast lock` would expand the lock's variables before they are set.
+            let isLocked = command.first?.hasSuffix("holdfast") == true && command.contains("--")
+            let advice =
+                isLocked
+                ? "write the command after '--' as: sh, -c, 'COMMAND'"
+                : isMain ? "use 'shell'" : "write the command as one string"
             return (
-                position,
-                "\(quoted(variable)) is not expanded in a list of arguments; "
-                    + (isMain ? "use 'shell'" : "write the command as one string")
+                position, "\(quoted(variable)) is not expanded in a list of arguments; \(advice)"
             )
         }
     }

@@ -26,12 +26,14 @@ extension JobsFile {
                 examples[schedule] ?? schedule.firstTickDiffering(in: zone, job.key, after: probes)
             examples[schedule] = .some(example)
             guard let example else { continue }
+            let isCurrent = zone.offsetSeconds(at: example) == zone.offsetSeconds(at: now)
             notes.insert(
                 self.note(
                     on: .schedule, of: job,
                     "the schedule has no 'timezone', so it runs in UTC: "
                         + "\(TimeZoneRules.utc.timeOfDay(at: example)) UTC is "
-                        + "\(zone.timeOfDay(at: example)) on this machine",
+                        + "\(zone.timeOfDay(at: example)) on this machine"
+                        + (isCurrent ? "" : " during part of the year"),
                     suggestion: (name.map { "'timezone: \($0)'" } ?? "a 'timezone'")
                         + ", or 'timezone: UTC' to confirm"))
         }
