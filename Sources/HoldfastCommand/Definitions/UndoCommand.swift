@@ -10,14 +10,14 @@ struct UndoCommand: ParsableCommand {
         abstract: "Roll back a job to the last revision that ran well.",
         discussion: """
             Revisions that failed are skipped. If no revision has run well yet, the last untested \
-            one is restored. This also restores a deleted job. Run 'holdfast revisions JOB' to see \
-            the choices.
+            one is restored. A deleted job is restored, even if all its revisions failed. Run \
+            'holdfast revisions JOB' to see the choices.
 
             The restored definition gets a new revision number, and is awaited and watched as in \
             'holdfast apply'. Nothing is changed if another client changes the job at the same time.
 
             EXIT STATUS:
-              0   The job was rolled back and is running.
+              0   The job was rolled back. It is running, or it stays stopped or scheduled.
               1   The job could not be rolled back or is not running.
               4   No suitable revision is available.
               69  There is no quorum, or the agent is unreachable.
