@@ -265,7 +265,7 @@ final class JobService {
             }
             guard record?.isInUse == true || record?.schedule != nil || !self.node.isCacheComplete
             else {
-                return completion(.failure(.unknownKey(key)))
+                return completion(.failure(self.context.unknownKey(key)))
             }
             let documents = runs.map {
                 RunDocument($0, includesOutput: redaction.mayReadLog(of: $0.token, record?.job))
@@ -471,7 +471,7 @@ final class JobService {
                         next: "run 'holdfast revisions \(TerminalSanitizer.shellQuote(key.text))' "
                             + "to see the change", exit: .negative)))
         case .refused(.unknownKey, let record) where record?.lock == nil:
-            completion(.failure(.unknownKey(key)))
+            completion(.failure(self.context.unknownKey(key)))
         case .refused(.locked, let record), .refused(.unknownKey, let record):
             completion(.failure(.isLock("cannot \(verb) '\(key)'", key, record?.lock)))
         case .refused, .unknown, .noQuorum, .entry, .keys, .synced, .membership, .backup:
@@ -520,7 +520,7 @@ final class JobService {
     ) -> Cancellation {
         let record = self.node.cache.keys[key]?.record
         guard let record, record.isInUse else {
-            subscriber(.ended(.unknownKey(key)))
+            subscriber(.ended(self.context.unknownKey(key)))
             return {}
         }
         if let lock = record.lock {

@@ -235,7 +235,7 @@ final class ScheduleService {
     ) -> APIFailure {
         let summary = "cannot \(verb) '\(key)'"
         return switch refusal {
-        case .unknownKey: .unknownKey(key)
+        case .unknownKey: self.context.unknownKey(key)
         case .notScheduled where verb == "pause" && key != ClusterAlerts.key:
             APIFailure(
                 status: 409, summary: "'\(key)' is not a scheduled job",
