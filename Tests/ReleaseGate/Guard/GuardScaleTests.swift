@@ -14,6 +14,7 @@ struct GuardScaleTests {
 
     @Test("A guard with 1,000 children stays within its memory limit")
     func thousandChildrenFitMemoryLimit() throws {
+        try Self.evictProgramFromPageCache()
         let harness = try GuardHarness()
         defer { harness.tearDown() }
         let agent = try harness.connect()
@@ -47,6 +48,18 @@ struct GuardScaleTests {
         try self.measureExitReports(agent)
         #expect(after < 4096 + 3 * Self.childCount)
         try self.measureReexecs(harness)
+    }
+
+    /// Makes the guard start as it does after a boot.
+    ///
+    /// A page fault maps a whole folio. After another test has copied the program, its folios are
+    /// large, and the guard's PSS includes 1 MB of cached code that it never uses.
+    private static func evictProgramFromPageCache() throws {
+        let descriptor = open(GuardHarness.executable, O_RDONLY | O_CLOEXEC)
+        try #require(descriptor >= 0)
+        defer { close(descriptor) }
+        try #require(fsync(descriptor) == 0)
+        try #require(posix_fadvise(descriptor, 0, 0, POSIX_FADV_DONTNEED) == 0)
     }
 
     /// Measures the time from SIGHUP to the hello of the re-executed guard, and its memory use
