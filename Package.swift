@@ -476,3 +476,34 @@ if Context.environment["HOLDFAST_GATE"] != nil {
             ], path: "Tests/Benchmark", exclude: ["README.md"]),
     ]
 }
+
+// `Tests/Scripts/build-tests` sets this variable to a comma-separated list of test targets. Only
+// they remain, with their dependencies and the programs that they start. No target changes, so a
+// different list recompiles nothing.
+if let selection = Context.environment["HOLDFAST_TESTS"] {
+    let cluster = ["HoldfastPrograms", "holdfast-witness"]
+    let startedPrograms = [
+        "GoldenTests": ["HoldfastPrograms"],
+        "HoldfastCommandTests": ["HoldfastPrograms"],
+        "HoldfastGuardTests": ["holdfast-witness"],
+        "GuardGateTests": ["holdfast-guard", "holdfast-run", "holdfastd"],
+        "SmokeTests": cluster,
+        "EndToEndTests": cluster + ["holdfast-locker", "example-migration"],
+    ]
+    var needed = Set<String>()
+    var pending = selection.split(separator: ",").map(String.init)
+    while let name = pending.popLast() {
+        guard needed.insert(name).inserted else { continue }
+        pending += startedPrograms[name] ?? []
+        for case .byNameItem(let dependency, _) in package.targets.filter({ $0.name == name })
+            .flatMap(\.dependencies)
+        {
+            pending.append(dependency)
+        }
+    }
+    package.targets.removeAll { !needed.contains($0.name) }
+    package.products.removeAll { product in
+        let targets = (product as? Product.Executable)?.targets ?? [product.name]
+        return !needed.isSuperset(of: targets)
+    }
+}
