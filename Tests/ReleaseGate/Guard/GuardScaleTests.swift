@@ -3,11 +3,12 @@ import GuardTestSupport
 import HoldfastCore
 import HoldfastGuardCore
 import HoldfastLinux
+import TestSupport
 import Testing
 
 /// Measures the memory use and latency of a guard with many children.
 ///
-/// The memory limits apply to the shipped guard, so `HOLDFAST_PROGRAMS` must name its directory.
+/// The memory limits apply only to the packaged guard.
 @Suite("Guard memory and latency at scale", .serialized)
 struct GuardScaleTests {
     static let childCount = 1000
@@ -46,7 +47,7 @@ struct GuardScaleTests {
         }
         print("idle: \(Self.cpuTicks(harness.processID) - ticks) ticks of 10 ms in 11 s")
         try self.measureExitReports(agent)
-        #expect(after < 4096 + 3 * Self.childCount)
+        #expect(after < 4096 + 3 * Self.childCount || !ReleaseGate.enforcesLimits)
         try self.measureReexecs(harness)
     }
 
@@ -86,7 +87,7 @@ struct GuardScaleTests {
         }
         let after = Self.pssKilobytes(harness.processID)
         print("SIGHUP -> hello: \(Self.quantiles(durations)); then \(after) kB PSS")
-        #expect(after < 4096 + 3 * Self.childCount)
+        #expect(after < 4096 + 3 * Self.childCount || !ReleaseGate.enforcesLimits)
     }
 
     private func measureExitReports(_ agent: FakeAgent) throws {

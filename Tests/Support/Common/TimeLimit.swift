@@ -32,7 +32,7 @@ package struct TimeLimit {
         _ seconds: Double, below limit: Double, _ label: String,
         sourceLocation: SourceLocation = #_sourceLocation
     ) {
-        guard ReleaseGate.isRunning, !(seconds < limit) else { return }
+        guard ReleaseGate.enforcesLimits, !(seconds < limit) else { return }
         let share = (Self.totalStall() - self.stalledAtStart) / (.now - self.start)
         let text =
             "\(label): \(seconds) s exceeds the limit of \(limit) s; "

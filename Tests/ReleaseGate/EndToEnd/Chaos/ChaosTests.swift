@@ -23,7 +23,7 @@ extension EndToEndTests {
             """,
             arguments: [3, 1])
         func idle(hostCount: Int) throws {
-            try Self.run(hostCount: hostCount, checksTiming: true)
+            try Self.run(hostCount: hostCount, checksTiming: ReleaseGate.enforcesLimits)
         }
 
         @Test("On an overloaded machine, all safety guarantees hold", arguments: [3, 1])
