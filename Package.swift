@@ -254,7 +254,7 @@ let package = Package(
             ["HoldfastFront", "HoldfastCLI", "holdfastd", "holdfast-guard", "holdfast-run"],
             path: "units/Programs"),
 
-        // The simulator and the checkers. They are not shipped.
+        // The simulator and its checker. They are not shipped.
         module("HoldfastLinearizability", path: "Tests/Support/Linearizability"),
         module(
             "HoldfastSimulation",
@@ -264,16 +264,6 @@ let package = Package(
                 "HoldfastRecords", "HoldfastGuardCore", "HoldfastLinearizability", "HoldfastNode",
                 "HoldfastSequences", "HoldfastRunCore",
             ], path: "Tests/Support/Simulation", exclude: ["README.md"]),
-        module(
-            "HoldfastModelChecking",
-            [
-                "HoldfastCore", "HoldfastPaxos", "HoldfastSessions", "HoldfastRecords",
-                "HoldfastGuardCore", "HoldfastNode", "HoldfastSequences",
-            ], path: "Tests/Support/ModelChecking"),
-        tool(
-            "holdfast-simulate",
-            ["HoldfastCore", "HoldfastSimulation", "HoldfastModelChecking", argumentParser],
-            path: "Tests/Support/holdfast-simulate"),
 
         // The everyday tests, and the tools that they start.
         tests(
@@ -421,6 +411,16 @@ let package = Package(
 // `Tests/gate` sets this variable. It adds the targets of the release gate and changes no others.
 if Context.environment["HOLDFAST_GATE"] != nil {
     package.targets += [
+        module(
+            "HoldfastModelChecking",
+            [
+                "HoldfastCore", "HoldfastPaxos", "HoldfastSessions", "HoldfastRecords",
+                "HoldfastGuardCore", "HoldfastNode", "HoldfastSequences",
+            ], path: "Tests/Support/ModelChecking"),
+        tool(
+            "holdfast-simulate",
+            ["HoldfastCore", "HoldfastSimulation", "HoldfastModelChecking", argumentParser],
+            path: "Tests/Support/holdfast-simulate"),
         tests(
             "EndToEndTests",
             [
