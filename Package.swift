@@ -343,7 +343,7 @@ let package = Package(
                 "HoldfastSpec",
                 "HoldfastStorage", "HoldfastJSON", "HoldfastAPI", "HoldfastServer",
                 "HoldfastDaemon", "HoldfastSequences", "HoldfastRunCore",
-                "Holdfast", "HoldfastCommand", "HoldfastAPISupport", logging, nioCore, nioPosix,
+                "Holdfast", "HoldfastAPISupport", logging, nioCore, nioPosix,
             ]),
         tests(
             "HoldfastTransportTests",

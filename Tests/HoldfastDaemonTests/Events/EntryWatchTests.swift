@@ -1,7 +1,6 @@
 import Glibc
 import HoldfastAPI
 import HoldfastAPISupport
-import HoldfastCommand
 import HoldfastCore
 import HoldfastRecords
 import HoldfastServer
@@ -27,7 +26,7 @@ struct EntryWatchTests {
     /// - Returns: The first `expectedCount` events, or fewer if the stream ends earlier.
     private static func watch(
         _ values: [[UInt8]], since: String? = nil, _ expectedCount: Int
-    ) throws -> [EntryEventDocument] {
+    ) async throws -> [EntryEventDocument] {
         let host = try SingleHostCluster()
         let socket = "/tmp/holdfast-watch-\(getpid())-\(UInt32.random(in: 0...UInt32.max)).sock"
         let holder = NIOLoopBoundBox.makeBoxSendingValue(ServerHolder(), eventLoop: host.loop)
@@ -60,7 +59,7 @@ struct EntryWatchTests {
         host.loop.scheduleTask(in: .minutes(1)) { _ = holder.value.server?.stop() }
         do {
             let request = EndpointRequest(.watchBuckets).with(.sinceID, since ?? start)
-            try HoldfastClient(socket: socket).follow(request) { event in
+            try await HoldfastClient(socket: socket).stream(request).forEach { event in
                 let count = events.withLock { events in
                     events.append(event)
                     return events.count
@@ -71,20 +70,20 @@ struct EntryWatchTests {
         } catch {
             // An error is expected, because the test ends the stream by stopping the server.
         }
-        try host.loop.flatSubmit {
+        try await host.loop.flatSubmit {
             let server = holder.value.server
             holder.value.server = nil
             return server?.stop() ?? host.loop.makeSucceededVoidFuture()
-        }.wait()
+        }.get()
         try host.shutDown()
         return events.withLock { $0 }
     }
 
     @Test(
         "A watcher that is far behind gets every change, even beyond the buffer limit", .gateOnly)
-    func largeBacklog() throws {
+    func largeBacklog() async throws {
         let values = (0..<60).map { [UInt8](repeating: UInt8($0), count: 64 * 1024) }
-        let events = try Self.watch(values, values.count)
+        let events = try await Self.watch(values, values.count)
         #expect(events.map(\.key) == (0..<60).map { "k\($0)" })
         #expect(events.allSatisfy { $0.kind == .put })
     }
@@ -124,14 +123,14 @@ struct EntryWatchTests {
     }
 
     @Test("After `skipped`, the new index arrives only with the last current entry")
-    func indexAfterSkip() throws {
-        let events = try Self.watch([[1], [2], [3]], since: "other:7", 4)
+    func indexAfterSkip() async throws {
+        let events = try await Self.watch([[1], [2], [3]], since: "other:7", 4)
         #expect(events.map(\.kind) == [.skipped, .present, .present, .present])
         #expect(events.map(\.key) == [nil, "k0", "k1", "k2"])
         #expect(events.prefix(3).map(\.index) == ["other:7", "other:7", "other:7"])
         #expect(events.last?.index.hasPrefix("a:") == true)
         // If there are no entries, the `skipped` event itself carries the new index.
-        let empty = try Self.watch([], since: "other:7", 1)
+        let empty = try await Self.watch([], since: "other:7", 1)
         #expect(empty.first?.index.hasPrefix("a:") == true)
     }
 }
