@@ -173,10 +173,7 @@ let package = Package(
             ]),
         module(
             "HoldfastAPI",
-            [
-                "HoldfastCore", "HoldfastAddresses", "HoldfastJSON", "HoldfastCalendar",
-                "HoldfastRecords",
-            ]),
+            ["HoldfastCore", "HoldfastAddresses", "HoldfastJSON", "HoldfastCalendar"]),
         module(
             "HoldfastServer",
             [

@@ -71,3 +71,10 @@ package enum Limits {
     /// The maximum number of runs and lock holders that one guard supervises.
     package static let runCount = 16_384
 }
+
+extension Limits {
+    /// The highest token that an operator can specify for a recovery (R7).
+    ///
+    /// The upper half of the counter's range stays available.
+    package static let tokenOverride = Limits.counter / 2
+}

@@ -275,7 +275,9 @@ struct ClientLockTests {
             }
             await isHeld.wait()
             // The error names the holder only if the server replies within the wait.
-            for wait in [Duration.zero, ReleaseGate.enforcesLimits ? .milliseconds(100) : .seconds(3)] {
+            for wait in [
+                Duration.zero, ReleaseGate.enforcesLimits ? .milliseconds(100) : .seconds(3),
+            ] {
                 let failure = await #expect(throws: HoldfastError.self) {
                     try await holdfast.withLock("k", wait: wait) { _ in }
                 }

@@ -71,7 +71,7 @@ struct TidyTests {
         // The client library depends on this module, so it must need no system library.
         "HoldfastAPI": [
             "Foundation", "FoundationEssentials", "NIOCore", "NIOPosix", "NIOHTTP1", "HoldfastSpec",
-            "CYAML",
+            "CYAML", "HoldfastRecords",
         ],
         // Programs that use the client library must stay small and need no installed system
         // libraries.

@@ -1,5 +1,3 @@
-package import HoldfastRecords
-
 /// The records of one kind that a recovery puts on hold to avoid repeating work.
 public struct RecoveryHoldDocument: Codable, Hashable, Sendable {
     /// A kind of record that a recovery puts on hold.
@@ -34,20 +32,6 @@ public struct RecoveryHoldDocument: Codable, Hashable, Sendable {
         self.count = count
         self.names = names
         self.more = more
-    }
-
-    /// Returns one document for each kind that has held records.
-    package static func list(_ holds: RecoveryRecordRewriter) -> [RecoveryHoldDocument] {
-        Kind.allCases.compactMap { kind in
-            guard
-                let group = RecoveryRecordRewriter.Kind(rawValue: kind.rawValue).flatMap({
-                    holds.groups[$0]
-                }
-                )
-            else { return nil }
-            return RecoveryHoldDocument(
-                kind: kind, count: group.count, names: group.names, more: group.hasMoreNames)
-        }
     }
 }
 

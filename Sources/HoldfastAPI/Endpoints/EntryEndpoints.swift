@@ -1,5 +1,4 @@
-internal import HoldfastCore
-package import HoldfastRecords
+package import HoldfastCore
 
 /// The endpoints for the key-value store.
 extension AnyEndpoint {

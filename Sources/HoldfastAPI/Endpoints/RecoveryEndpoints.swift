@@ -1,5 +1,4 @@
 package import HoldfastCore
-internal import HoldfastRecords
 
 /// The endpoints for recovery from quorum loss, and for backups.
 extension AnyEndpoint {
@@ -49,7 +48,7 @@ extension AnyParameter {
         return hosts
     }.required()
     package static let highestToken = number(
-        "above", in: 0...Int(RecoveryCounterBase.highestOverride),
+        "above", in: 0...Int(Limits.tokenOverride),
         "The highest fencing token ever issued. Set it if tokens derived from this host's clock "
             + "could be lower.")
     package static let confirmedClusterName = text("name", "Name of the cluster, as confirmation.")

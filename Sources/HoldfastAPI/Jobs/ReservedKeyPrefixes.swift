@@ -1,4 +1,4 @@
-internal import HoldfastRecords
+internal import HoldfastCore
 
 /// The key prefixes of the jobs that Holdfast defines internally.
 package enum ReservedKeyPrefixes {
@@ -18,7 +18,7 @@ package enum ReservedKeyPrefixes {
 
     /// Returns whether `key` is reserved for Holdfast's internal jobs.
     package static func isReserved(_ key: String) -> Bool {
-        let prefixes = Self.temporary + [TaskAttempt.prefix, Self.renumbered + "/"]
+        let prefixes = Self.temporary + [Key.queueSlotPrefix, Self.renumbered + "/"]
         return prefixes.contains { key.utf8.starts(with: $0.utf8) } || ClusterAlerts.owns(key)
             || key.utf8.reversed().starts(with: "/\(Self.renumbered)".utf8.reversed())
     }
@@ -29,7 +29,7 @@ package enum ReservedKeyPrefixes {
     }
 
     package static func contains(_ key: String) -> Bool {
-        key.hasPrefix(TaskAttempt.prefix) || Self.temporary.contains(where: key.hasPrefix)
+        key.hasPrefix(Key.queueSlotPrefix) || Self.temporary.contains(where: key.hasPrefix)
     }
 }
 

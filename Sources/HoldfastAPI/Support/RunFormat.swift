@@ -1,4 +1,4 @@
-internal import HoldfastRecords
+internal import HoldfastCore
 
 /// Describes runs in the same words for the command line and for the dashboard.
 package enum RunFormat {

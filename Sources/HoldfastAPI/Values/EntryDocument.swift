@@ -1,5 +1,4 @@
 internal import HoldfastJSON
-package import HoldfastRecords
 
 /// The JSON representation of an entry in the key-value store.
 public struct EntryDocument: Codable, Hashable, Sendable {
@@ -39,25 +38,11 @@ public struct EntryDocument: Codable, Hashable, Sendable {
     public var basis: Basis
 
     package init(
-        _ entry: EntryID, _ record: EntryRecord, remaining: Duration? = nil, basis: Basis,
-        withValue: Bool = true
+        bucket: String, key: String, token: UInt64, version: UInt64, bytes: Int, at: String,
+        basis: Basis
     ) {
-        let value = withValue ? record.value ?? [] : []
-        self.bucket = entry.bucket.text
-        self.key = entry.key.text
-        self.token = record.token
-        self.version = record.version
-        self.bytes = record.valueSize
-        if withValue {
-            self.text = EntryValueEncoding.text(value)
-            self.base64 = EntryValueEncoding.base64(value)
-        }
-        self.at = Timestamp.format(record.modifiedAt)
-        self.fence = record.fence == 0 ? nil : record.fence
-        self.bindings =
-            record.bindings.isEmpty
-            ? nil : EntryLifetimeDocument(record.bindings, remaining: remaining)
-        self.basis = basis
+        (self.bucket, self.key, self.token, self.version) = (bucket, key, token, version)
+        (self.bytes, self.at, self.basis) = (bytes, at, basis)
     }
 
     /// The decoded value, or `nil` if the document omits the value or its Base64 is invalid.
@@ -94,9 +79,8 @@ public struct EntryLifetimeDocument: Codable, Hashable, Sendable {
         /// The session of the host, as `HOST/EPOCH`.
         public var session: String
 
-        enum CodingKeys: String, CodingKey {
-            case host, pid
-            case session
+        package init(host: String, pid: Int32, session: String) {
+            (self.host, self.pid, self.session) = (host, pid, session)
         }
     }
 
@@ -107,10 +91,7 @@ public struct EntryLifetimeDocument: Codable, Hashable, Sendable {
         /// The session whose end deletes the entry, as `HOST/EPOCH`.
         public var session: String
 
-        enum CodingKeys: String, CodingKey {
-            case host
-            case session
-        }
+        package init(host: String, session: String) { (self.host, self.session) = (host, session) }
     }
 
     /// A run or lock grant whose end deletes an entry.
@@ -119,6 +100,8 @@ public struct EntryLifetimeDocument: Codable, Hashable, Sendable {
         public var key: String
         /// The fencing token of the run or grant.
         public var token: UInt64
+
+        package init(key: String, token: UInt64) { (self.key, self.token) = (key, token) }
     }
 
     /// The time to live of an entry.
@@ -128,6 +111,10 @@ public struct EntryLifetimeDocument: Codable, Hashable, Sendable {
         /// A lower bound on the remaining time to live in seconds, as measured by the responding
         /// host.
         public var remainingSeconds: Double?
+
+        package init(seconds: Double, remainingSeconds: Double?) {
+            (self.seconds, self.remainingSeconds) = (seconds, remainingSeconds)
+        }
 
         enum CodingKeys: String, CodingKey {
             case seconds = "for"
@@ -144,20 +131,7 @@ public struct EntryLifetimeDocument: Codable, Hashable, Sendable {
     /// The time to live of the entry.
     public var until: TTL?
 
-    init(_ bindings: EntryLifetimeBindings, remaining: Duration?) {
-        self.process = bindings.process.map {
-            Process(
-                host: $0.session.host.text, pid: $0.identity.processID,
-                session: $0.session.description)
-        }
-        self.host = bindings.host.map {
-            Host(host: $0.host.text, session: $0.description)
-        }
-        self.key = bindings.key.map { KeyHolder(key: $0.key.text, token: $0.token) }
-        self.until = bindings.timeToLive.map {
-            TTL(seconds: $0.inSeconds, remainingSeconds: remaining?.inSeconds)
-        }
-    }
+    package init() {}
 }
 
 /// The committed result of writing or deleting a key-value entry.
@@ -371,21 +345,6 @@ public struct EntryEventDocument: Codable, Hashable, Sendable {
         self.index = index
         self.kind = kind
         self.reason = reason
-    }
-
-    package init(
-        index: String, kind: Kind, _ entry: EntryID, _ record: EntryRecord, missed: UInt64 = 0
-    ) {
-        self.index = index
-        self.kind = kind
-        self.bucket = entry.bucket.text
-        self.key = entry.key.text
-        self.token = record.token
-        self.version = record.version
-        self.text = record.value.flatMap(EntryValueEncoding.text)
-        self.base64 = record.value.map(EntryValueEncoding.base64)
-        self.reason = kind == .ended ? record.deletionCause.map { "\($0)" } : nil
-        self.missed = missed == 0 ? nil : missed
     }
 
     enum CodingKeys: String, CodingKey {

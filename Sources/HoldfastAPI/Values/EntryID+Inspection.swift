@@ -1,5 +1,4 @@
-internal import HoldfastCore
-package import HoldfastRecords
+package import HoldfastCore
 
 extension EntryID {
     /// The CLI command that prints the current value of this entry.

@@ -3,6 +3,7 @@ internal import Holdfast
 internal import HoldfastAPI
 internal import HoldfastCore
 internal import HoldfastRecords
+import HoldfastSpec
 internal import HoldfastSystem
 internal import SystemPackage
 

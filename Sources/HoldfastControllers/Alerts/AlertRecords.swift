@@ -1,5 +1,5 @@
 package import HoldfastCore
-package import HoldfastRecords
+import HoldfastRecords
 
 /// A period in which the failures of a job, queue or cluster problem send no alerts.
 ///

@@ -45,3 +45,8 @@ package struct Key: Hashable, Comparable, Sendable, CustomStringConvertible {
         }
     }
 }
+
+extension Key {
+    /// The prefix of the keys of all queue slots.
+    package static let queueSlotPrefix = ".queue/"
+}

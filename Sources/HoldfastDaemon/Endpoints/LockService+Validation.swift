@@ -17,10 +17,10 @@ extension LockService {
     static func validate(_ key: Key, _ input: AcquireLockRequest) throws(APIFailure) -> LockRequest
     {
         var summary: String { Self.summary(key, input) }
-        guard !key.text.hasPrefix(TaskAttempt.prefix) else {
+        guard !key.text.hasPrefix(Key.queueSlotPrefix) else {
             throw APIFailure(
                 status: 409, summary: summary,
-                why: "names that begin with '\(TaskAttempt.prefix)' are reserved for queues",
+                why: "names that begin with '\(Key.queueSlotPrefix)' are reserved for queues",
                 next: "choose another name", exit: .badData)
         }
         let permits = input.permits ?? 1

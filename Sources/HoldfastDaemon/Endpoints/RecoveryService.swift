@@ -5,6 +5,7 @@ import HoldfastNode
 import HoldfastPaxos
 import HoldfastRecords
 import HoldfastSessions
+import HoldfastSpec
 import NIOCore
 
 /// Serves the API requests for disaster recovery: recovery from quorum loss, backup and restore.

@@ -75,6 +75,14 @@ package struct JobSpec: Hashable, Sendable {
         self.orphanPolicy == .wait && self.schedule == nil && self.task == nil
     }
 
+    /// Whether this specification is the `cluster_alerts` section.
+    package var isClusterAlerts: Bool { self.alertHooks.clusterDelay != nil }
+
+    /// Whether `command` runs under the specification's own key.
+    ///
+    /// It does not for a queue or the cluster alerts.
+    package var hasOwnProcess: Bool { self.queue == nil && !self.isClusterAlerts }
+
     package init(
         command: [String], environment: [EnvironmentVariable] = [], directory: String? = nil,
         user: String? = nil, group: String? = nil, placement: Placement = Placement(),

@@ -11,8 +11,6 @@ package struct TaskAttempt: Hashable, Sendable {
         package var outcome: RunOutcome
     }
 
-    /// The prefix of the keys of all queue slots.
-    package static let prefix = ".queue/"
     /// The maximum number of `earlierTurns`.
     static let earlierTurnLimit = 16
     /// The duration below which a task counts as short (C22).
@@ -38,7 +36,7 @@ package struct TaskAttempt: Hashable, Sendable {
     package var skippedThrough: UInt64 = 0
 
     package static func key(of slot: UInt16, in queue: Key) -> Key? {
-        try? Key("\(Self.prefix)\(queue.text)/\(slot)")
+        try? Key("\(Key.queueSlotPrefix)\(queue.text)/\(slot)")
     }
 
     package func matches(_ id: Key, _ assignment: QueuedTask.Assignment) -> Bool {

@@ -17,11 +17,6 @@ package enum RecoveryCounterBase {
         case behindCounter(clock: WallTime, stored: Token)
     }
 
-    /// The highest token that an operator can specify.
-    ///
-    /// The upper half of the counter's range stays available.
-    package static let highestOverride = Limits.counter / 2
-
     /// The rate at which the base grows with the clock: ten million per second.
     ///
     /// A counter rises by at most about 1,000 per ballot, and each such step needs two round trips
@@ -58,7 +53,7 @@ package enum RecoveryCounterBase {
         let base = elapsed * Self.countsPerMillisecond
         if let above {
             // mutant r7OperatorTokenIsObeyed: stored
-            let highest = max(stored, min(above, Self.highestOverride))
+            let highest = max(stored, min(above, Limits.tokenOverride))
             return base > highest ? base : min(highest + Self.margin, Limits.counter)
         }
         if let backup, clock.milliseconds < backup.milliseconds - Self.allowedSkewMilliseconds {

@@ -203,8 +203,8 @@ extension JobSpec {
     /// Returns why no cluster can store this job or queue under `key`, or `nil` if the key is
     /// valid.
     package func rejectionReason(for key: Key) -> String? {
-        guard !key.text.hasPrefix(TaskAttempt.prefix) else {
-            return "keys that begin with '\(TaskAttempt.prefix)' are reserved for queues"
+        guard !key.text.hasPrefix(Key.queueSlotPrefix) else {
+            return "keys that begin with '\(Key.queueSlotPrefix)' are reserved for queues"
         }
         guard !key.text.utf8.starts(with: "alerts/".utf8) else {
             return "keys that begin with 'alerts/' are reserved for alert deliveries"

@@ -1,7 +1,7 @@
-import HoldfastCore
+package import HoldfastCore
 package import HoldfastLinearizability
 package import HoldfastNode
-package import HoldfastRecords
+import HoldfastRecords
 
 /// The history of client requests and responses for key-value entries, as input for
 /// `LinearizabilityChecker`.

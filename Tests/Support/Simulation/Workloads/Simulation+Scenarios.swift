@@ -1,7 +1,7 @@
-import HoldfastCore
+package import HoldfastCore
 import HoldfastNode
 import HoldfastPaxos
-package import HoldfastRecords
+import HoldfastRecords
 
 /// Helpers for scenarios about outages and missed deletions.
 extension Simulation {

@@ -1,7 +1,7 @@
-import HoldfastCore
+package import HoldfastCore
 import HoldfastNode
 import HoldfastPaxos
-package import HoldfastRecords
+import HoldfastRecords
 
 /// A client that watches all entries through one agent and builds a copy from the events.
 package struct SimulatedWatcher: Sendable {

@@ -1,5 +1,3 @@
-package import HoldfastCore
-
 /// The name of a bucket, which is a namespace in the key-value store.
 ///
 /// A bucket name follows the rules for keys, but contains no `/`, so that `BUCKET/KEY` is
@@ -44,7 +42,7 @@ package struct BucketName: Hashable, Comparable, Sendable, CustomStringConvertib
 
     /// Validates the bucket name of a register, and also accepts the internal buckets that contain
     /// entries.
-    init(ofRegister text: String) throws(InvalidName) {
+    package init(ofRegister text: String) throws(InvalidName) {
         if text.utf8.first == UInt8(ascii: "."),
             let bucket = Self.internalBuckets.first(where: { $0.text == text })
         {

@@ -1,5 +1,3 @@
-package import HoldfastCore
-
 /// The names under which the `cluster_alerts` section of a jobs file and its alerts are stored.
 ///
 /// The section is defined under a key, like a job, but runs no process.
@@ -35,14 +33,4 @@ package enum ClusterAlerts {
     private static func key(_ text: String) -> Key {
         do { return try Key(text) } catch { preconditionFailure("\(error)") }
     }
-}
-
-extension JobSpec {
-    /// Whether this specification is the `cluster_alerts` section.
-    package var isClusterAlerts: Bool { self.alertHooks.clusterDelay != nil }
-
-    /// Whether `command` runs under the specification's own key.
-    ///
-    /// It does not for a queue or the cluster alerts.
-    package var hasOwnProcess: Bool { self.queue == nil && !self.isClusterAlerts }
 }
