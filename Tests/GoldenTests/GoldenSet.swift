@@ -10,9 +10,9 @@ enum GoldenSet: String, CaseIterable {
     static let repository = URL(filePath: #filePath)
         .deletingLastPathComponent().deletingLastPathComponent().deletingLastPathComponent()
     private static let root = Self.repository.appending(path: "Tests/Golden")
-    private static let isUpdating =
+    static let isUpdating =
         ProcessInfo.processInfo.environment["HOLDFAST_UPDATE_GOLDEN"] == "1"
-    private static let hint = "If the change is intended, run 'Tests/run --update-golden'."
+    static let hint = "If the change is intended, run 'Tests/run --update-golden'."
     private static let diffLineLimit = 80
 
     /// Compares the set with the generated files, or replaces it if `HOLDFAST_UPDATE_GOLDEN=1`.

@@ -1,6 +1,7 @@
 import Foundation
 import HoldfastSimulation
 import Synchronization
+import TestSupport
 import Testing
 
 /// Records the simulator's trace hashes for fixed seeds.
@@ -46,16 +47,27 @@ struct SimulatorTests {
         }
     }
 
-    @Test("Fixed seeds satisfy the invariants and reproduce their trace hashes")
+    @Test(
+        "Fixed seeds of every profile satisfy the invariants and reproduce their trace hashes",
+        .enabled(if: ReleaseGate.isRunning || GoldenSet.isUpdating, "slow: runs in Tests/gate"))
     func traceHashes() throws {
         try GoldenSet.simulator.check([
-            "simulator/fault-profiles.txt": Self.faultProfileHashes(),
+            "simulator/fault-profiles.txt": Self.hashes(of: FaultProfile.allCases),
             "simulator/sequences.txt": Self.sequenceHashes(),
         ])
     }
 
-    private static func faultProfileHashes() -> String {
-        let cases = FaultProfile.allCases.flatMap { profile in
+    @Test("Fixed seeds of the main profiles satisfy the invariants and reproduce their hashes")
+    func mainTraceHashes() throws {
+        let file = GoldenSet.repository.appending(path: "Tests/Golden/simulator/fault-profiles.txt")
+        let stored = try String(contentsOf: file, encoding: .utf8).split(separator: "\n")
+        for line in Self.hashes(of: [.mixed, .guards, .locks, .queues]).split(separator: "\n") {
+            #expect(stored.contains(line) || GoldenSet.isUpdating, "\(GoldenSet.hint)")
+        }
+    }
+
+    private static func hashes(of profiles: [FaultProfile]) -> String {
+        let cases = profiles.flatMap { profile in
             Self.plan(for: profile).seeds.map { (profile: profile, seed: $0) }
         }
         let simulations = Self.mapConcurrently(cases) { profile, seed in
@@ -80,7 +92,7 @@ struct SimulatorTests {
             totals[profile, default: SimulationStatistics()].add(simulation.statistics)
             text += Self.line(simulation.trace.hash, options)
         }
-        for profile in FaultProfile.allCases {
+        for profile in profiles {
             let counts = Self.plan(for: profile).faults.map { totals[profile]?[keyPath: $0] ?? 0 }
             #expect(!counts.contains(0), "a fault of '\(profile)' never occurred: \(counts)")
         }

@@ -5,6 +5,7 @@ import HoldfastCore
 import HoldfastJSON
 import HoldfastRecords
 import HoldfastSpec
+import TestSupport
 import Testing
 
 @Suite("Commands")
@@ -354,6 +355,10 @@ struct CommandTests {
         #expect(try CommandOutput.runCLI(["check", "-"], input: missingProgram).status == 0)
         #expect(
             try CommandOutput.runCLI(["check", "-", "--host"], input: missingProgram).status == 1)
+    }
+
+    @Test("check exits 1 for a large file that has only a comment", .gateOnly)
+    func checkRejectsLargeComment() throws {
         let huge = String(repeating: "#", count: 5_000_000)
         #expect(try CommandOutput.runCLI(["check", "-"], input: huge).status == 1)
     }

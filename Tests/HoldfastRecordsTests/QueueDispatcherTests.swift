@@ -1,5 +1,6 @@
 import HoldfastCore
 import HoldfastRecords
+import TestSupport
 import Testing
 
 @Suite("Queue dispatchers (C11)")
@@ -164,7 +165,8 @@ struct QueueDispatcherTests {
         "Every task completes and never runs concurrently, after success or with a lower token")
     func randomSimulations() throws {
         var count = 0
-        for seed in UInt64(1)...40 {
+        let (seedCount, minimumCount) = ReleaseGate.isRunning ? (40, 400) : (8, 70)
+        for seed in 1...UInt64(seedCount) {
             let simulation = try QueueSimulation(seed: seed)
             for step in 0..<4000 { simulation.step(isFaultFree: step > 3000) }
             #expect(
@@ -173,7 +175,7 @@ struct QueueDispatcherTests {
             )
             count += simulation.succeeded.count
         }
-        #expect(count > 400)
+        #expect(count > minimumCount)
     }
 
     @Test("The dispatcher discards the outcome of a task that was garbage collected")

@@ -1,6 +1,7 @@
 import Glibc
 import HoldfastCore
 import HoldfastTransport
+import TestSupport
 import Testing
 
 extension TransportTests {
@@ -138,7 +139,9 @@ extension TransportTests {
         func randomCorruption(seed: UInt64) async throws {
             var random = SeededRandom(seed: seed)
             // Use a new host for each batch, because a host limits the handshakes per second.
-            for _ in 0..<4 { try await self.sendGarbage(count: 75, using: &random) }
+            for _ in 0..<(ReleaseGate.isRunning ? 4 : 1) {
+                try await self.sendGarbage(count: 75, using: &random)
+            }
         }
 
         private func sendGarbage(count: Int, using random: inout SeededRandom) async throws {

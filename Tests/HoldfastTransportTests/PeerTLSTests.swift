@@ -4,6 +4,7 @@ import HoldfastAddresses
 import HoldfastCore
 import HoldfastTransport
 import HoldfastTrust
+import TestSupport
 import Testing
 
 extension TransportTests {
@@ -143,7 +144,7 @@ extension TransportTests {
         }
 
         @Test(
-            "Thousands of idle or half-open handshakes do not lock out a real peer")
+            "Thousands of idle or half-open handshakes do not lock out a real peer", .gateOnly)
         func flood() async throws {
             let (portA, portB) = try RawSocket.freePorts()
             let a = try await PeerTestHost("a", port: portA, peers: [("b", portB)])

@@ -8,6 +8,7 @@ import HoldfastRecords
 import HoldfastSpec
 import NIOCore
 import NIOPosix
+import TestSupport
 import Testing
 
 @testable import HoldfastDaemon
@@ -43,7 +44,9 @@ struct TruncationTests {
         #expect(failure?.why.hasSuffix("cannot be started: No such file or directory") == true)
     }
 
-    @Test("A full run history backlog causes a warning, and then a count of dropped records")
+    @Test(
+        "A full run history backlog causes a warning, and then a count of dropped records",
+        .gateOnly)
     func runHistoryBacklog() throws {
         let host = try SingleHostCluster()
         var ended = KeyRecord()

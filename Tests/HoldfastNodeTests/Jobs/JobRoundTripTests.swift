@@ -77,7 +77,7 @@ struct JobRoundTripTests {
         #expect(cluster.failures.isEmpty)
     }
 
-    @Test("The generator uses every job field and crosses the size limit")
+    @Test("The generator uses every job field and crosses the size limit", .gateOnly)
     func generatorCoversFieldsAndSizeLimit() throws {
         var generator = JobGenerator(seed: 1)
         // A cluster has only one `cluster_alerts` section, which has its own round trip test.

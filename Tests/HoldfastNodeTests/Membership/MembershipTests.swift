@@ -1,6 +1,7 @@
 import HoldfastCore
 import HoldfastPaxos
 import HoldfastRecords
+import TestSupport
 import Testing
 
 @testable import HoldfastNode
@@ -104,7 +105,7 @@ struct MembershipTests {
     }
 
     @Test(
-        "Going from three voters to one and back delays a write by only a few messages")
+        "Going from three voters to one and back delays a write by only a few messages", .gateOnly)
     func reconfigurationPausesWritesBriefly() throws {
         let names = [self.a, self.b, self.c]
         var cluster = try self.bootstrap(names)
@@ -322,7 +323,7 @@ struct MembershipTests {
         }
     }
 
-    @Test("X1: After a large tombstone collection, the next one collects any remainder")
+    @Test("X1: After a large tombstone collection, the next one collects any remainder", .gateOnly)
     func collectsRemainingTombstones() throws {
         var cluster = try self.bootstrap([self.a])
         for batch in 0..<42 {

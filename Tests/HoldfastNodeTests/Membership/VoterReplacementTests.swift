@@ -1,6 +1,7 @@
 import HoldfastCore
 import HoldfastPaxos
 import HoldfastRecords
+import TestSupport
 import Testing
 
 @testable import HoldfastNode
@@ -118,7 +119,7 @@ struct VoterReplacementTests {
         }
     }
 
-    @Test("A non-voter whose disk hangs is skipped")
+    @Test("A non-voter whose disk hangs is skipped", .gateOnly)
     func skipsNonVoterWithHangingDisk() throws {
         var cluster = try self.cluster("abcde")
         cluster.hangingDisks = [self.d]
