@@ -1,5 +1,6 @@
 import CHoldfastLinux
 import Glibc
+import Synchronization
 
 /// A forked copy of this process that performs one task that may block (G12).
 ///
@@ -11,6 +12,11 @@ package struct HelperProcess {
     ///
     /// It closes when the helper exits.
     package let socket: UnixSeqpacketSocket
+
+    /// The sockets that only the exit of this process may close.
+    ///
+    /// An unbalanced retain would not keep them open, because the optimizer removes it.
+    private static let socketsUntilExit = Mutex<[UnixSeqpacketSocket]>([])
 
     /// Forks a child that runs `work` and exits.
     ///
@@ -59,8 +65,7 @@ package struct HelperProcess {
                 usleep(1000)
             }
         }
-        // Only the exit may close this socket.
-        _ = Unmanaged.passRetained(helper.socket)
+        Self.socketsUntilExit.withLock { $0.append(helper.socket) }
     }
 
     /// Renames the calling helper and locks its memory, because it will run for a long time.

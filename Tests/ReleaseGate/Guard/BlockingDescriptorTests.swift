@@ -100,7 +100,10 @@ struct BlockingDescriptorTests: GuardSuite {
         "G12: A reader that locks a log pipe blocks neither the sentinel nor the guard's exit",
         arguments: [true, false])
     func lockedPipeWithoutWriter(isAcknowledged: Bool) throws {
-        try self.withGuard { harness, agent in
+        // Each close of the guard is delayed, so a helper that lets go too early always does so first.
+        let delay = "-D -o /dev/null -e trace=close -e inject=close:delay_enter=2000"
+        let prefix = ["/usr/bin/strace"] + delay.split(separator: " ").map(String.init)
+        try self.withGuard(through: isAcknowledged ? [] : prefix) { harness, agent in
             let spec = LaunchSpecs.shell("a", "echo unread")
             try agent.startSession()
             try agent.send(.launch(spec))
