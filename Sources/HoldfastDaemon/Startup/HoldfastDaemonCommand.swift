@@ -1,9 +1,13 @@
 import ArgumentParser
 import HoldfastCore
+import HoldfastTrust
 
 /// The entry point of `holdfastd`.
 package enum AgentProgram {
-    package static func main() { HoldfastDaemonCommand.main() }
+    package static func main() {
+        CryptoLibrary.initialize()
+        HoldfastDaemonCommand.main()
+    }
 }
 
 /// The command-line interface of `holdfastd`.

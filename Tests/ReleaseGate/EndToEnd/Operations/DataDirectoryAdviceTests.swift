@@ -285,6 +285,10 @@ extension EndToEndTests {
                 try cluster.expectCommand(adopt, status: 78, prints: "also has the hosts h1, h2")
                 try cluster.expectCommand(
                     adopt + " --lost h1,h2", status: 75, prints: "is running at")
+                // The command exits during the handshake with the other host, which must not crash it.
+                try cluster.expectCommand(
+                    "for i in $(seq 150); do \(adopt) --lost h1,h2 2>/dev/null; [ $? = 75 ] || exit 1; done"
+                )
                 try Self.run("advised reset-data", on: last, cluster)
                 try last.start()
                 try cluster.expectCommand("holdfast invite > invitation")
