@@ -138,7 +138,8 @@ struct RunnerSupervisionTests: GuardSuite {
     func commands() throws {
         try self.withRunner { bench in
             let script = """
-                trap 'echo reloaded' HUP; trap 'exit 7' USR1; trap '' INT; kill -INT 0 $PPID
+                trap 'echo reloaded; touch handled' HUP; trap 'exit 7' USR1; trap '' INT
+                kill -INT 0 $PPID
                 cat /proc/$PPID/environ 2>/dev/null || echo hidden; while :; do sleep 0.02; done
                 """
             let name = try bench.launch("k", script) { plan, _ in
@@ -146,7 +147,9 @@ struct RunnerSupervisionTests: GuardSuite {
             }
             _ = try bench.agent.output(of: name, until: "hidden")
             try bench.ready(name)
-            let reload = ["sh", "-c", "kill -HUP $MAINPID; seq 40000; echo why; exit 1"]
+            // The shell runs its trap only when its current `sleep` has ended.
+            let wait = "for i in $(seq 2000); do [ -e handled ] && break; sleep 0.01; done"
+            let reload = ["sh", "-c", "kill -HUP $MAINPID; \(wait); seq 40000; echo why; exit 1"]
             try bench.agent.send(.control(name, request: 1, .command(reload)))
             let output = try bench.agent.output(of: name, until: "reload failed")
             #expect(output.contains("reloaded") && output.utf8.count > 228_894)
