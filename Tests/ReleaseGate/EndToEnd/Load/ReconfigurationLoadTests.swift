@@ -5,6 +5,7 @@ import HoldfastCommand
 import HoldfastCore
 import HoldfastRecords
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import ClusterHarness
@@ -17,7 +18,8 @@ extension EndToEndTests {
     /// back.
     @Suite("Reconfiguration under load")
     struct ReconfigurationLoadTests {
-        private static let writersPerHost = 16
+        /// Unoptimized agents would spend all CPU time on the full load.
+        private static let writersPerHost = ReleaseGate.enforcesLimits ? 16 : 4
         /// The target interval between the puts of one client, in seconds.
         ///
         /// All clients together put more than 1,000 values per second.

@@ -2,6 +2,7 @@ import Foundation
 import HoldfastAPI
 import HoldfastCommand
 import HoldfastCore
+import TestSupport
 import Testing
 
 @testable import ClusterHarness
@@ -227,8 +228,10 @@ extension EndToEndTests {
             "Many hosts join concurrently with one invitation, and the voters do not change",
             .timeLimit(.minutes(4)))
         func concurrentJoins() throws {
-            // `HOLDFAST_GUESTS=50` needs an otherwise idle machine.
-            let count = getenv("HOLDFAST_GUESTS").flatMap { Int(String(cString: $0)) } ?? 20
+            // `HOLDFAST_GUESTS=50` needs an otherwise idle machine, and so do 20 unoptimized agents.
+            let count =
+                getenv("HOLDFAST_GUESTS").flatMap { Int(String(cString: $0)) }
+                ?? (ReleaseGate.enforcesLimits ? 20 : 6)
             // Network namespaces are opt-in, because this many hosts exceed the default size of the
             // kernel's neighbor table.
             try Cluster.run(
