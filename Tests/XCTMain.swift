@@ -1,3 +1,4 @@
+import Glibc
 import Testing
 
 /// The entry point of the test program.
@@ -7,8 +8,12 @@ import Testing
 @main
 enum TestProgram {
     static func main() async {
-        // `swift test` starts the program once for each testing library.
-        guard CommandLine.arguments.contains("swift-testing") else { return }
+        // `swift test` takes this for an XCTest program, and passes an argument only to list its tests.
+        guard CommandLine.argc == 1 || CommandLine.arguments.contains("swift-testing") else {
+            let hint = "error: 'swift test' cannot select tests; use 'Tests/run --filter REGEX'\n"
+            write(STDERR_FILENO, hint, hint.utf8.count)
+            exit(64)
+        }
         await Testing.__swiftPMEntryPoint() as Never
     }
 }
