@@ -111,9 +111,7 @@ package struct HostConfiguration: Equatable, Sendable {
         /// The directories that must contain a job's programs and working directory, or `nil` for
         /// no restriction.
         package var directories: [String]?
-        /// Whether jobs may run as root or as an administrator.
-        ///
-        /// Always `false` on a host that has operators.
+        /// Whether an administrator's jobs may run as root or as an administrator.
         package var root: Bool
         /// Whether jobs may be shell scripts.
         package var shell: Bool

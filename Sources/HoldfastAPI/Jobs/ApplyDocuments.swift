@@ -19,6 +19,10 @@ public struct ApplyRequest: Codable, Sendable {
         ///
         /// 0 means that the job must not have been applied. The outcome is `failed` otherwise.
         public var ifRevision: UInt64?
+        /// Whether the job gets only an operator's rights, even if an administrator applies it.
+        ///
+        /// Set it to restore a revision that has `by_operator`.
+        public var asOperator: Bool?
 
         /// Creates an element of a request.
         public init(key: String, job: JobDocument, set: String? = nil, ifRevision: UInt64? = nil) {
@@ -31,6 +35,7 @@ public struct ApplyRequest: Codable, Sendable {
         enum CodingKeys: String, TypoSuggestingCodingKey {
             case key, job, set
             case ifRevision = "if_revision"
+            case asOperator = "as_operator"
         }
     }
 

@@ -34,6 +34,13 @@ public struct JobRevisionDocument: Codable, Sendable {
     ///
     /// It is absent if it was too large to keep.
     public var job: JobDocument?
+    /// `true` if an operator declared the definition; otherwise absent.
+    public var byOperator: Bool?
+
+    enum CodingKeys: String, CodingKey {
+        case revision, current, status, applied, set, job
+        case byOperator = "by_operator"
+    }
 
     package init(
         revision: UInt64, current: Bool, status: Status, applied: String, set: String?,

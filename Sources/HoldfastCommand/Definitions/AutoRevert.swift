@@ -79,7 +79,9 @@ struct AutoRevert {
         }
         try Self.requireRepeatable(job)
         Output.error(list.announcement(of: target, key: key))
-        return .init(key: key, job: job, ifRevision: revision)
+        var restored = ApplyRequest.Job(key: key, job: job, ifRevision: revision)
+        restored.asOperator = target.byOperator
+        return restored
     }
 
     /// Applies the earlier definitions, and returns the keys of the jobs that now have them.

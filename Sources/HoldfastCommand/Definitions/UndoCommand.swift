@@ -47,12 +47,10 @@ struct UndoCommand: ParsableCommand {
         Output.error(list.announcement(of: target, key: self.key.text))
         // A deleted job returns to its last set. Any other job stays in its set.
         let set = list.current == nil ? list.revisions.first?.set : nil
-        try self.options.apply(
-            [
-                .init(
-                    key: self.key.text, job: job, set: set, ifRevision: list.current?.revision ?? 0)
-            ],
-            from: "revision \(number)", onFailure: .report, client)
+        var restored = ApplyRequest.Job(
+            key: self.key.text, job: job, set: set, ifRevision: list.current?.revision ?? 0)
+        restored.asOperator = target.byOperator
+        try self.options.apply([restored], from: "revision \(number)", onFailure: .report, client)
     }
 
     private func noTarget(_ list: JobRevisionList) -> CommandFailure {

@@ -83,6 +83,7 @@ package struct AlertPolicy: Sendable {
         var command: [ByteEqualString]
         var user: String?
         var group: String?
+        var role: JobRole
         /// The job's environment variables that the command mentions.
         var variables: [EnvironmentVariable]
         var isRecovery: Bool
@@ -95,6 +96,7 @@ package struct AlertPolicy: Sendable {
             self.command = update.command.map(ByteEqualString.init)
             (self.user, self.group) = (update.spec.user, update.spec.group)
             self.variables = update.spec.environment.filter { words.contains($0.name[...]) }
+            self.role = update.spec.role
             self.isRecovery = update.state.isOver
             self.isAboutCluster = update.spec.isClusterAlerts
         }

@@ -19,8 +19,13 @@ package struct JobRevision: Hashable, Sendable {
     package var set: String?
     /// The definition in the form in which the API returns it, or `nil` if it is too large to keep.
     package var job: JSON?
+    package var role: JobRole
 
-    package init(number: UInt64, status: Status, applied: String, set: String? = nil, job: JSON?) {
+    package init(
+        number: UInt64, status: Status, applied: String, set: String? = nil, job: JSON?,
+        role: JobRole = .administrator
+    ) {
+        self.role = role
         self.number = number
         self.status = status
         self.applied = applied
@@ -41,7 +46,9 @@ package struct JobRevision: Hashable, Sendable {
                 let status = text("status").flatMap(Status.init), let applied = text("applied")
             else { return nil }
             return JobRevision(
-                number: number, status: status, applied: applied, set: text("set"), job: item["job"]
+                number: number, status: status, applied: applied, set: text("set"),
+                job: item["job"],
+                role: item["operator"] == nil ? .administrator : .operator
             )
         }
     }
@@ -51,6 +58,7 @@ package struct JobRevision: Hashable, Sendable {
             JSON.object(omittingNil: [
                 "number": .integer($0.number), "status": .string($0.status.rawValue),
                 "applied": .string($0.applied), "set": $0.set.map(JSON.string), "job": $0.job,
+                "operator": $0.role == .operator ? .bool(true) : nil,
             ])
         }
         return JSON.array(items).serialized()

@@ -24,14 +24,11 @@ final class AttachService {
     init(_ context: APIServiceContext) { self.context = context }
 
     /// Registers the handler.
-    ///
-    /// `policy` decides which jobs an operator may attach to.
-    func register(with router: Router, policy: HostJobLaunchPolicy) {
+    func register(with router: Router) {
         router.handle(.attachToRun) { request in
             self.context.node.request(.read(request[.key])) { response in
                 do throws(APIFailure) {
-                    let (run, spec) = try self.locateRun(for: request, response)
-                    self.authorize(request, spec, policy) { self.connect(request, to: run) }
+                    self.connect(request, to: try self.locateRun(for: request, response))
                 } catch {
                     request.fail(error)
                 }
@@ -40,7 +37,7 @@ final class AttachService {
     }
 
     private func locateRun(for request: Request, _ response: NodeResponse) throws(APIFailure)
-        -> (PortProxy.AttachedRun, JobSpec)
+        -> PortProxy.AttachedRun
     {
         let key = request[.key]
         let (summary, name) = ("cannot attach to '\(key)'", TerminalSanitizer.shellQuote(key.text))
@@ -60,31 +57,15 @@ final class AttachService {
                 status: 409, summary: summary, why: "the job was started without --attach",
                 next: "follow its output with 'holdfast logs -f \(name)'", exit: .badData)
         }
-        let run = PortProxy.AttachedRun(
+        guard spec.role <= request.role else {
+            throw APIFailure(
+                status: 403, summary: "an operator cannot attach to job '\(key)'",
+                why: "an administrator started it",
+                next: request.access.permissionHint(for: request.peer), exit: .notPermitted)
+        }
+        return PortProxy.AttachedRun(
             host: holder.session.host, name: AttachSocketName(secret: secret, token: record.token),
             processID: processID)
-        return (run, spec)
-    }
-
-    /// Calls `body` if the client could have started the job itself.
-    ///
-    /// The input of an administrator's shell would otherwise give an operator its rights (G16).
-    private func authorize(
-        _ request: Request, _ spec: JobSpec, _ policy: HostJobLaunchPolicy,
-        _ body: @escaping () -> Void
-    ) {
-        guard let check = PrivilegeEscalationCheck(for: request, policy) else { return body() }
-        let key = request[.key]
-        NIOThreadPool.singleton.runIfActive(eventLoop: self.context.node.loop) {
-            try check.check([(key, spec)])
-        }.assumeIsolated().whenComplete { result in
-            guard case .failure(let error) = result else { return body() }
-            request.fail(
-                APIFailure(
-                    status: 403, summary: "an operator cannot attach to job '\(key)'",
-                    why: (error as? APIFailure)?.why ?? "\(error)", next: check.permissionHint,
-                    exit: .notPermitted))
-        }
     }
 
     private func connect(_ request: Request, to run: PortProxy.AttachedRun) {

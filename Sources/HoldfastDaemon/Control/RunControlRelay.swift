@@ -92,6 +92,9 @@ final class RunControlRelay {
             }
             // The guard cannot tell a reload signal from other signals, which it would deliver.
             guard holder.isReady else { return completion(.refused(.starting)) }
+            if case .command = reload, record.job?.mayCommand(run: record.token) != true {
+                return completion(.refused(.unsupervised))
+            }
             control = reload
         }
         guard let id = self.track(\.sentToGuard, self.node.host, timeout, completion) else {

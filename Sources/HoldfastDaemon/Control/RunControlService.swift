@@ -214,7 +214,7 @@ final class RunControlService {
                 )
             case .unsupervised:
                 (
-                    "the run on \(host) was started before the job had a reload command",
+                    "the run on \(host) was started before the job had this reload command",
                     "run 'holdfast restart \(name)' once", .badData
                 )
             }

@@ -116,10 +116,10 @@ struct AlertHookJobBuilder {
         var environment =
             spec.environment.filter { !$0.name.hasPrefix("HOLDFAST_ALERT") } + alertVariables
         // The job's user, directory or environment may itself be the cause of the failure.
-        let hasAccount = ![
-            "unknown user '", "unknown group '", HostJobLaunchPolicy.accountRefusalPrefix,
-        ]
-        .contains(where: cause.contains)
+        let accountProblems =
+            ["unknown user '", "unknown group '", HostJobLaunchPolicy.accountRefusalPrefix]
+            + (spec.role == .operator ? [HostJobLaunchPolicy.operatorRefusalPrefix] : [])
+        let hasAccount = !accountProblems.contains(where: cause.contains)
         if cause.contains(HostJobLaunchPolicy.environmentRefusalPrefix) {
             let strictest = ExecRestrictions(directories: ["/usr/bin"])
             environment.removeAll { !strictest.permits(entry: "\($0.name)=\($0.value)") }
@@ -135,6 +135,7 @@ struct AlertHookJobBuilder {
             restart: RestartPolicy(
                 condition: .onFailure, delay: .seconds(10), maximumDelay: .seconds(600),
                 limit: .init(count: 20, within: .seconds(86_400))))
+        job.role = spec.role
         if message.isTest { job.restart = RestartPolicy(condition: .never) }
         // An environment file may be the reason why the job failed to start.
         if hasAccount, !cause.contains("env_file") {

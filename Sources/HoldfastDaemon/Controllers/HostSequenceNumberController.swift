@@ -220,6 +220,7 @@ final class HostSequenceNumberController {
             ], directory: spec.directory, user: spec.user, group: spec.group,
             placement: Placement(require: [Label(name: "host", value: host.text)]),
             restart: RestartPolicy(condition: .onFailure), attributes: spec.attributes)
+        job.role = spec.role
         job.plan.environmentFiles = spec.plan.environmentFiles
         job.plan.stateDirectory = spec.plan.stateDirectory
         return job

@@ -45,10 +45,11 @@ struct JobUpdater {
             let isDeleted = spec == nil && record?.job == nil
             return completion(.refused(isDeleted ? .unknownKey : .conflict, record), record?.job)
         }
-        self.prepare(key, record, for: spec) { floor in
+        let stored = spec?.applied(over: record?.job)
+        self.prepare(key, record, for: stored) { floor in
             // The revision was not saved, so replacing it would lose it.
             guard let floor else { return completion(.noQuorum, record?.job) }
-            let update = JobUpdate(spec, set: options.set, replacing: current, above: floor)
+            let update = JobUpdate(stored, set: options.set, replacing: current, above: floor)
             self.node.request(.change(key, .update(update))) { response in
                 guard case .refused(.conflict, let found) = response, attempt < Self.maxAttempts,
                     isActive()
@@ -121,7 +122,7 @@ struct JobUpdater {
         )
         return JobRevision(
             number: info.number, status: status, applied: Timestamp.format(info.appliedAt),
-            set: info.set, job: JobDocument(job.spec).fields)
+            set: info.set, job: JobDocument(job.spec).fields, role: job.spec.role)
     }
 
     /// Saves a revision, and tells `completion` whether the update may proceed.
@@ -163,5 +164,6 @@ extension JobRevisionDocument {
             revision: revision.number, current: isCurrent, status: status,
             applied: revision.applied, set: revision.set,
             job: revision.job.map { JobDocument(fields: $0) })
+        self.byOperator = revision.role == .operator ? true : nil
     }
 }

@@ -55,7 +55,7 @@ package final class APIServices {
         let router = Router(AnyEndpoint.all)
         self.jobs.register(with: router, policy: policy)
         self.control.register(with: router)
-        self.attach.register(with: router, policy: policy)
+        self.attach.register(with: router)
         self.locks.register(with: router)
         self.schedules.register(with: router)
         self.entries.register(with: router)
@@ -63,7 +63,7 @@ package final class APIServices {
         self.sequences.register(with: router)
         self.membership.register(with: router)
         self.recovery.register(with: router)
-        self.queues.register(with: router)
+        self.queues.register(with: router, policy: policy)
         AlertService(self.jobs).register(with: router)
         return router
     }

@@ -100,10 +100,13 @@ extension JobService {
 
     private func registerDefinitions(with router: Router, policy: HostJobLaunchPolicy) {
         router.handle(.applyJobs) { request in
-            let accounts = PrivilegeEscalationCheck(for: request, policy)
+            let (role, rights) = (request.role, PrivilegeEscalationCheck(for: request, policy))
             request.decode(inBackground: true) { body in
-                let jobs = try Self.jobs(in: body)
-                try accounts?.check(jobs)
+                var jobs = try Self.jobs(in: body)
+                for index in jobs.indices {
+                    jobs[index].1.role = body.jobs[index].asOperator == true ? .operator : role
+                }
+                try rights.check(jobs)
                 return (jobs, try Self.options(in: body, for: jobs.map(\.0)))
             } then: { jobs, options in
                 request.cancelOnDisconnect(
@@ -111,10 +114,11 @@ extension JobService {
             }
         }
         router.handle(.runJob) { request in
-            let (key, accounts) = (request[.key], PrivilegeEscalationCheck(for: request, policy))
-            let isAttached = request[.attach]
-            request.decode(inBackground: accounts != nil) { body in
+            let (key, rights) = (request[.key], PrivilegeEscalationCheck(for: request, policy))
+            let (role, isAttached) = (request.role, request[.attach])
+            request.decode(inBackground: role == .operator) { body in
                 var job = try Self.job(body, of: key, fieldPath: "")
+                job.role = role
                 guard job.schedule == nil else {
                     throw APIFailure.invalidBody(
                         "schedule", "a scheduled job must be applied with PUT /v1/jobs")
@@ -127,7 +131,7 @@ extension JobService {
                     }
                     job.plan.attachSecret = .random(in: 0...UInt64.max)
                 }
-                try accounts?.check([(key, job)])
+                try rights.check([(key, job)], action: "run job")
                 return job
             } then: { job in
                 request.cancelOnDisconnect(

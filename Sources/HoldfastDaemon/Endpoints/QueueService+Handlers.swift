@@ -1,17 +1,27 @@
 import HoldfastAPI
 import HoldfastCore
+import HoldfastRecords
 import HoldfastServer
 
 extension QueueService {
     /// Registers the handlers for queues and their tasks.
-    func register(with router: Router) {
+    func register(with router: Router, policy: HostJobLaunchPolicy) {
         router.handle(.listQueues) { self.queues($0.reply) }
         router.handle(.listTasks) {
             self.tasks(of: $0[.queue], $0.arguments.range, in: $0[.taskStates], $0.reply)
         }
         router.handle(.addTask) { request in
-            request.decode {
-                self.add($0, to: request[.queue], auditor: request.auditor, request.reply)
+            let (queue, role) = (request[.queue], request.role)
+            let rights = PrivilegeEscalationCheck(for: request, policy)
+            // An operator's task runs with the account and the plan of its queue.
+            var spec = role == .operator ? self.node.cache.keys[queue]?.record.job?.spec : nil
+            spec?.role = role
+            let jobs = spec.map { [(queue, $0)] } ?? []
+            request.decode(inBackground: !jobs.isEmpty) { body in
+                try rights.check(jobs, action: "add a task to queue")
+                return body
+            } then: {
+                self.add($0, to: queue, as: role, auditor: request.auditor, request.reply)
             }
         }
         router.handle(.getQueue) {

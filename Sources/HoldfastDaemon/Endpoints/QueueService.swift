@@ -123,13 +123,14 @@ final class QueueService {
     // MARK: Adding tasks
 
     func add(
-        _ request: TaskRequest, to queue: Key, auditor: Auditor,
+        _ request: TaskRequest, to queue: Key, as role: JobRole, auditor: Auditor,
         _ completion: @escaping ReplyHandler<TaskDocument>
     ) {
         do throws(APIFailure) {
             let name = try self.name(request.key, in: queue)
             let after = try Self.dependencyNames(request, of: name)
             var task = try self.task(request, queue, after: after)
+            task.role = role
             guard request.again != true || request.key != nil else {
                 throw Self.invalidTaskError(queue, "'again' requires a key")
             }
@@ -169,13 +170,15 @@ final class QueueService {
                 switch result {
                 case .success(let dependencies):
                     task.dependencies = dependencies
-                    self.ensureQueue(queue, creates: creates, auditor, { completion(.failure($0)) })
-                    {
+                    self.ensureQueue(
+                        queue, creatingAs: creates ? role : nil, auditor,
+                        { completion(.failure($0)) }
+                    ) {
                         write(task, if: .absent, isNew: $0, tries: 5)
                     }
                 case .failure(let failure) where failure.exitStatus == .unknownKey:
                     self.ensureQueue(
-                        queue, creates: false, auditor,
+                        queue, creatingAs: nil, auditor,
                         {
                             completion(
                                 .failure(creates && $0.exitStatus == .unknownKey ? failure : $0))
@@ -215,9 +218,9 @@ final class QueueService {
 
     /// Calls `body` once the queue exists.
     ///
-    /// If `creates` is set, a missing queue is created with default settings.
+    /// If `role` is set, a missing queue is created with default settings.
     private func ensureQueue(
-        _ queue: Key, creates: Bool, _ auditor: Auditor,
+        _ queue: Key, creatingAs role: JobRole?, _ auditor: Auditor,
         _ onFailure: @escaping (APIFailure) -> Void, _ body: @escaping (_ isNew: Bool) -> Void
     ) {
         guard !self.node.cache.queueKeys.contains(queue) else { return body(false) }
@@ -228,13 +231,13 @@ final class QueueService {
             }
             guard record?.job?.spec.queue == nil else { return body(false) }
             self.context.requireCompleteCache(summary, onFailure) {
-                self.createQueue(queue, isAllowed: creates, auditor, onFailure, body)
+                self.createQueue(queue, as: role, auditor, onFailure, body)
             }
         }
     }
 
     private func createQueue(
-        _ queue: Key, isAllowed: Bool, _ auditor: Auditor,
+        _ queue: Key, as role: JobRole?, _ auditor: Auditor,
         _ onFailure: @escaping (APIFailure) -> Void, _ body: @escaping (_ isNew: Bool) -> Void
     ) {
         // With default settings, the remaining tasks might run as another user, and more than once.
@@ -248,9 +251,9 @@ final class QueueService {
                     "apply the queue's jobs file again, or remove the tasks with "
                         + "'holdfast queue drop'"))
         }
-        guard isAllowed else { return onFailure(self.unknownQueue(queue, isAdding: true)) }
+        guard let role else { return onFailure(self.unknownQueue(queue, isAdding: true)) }
         var spec = JobSpec(command: QueuePolicy.placeholderCommand)
-        spec.queue = QueuePolicy()
+        (spec.queue, spec.role) = (QueuePolicy(), role)
         if let failure = self.context.validationFailure(for: [(queue, spec)]) {
             return onFailure(failure)
         }

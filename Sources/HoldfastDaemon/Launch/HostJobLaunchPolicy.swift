@@ -1,6 +1,7 @@
 import Glibc
 import HoldfastCore
 import HoldfastGuardCore
+import HoldfastRecords
 package import HoldfastSpec
 
 /// The users, groups and programs that the host configuration allows for jobs (G16).
@@ -11,7 +12,7 @@ package struct HostJobLaunchPolicy: Sendable {
     private let users: HostConfiguration.AllowedUsers
     private let allow: HostConfiguration.JobRestrictions
     private let administratorGroup: String
-    /// Whether jobs may run as the agent's user, who administers the cluster.
+    /// Whether an administrator's jobs may run as the agent's user, who administers the cluster.
     private let allowsAgentUser: Bool
     private let agentUserID: UInt32
     /// The user for jobs that specify none, or `nil` for the agent's user.
@@ -19,6 +20,8 @@ package struct HostJobLaunchPolicy: Sendable {
 
     /// The prefix of every error message about a rejected user or group.
     static let accountRefusalPrefix = "user or group not allowed"
+    /// The prefix of the error message about a job that needs more rights than an operator has.
+    static let operatorRefusalPrefix = "not allowed for an operator"
     /// The prefix of the error message about a rejected environment.
     static let environmentRefusalPrefix = "environment not allowed"
 
@@ -27,7 +30,7 @@ package struct HostJobLaunchPolicy: Sendable {
         self.allow = configuration.allow
         self.administratorGroup =
             configuration.access.group ?? HostConfiguration.AccessControl.defaultGroup
-        self.allowsAgentUser = configuration.user == nil && !configuration.hasOperators
+        self.allowsAgentUser = configuration.user == nil
         self.agentUserID = agentUserID
         self.defaultUser = configuration.user
     }
@@ -60,43 +63,68 @@ package struct HostJobLaunchPolicy: Sendable {
             throw Self.refusal(
                 "user '\(account.name)' is not allowed by 'users' in the host configuration")
         }
-        try self.checkPrivileges(of: account)
+        guard self.allowsAgentUser || account.userID != self.agentUserID else {
+            throw Self.refusal(Self.agentUserText(account) + "; set a different 'user' for the job")
+        }
+        guard !account.hasForeignGroup || self.allowsOtherGroups(for: account) else {
+            throw Self.refusal("user '\(account.name)' is not in group ID \(account.groupID)")
+        }
+        guard !self.allow.root, account.userID == 0 || account.userID != self.agentUserID,
+            let privilege = try self.privilege(of: account)
+        else { return }
+        throw Self.refusal("this host has 'allow: {root: false}', and \(privilege)")
     }
 
-    /// Returns the reason why an operator may not declare a job with this user and group, or `nil`
-    /// if it is allowed.
+    /// A field that gives a job more rights than an operator has.
+    struct OperatorRefusal {
+        /// The field and the rights that it gives.
+        var why: String
+        /// The change after which an operator may declare the job.
+        var remedy: String
+    }
+
+    /// Returns why an operator's job may not run with this account and plan, or `nil` if it may
+    /// (G24).
     ///
-    /// The `users` setting is ignored, because the job may run on another host. An account that
-    /// does not exist here is checked by that host.
-    func operatorRefusal(user: String?, group: String?) -> String? {
-        guard let account = try? UserAccount.resolve(user: user ?? self.defaultUser, group: group)
-        else {
-            return nil
+    /// The result depends on this host's accounts, but not on its `users`, `allow` or operators.
+    /// Without an account, only the plan is checked.
+    ///
+    /// - Throws: `LaunchPreparationError` if a lookup fails.
+    func operatorRefusal(of spec: JobSpec, as account: UserAccount?)
+        throws(LaunchPreparationError) -> OperatorRefusal?
+    {
+        let plan = spec.plan
+        if let account {
+            let privilege =
+                account.userID == self.agentUserID && account.userID != 0
+                ? Self.agentUserText(account) : try self.privilege(of: account)
+            if let privilege {
+                let remedy = spec.task == nil ? "'user' or 'group'" : "queue"
+                return OperatorRefusal(why: privilege, remedy: "choose another \(remedy)")
+            }
+            if account.hasForeignGroup {
+                return OperatorRefusal(
+                    why: "user '\(account.name)' is not in group ID \(account.groupID)",
+                    remedy: "choose another 'group'")
+            }
         }
-        do throws(LaunchPreparationError) {
-            try self.checkPrivileges(of: account)
-            return nil
-        } catch {
-            return error.reason
-        }
-    }
-
-    /// Returns why an operator may not declare a job with this plan and what to change, or `nil`
-    /// if it is allowed.
-    func operatorRefusal(of plan: RunPlan) -> (why: String, remedy: String)? {
-        guard !self.allow.root else { return nil }
-        let rule = "this host has operators or 'allow: {root: false}', so"
         if plan.preStart.contains(where: \.runsAsRoot) {
-            return ("\(rule) hooks cannot run as root", "remove 'user: root' from 'pre_start'")
+            return OperatorRefusal(
+                why: "a 'pre_start' hook runs as root", remedy: "remove 'user: root' from the hook")
         }
         if plan.capabilities?.isEmpty == false {
-            return ("\(rule) jobs cannot have capabilities", "remove 'capabilities'")
+            return OperatorRefusal(
+                why: "'capabilities' gives rights of root", remedy: "remove 'capabilities'")
+        }
+        if spec.attributes[ProcessAttribute.nice] ?? 0 < 0 {
+            return OperatorRefusal(why: "'nice' raises the priority", remedy: "set it to 0 or more")
         }
         for limit in plan.ulimits {
             let maximum = Self.unprivilegedMaximum(of: limit.resource)
             guard limit.hard > maximum else { continue }
-            let name = "'ulimits.\(limit.resource.keyword)'"
-            return ("\(rule) jobs cannot raise a hard limit", "lower \(name) to \(maximum) or less")
+            return OperatorRefusal(
+                why: "'ulimits.\(limit.resource.keyword)' raises a hard limit",
+                remedy: "lower it to \(maximum) or less")
         }
         return nil
     }
@@ -118,32 +146,23 @@ package struct HostJobLaunchPolicy: Sendable {
         LaunchPreparationError(reason: "\(Self.accountRefusalPrefix): \(why)")
     }
 
-    private func checkPrivileges(of account: UserAccount) throws(LaunchPreparationError) {
+    private static func agentUserText(_ account: UserAccount) -> String {
+        "user '\(account.name)' runs holdfastd, so the job could control the whole cluster"
+    }
+
+    /// Returns what makes an account an administrator of this host, or `nil` if nothing does.
+    private func privilege(of account: UserAccount) throws(LaunchPreparationError) -> String? {
+        guard account.userID != 0 else { return "the job would run as root" }
         let user = "user '\(account.name)'"
-        let isAgent = account.userID == self.agentUserID
-        guard self.allowsAgentUser || !isAgent else {
-            throw Self.refusal(
-                "\(user) runs holdfastd, so the job could control the whole cluster; set "
-                    + "a different 'user' for the job")
-        }
-        guard !account.hasForeignGroup || self.allowsOtherGroups(for: account) else {
-            throw Self.refusal("\(user) is not in group ID \(account.groupID)")
-        }
-        guard !self.allow.root else { return }
-        let rule = "this host has operators or 'allow: {root: false}'"
-        guard account.userID != 0 else { throw Self.refusal("\(rule), so jobs cannot run as root") }
-        guard !isAgent else { return }
-        let groups = account.groups + [account.groupID]
         let administrators = try UserAccount.findGroup(self.administratorGroup)
-        guard !groups.contains(where: { $0 == 0 || $0 == administrators }) else {
-            throw Self.refusal(
-                "\(rule), and \(user) is in root's group or in group '\(self.administratorGroup)'")
+        if (account.groups + [account.groupID]).contains(where: { $0 == 0 || $0 == administrators })
+        {
+            return "\(user) is in root's group or in group '\(self.administratorGroup)'"
         }
-        if !account.hasPasswdEntry, try UserAccount.groupExists(account.userID) {
-            throw Self.refusal(
-                "\(user) has no account, so the job would get the existing group with the "
-                    + "same ID")
+        guard !account.hasPasswdEntry, try UserAccount.groupExists(account.userID) else {
+            return nil
         }
+        return "\(user) has no account, so the job would get the existing group with the same ID"
     }
 
     /// Returns whether one of `names` resolves to the account's user.

@@ -111,7 +111,7 @@ package final class LaunchSpecBuilder {
         // A custom PATH may point to a file system that hangs.
         let searchesCustomPath =
             !spec.command[0].contains("/") && spec.environment.contains { $0.name == "PATH" }
-        let mayBlock = searchesCustomPath || spec.needsRunner
+        let mayBlock = searchesCustomPath || spec.needsRunner || spec.role == .operator
         let (threads, loop) = (self.threads, self.loop)
         self.lookUp(spec.user, spec.group, maximumAge: Self.maximumLookupAge).flatMap { lookup in
             let build: @Sendable () -> Result<LaunchSpec, LaunchPreparationError> = {
@@ -131,6 +131,14 @@ package final class LaunchSpecBuilder {
         do throws(LaunchPreparationError) {
             let permission = try lookup.get()
             let account = permission.account
+            if spec.role == .operator,
+                let refusal = try policy.operatorRefusal(of: spec, as: account)
+            {
+                let action = spec.task == nil ? "apply the job" : "apply the queue and add the task"
+                throw LaunchPreparationError(
+                    reason: "\(HostJobLaunchPolicy.operatorRefusalPrefix): \(refusal.why); "
+                        + "\(refusal.remedy), or have an administrator \(action)")
+            }
             let spec = try spec.replacingContainer(account: account, policy: policy)
             let (environment, defaultCount) = Self.environment(name, spec, number, account, host)
             let executable = try Self.executable(spec)
@@ -150,7 +158,7 @@ package final class LaunchSpecBuilder {
                 spec.schedule == nil && spec.task == nil && spec.plan.pidFile == nil
                 && !order.waitsForOrphans
             if spec.needsRunner {
-                order.allowsRoot = policy.allowsRoot
+                order.allowsRoot = spec.role == .administrator && policy.allowsRoot
                 if !order.allowsRoot { try Self.checkNeedsNoRoot(spec.plan) }
                 var plan = try RunnerPlan(spec, account)
                 plan.defaultVariableCount = UInt8(defaultCount)

@@ -141,7 +141,7 @@ final class JobsFileApplyOperation {
             guard case .chosen(let record) = response else { return done(.timedOut) }
             let (job, set) = (record?.job, self.options[key]?.set)
             let isApplied =
-                job?.spec == spec && job?.revision != nil
+                job?.spec == spec.applied(over: job) && job?.revision != nil
                 && (set == nil || set.hasSameBytes(as: job?.revision?.set))
             self.finishJob(index, isApplied ? response : .unknown, old)
             done(.completed)
@@ -150,7 +150,7 @@ final class JobsFileApplyOperation {
 
     private func finishJob(_ index: Int, _ response: NodeResponse, _ old: JobDefinition?) {
         let (key, spec) = self.jobs[index]
-        let row = Self.row(key, spec, response, replacing: old)
+        let row = Self.row(key, spec.applied(over: old), response, replacing: old)
         (self.rows[index], self.records[index]) = (row, nil)
         if [.failed, .unknown].contains(row.outcome) { self.unappliedKeys.insert(key) }
     }

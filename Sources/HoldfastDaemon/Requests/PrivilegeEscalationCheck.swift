@@ -3,44 +3,48 @@ import HoldfastCore
 import HoldfastRecords
 import HoldfastServer
 
-/// Prevents privilege escalation by rejecting an operator's jobs whose user or group has
-/// administrator rights, or that use a setting that needs root (G16).
+/// Rejects an operator's job or task that this host would refuse to launch, before it is stored.
 ///
-/// The host that launches a job performs the same check, but only against its own configuration,
-/// which may not define any operators.
+/// This only gives the client an early error. The launching host enforces the role, because the
+/// accounts of the hosts can differ (G24).
 struct PrivilegeEscalationCheck: Sendable {
-    let policy: HostJobLaunchPolicy
-    /// The hint for the error message, which names the users that have administrator access.
-    let permissionHint: String
+    private let policy: HostJobLaunchPolicy
+    /// The end of the hint, which says how to get more rights.
+    private let alternative: String
 
-    /// Creates the check for a request, or returns `nil` if its client is an administrator.
-    init?<Body, Response>(for request: APIRequest<Body, Response>, _ policy: HostJobLaunchPolicy) {
-        guard !request.access.mayAdminister(request.peer) else { return nil }
+    init<Body, Response>(for request: APIRequest<Body, Response>, _ policy: HostJobLaunchPolicy) {
         self.policy = policy
-        self.permissionHint = request.access.permissionHint(for: request.peer)
+        self.alternative =
+            request.role == .operator
+            ? request.access.permissionHint(for: request.peer)
+            : "apply the definition from a file, if you trust the operator who wrote it"
     }
 
-    /// Checks the settings of each job, and each distinct pair of user and group once.
+    /// Checks the jobs that have the operator's role.
     ///
-    /// The account lookups may block.
+    /// The account lookups may block. `action` completes "an operator cannot", before the key.
     ///
     /// - Throws: `APIFailure` with status 403 for the first rejected job.
-    func check(_ jobs: [(Key, JobSpec)]) throws(APIFailure) {
-        for (key, job) in jobs {
-            guard let (why, remedy) = self.policy.operatorRefusal(of: job.plan) else { continue }
-            throw APIFailure(
-                status: 403, summary: "an operator cannot apply job '\(key)'", why: why,
-                next: "\(remedy), or \(self.permissionHint)", exit: .notPermitted)
-        }
+    func check(_ jobs: [(Key, JobSpec)], action: String = "apply job") throws(APIFailure) {
+        // The default user is that of the launching host, so only that host can check it.
         var checked: Set<[String?]> = [[nil, nil]]
-        for (key, job) in jobs where checked.insert([job.user, job.group]).inserted {
-            guard let why = self.policy.operatorRefusal(user: job.user, group: job.group) else {
+        for (key, job) in jobs where job.role == .operator {
+            let user = job.user ?? self.policy.defaultUser
+            let account =
+                checked.insert([job.user, job.group]).inserted
+                ? (try? UserAccount.resolve(user: user, group: job.group))
+                    ?? (try? UserAccount.resolve(user: user, group: nil)) : nil
+            guard let refusal = try? self.policy.operatorRefusal(of: job, as: account) else {
                 continue
             }
             throw APIFailure(
-                status: 403, summary: "an operator cannot apply job '\(key)'", why: why,
-                next: "choose another user or group for the job, or \(self.permissionHint)",
-                exit: .notPermitted)
+                status: 403, summary: "an operator cannot \(action) '\(key)'", why: refusal.why,
+                next: "\(refusal.remedy), or \(self.alternative)", exit: .notPermitted)
         }
     }
+}
+
+extension APIRequest {
+    /// The role of the jobs and tasks that this request declares.
+    var role: JobRole { self.access.mayAdminister(self.peer) ? .administrator : .operator }
 }

@@ -186,7 +186,7 @@ struct CheckConfigurationCommand {
         }
         if self.settings.hasOperators, self.settings.user == nil {
             self.notes.append(
-                "this host has operators but no 'user', so jobs that do not set 'user' cannot start"
+                "this host has no 'user', so an operator's jobs that do not set 'user' cannot start"
             )
         }
     }

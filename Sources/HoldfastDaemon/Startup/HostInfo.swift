@@ -85,7 +85,7 @@ extension HostInfo {
         }
         if configuration.hasOperators, configuration.user == nil {
             warnings.append(
-                "jobs cannot run as the agent's user, because this host has operators; set "
+                "an operator's jobs cannot run as the agent's user; set "
                     + "'user' in the host configuration to the default account for jobs")
         }
         let groups = [configuration.access.group, configuration.access.operators]

@@ -28,8 +28,8 @@ package struct LaunchPolicy: Hashable, Sendable {
 
     /// Applies the policy to a launch for the policy's user.
     ///
-    /// - Returns: The launch with the policy's `programRules` and `allowsRoot` in place of the
-    ///   agent's, or `nil` if its groups or its environment are not allowed.
+    /// - Returns: The launch with the policy's `programRules`, and with `allowsRoot` only if both
+    ///   have it, or `nil` if its groups or its environment are not allowed.
     package func apply(to spec: LaunchSpec) -> LaunchSpec? {
         let groups = spec.supplementaryGroups + [spec.groupID]
         guard self.allowsOtherGroups || groups.allSatisfy(self.groups.contains),
@@ -38,7 +38,7 @@ package struct LaunchPolicy: Hashable, Sendable {
         var restricted = spec
         restricted.programRules = self.programRules
         // mutant g16RootIsReplaced: spec.allowsRoot
-        restricted.allowsRoot = self.allowsRoot
+        restricted.allowsRoot = spec.allowsRoot && self.allowsRoot
         return restricted
     }
 

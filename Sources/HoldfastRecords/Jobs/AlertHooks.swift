@@ -244,6 +244,7 @@ extension JobSpec {
         var other = other
         other.alertHooks = self.alertHooks
         other.summary = self.summary
+        other.role = self.role
         other.successCodes = self.successCodes
         other.dependencies = self.dependencies
         other.reload = self.reload

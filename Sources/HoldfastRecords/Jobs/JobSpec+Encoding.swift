@@ -92,6 +92,7 @@ extension JobSpec {
         .init(33, .control, get: { $0.reload }, set: { $0.reload = $1 }),
         .init(34, .plan, default: RunPlan(), get: { $0.plan }, set: { $0.plan = $1 }),
         .init(35, .container, get: { $0.container }, set: { $0.container = $1 }),
+        .init(36, .tag, default: .administrator, get: { $0.role }, set: { $0.role = $1 }),
         .init(
             45, .duration, get: { $0.alertHooks.clusterDelay },
             set: { $0.alertHooks.clusterDelay = $1 }),

@@ -53,6 +53,8 @@ package struct JobSpec: Hashable, Sendable {
     @Indirect package var reload: RunControl?
     /// The container that runs the job, in which case `command` is `JobContainer.hostCommand`.
     @Indirect package var container: JobContainer?
+    /// The lowest role of the clients that contributed to this specification.
+    package var role = JobRole.administrator
     /// The value of `plan`, or `nil` if that is empty.
     @Indirect private(set) var storedPlan: RunPlan?
 

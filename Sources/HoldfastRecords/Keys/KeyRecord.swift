@@ -182,8 +182,16 @@ package struct JobDefinition: Hashable, Sendable {
     ///
     /// The job's user may not see the output of earlier runs.
     ///
-    /// The value increases when the job's user changes, and when a deleted job is defined again.
+    /// The value increases when the job's user changes, when its role is lowered, and when a
+    /// deleted job is defined again.
     package var visibleRunFloor: Token { self.storedDetails?.visibleRunFloor ?? 0 }
+
+    /// Returns whether the run with `token` may execute a command of this definition (G24).
+    ///
+    /// A run that an administrator declared can outlive an operator's change of its job.
+    package func mayCommand(run token: Token) -> Bool {
+        self.spec.role == .administrator || token > self.visibleRunFloor
+    }
     /// The job's revision and set, or `nil` if `holdfast run` or a queue created the job.
     package var revision: JobRevisionInfo? {
         get { self.storedDetails?.revision }

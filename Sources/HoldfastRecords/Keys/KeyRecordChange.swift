@@ -356,7 +356,7 @@ package enum KeyRecordChange: Hashable, Sendable {
         next.job = JobDefinition(
             spec: spec, generation: generation + (isSame ? 0 : 1), isWanted: isWanted,
             isTransient: isTransient,
-            visibleRunFloor: next.visibleRunFloor(for: spec.user, counter: counter))
+            visibleRunFloor: next.visibleRunFloor(for: spec, counter: counter))
         if isStopped { next.job?.stopForUser() }
         Self.resetRestartState(&next)
         if staysFinished { next.idleReason = .finished }
@@ -433,11 +433,13 @@ extension KeyRecord {
         if self.job == nil, self.holder == nil { (self.lastOutcome, self.totals) = (nil, nil) }
     }
 
-    /// Returns the `visibleRunFloor` for a new definition of a job that runs as `user`.
-    func visibleRunFloor(for user: String?, counter: UInt64) -> Token {
+    /// Returns the `visibleRunFloor` for a new definition of the job.
+    func visibleRunFloor(for spec: JobSpec, counter: UInt64) -> Token {
         // Runs of the default user are visible only to clients that may see everything.
-        guard let user else { return 0 }
-        if self.job?.spec.user == user { return self.job?.visibleRunFloor ?? 0 }
+        if spec.user == nil, spec.role == .administrator { return 0 }
+        if let job = self.job, job.spec.user == spec.user, job.spec.role <= spec.role {
+            return job.visibleRunFloor
+        }
         // X1: a garbage-collected key may have had runs that no record shows.
         return self.token == 0 ? counter : self.token
     }

@@ -42,7 +42,7 @@ package struct QueuedTask: Hashable, Sendable {
     private static let attemptLimit = 10
     /// The number of consecutive host shutdowns from which the task is suspected of causing them.
     private static let suspiciousShutdownCount = 4
-    private static let format: UInt8 = 2
+    private static let format: UInt8 = 3
 
     package var phase = Phase.waiting
     @ByteEqual package var command: [String]
@@ -53,6 +53,8 @@ package struct QueuedTask: Hashable, Sendable {
     ///
     /// Tasks with a higher priority run first.
     package var priority: Int8
+    /// The role of the client that added the task.
+    package var role = JobRole.administrator
     package var added: WallTime
     /// The earliest cluster time at which the task may run next.
     package var due: WallTime
@@ -188,6 +190,7 @@ package struct QueuedTask: Hashable, Sendable {
             + self.environment)
             .sorted { ByteEqualString($0.name) < ByteEqualString($1.name) }
         spec.command = self.command
+        spec.role = min(queue.role, self.role)
         // The state directory is the default working directory.
         if queue.directory == nil, queue.plan.stateDirectory == nil {
             spec.directory = self.directory
@@ -230,6 +233,7 @@ package struct QueuedTask: Hashable, Sendable {
         out.write(self.directory) { $0.write($1) }
         out.write(self.priority)
         out.write(self.added)
+        out.write(self.role.rawValue)
         out.write(self.due)
         out.write(self.failureCount)
         out.write(self.lossCount)
@@ -267,7 +271,10 @@ package struct QueuedTask: Hashable, Sendable {
             environment: try ByteCodec.environment.read(&input),
             directory: try input.optional(ByteCodec.text().read),
             priority: try input.integer(in: Self.priorities), added: try input.wallTime())
-        guard !self.command.isEmpty else { throw .unknown }
+        guard !self.command.isEmpty, let role = JobRole(rawValue: try input.byte()) else {
+            throw .unknown
+        }
+        self.role = role
         self.due = try input.wallTime()
         self.failureCount = try input.integer()
         self.lossCount = try input.integer()

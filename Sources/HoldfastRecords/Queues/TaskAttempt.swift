@@ -123,7 +123,7 @@ extension KeyRecord {
         spec.task = task
         next.job = JobDefinition(
             spec: spec, generation: task.assignment.turn, isWanted: !isSkipped, isTransient: true,
-            visibleRunFloor: self.visibleRunFloor(for: spec.user, counter: counter))
+            visibleRunFloor: self.visibleRunFloor(for: spec, counter: counter))
         (next.idleReason, next.delay, next.hostFailures) = (.none, .zero, JobFailuresByHost())
         return .write(next)
     }

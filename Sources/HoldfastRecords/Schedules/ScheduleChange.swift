@@ -136,7 +136,7 @@ package enum ScheduleChange: Hashable, Sendable {
             spec: spec, generation: generation + 1,
             isWanted: next.job?.isTransient != false || next.job?.isStoppedByUser == false,
             isTransient: false,
-            visibleRunFloor: next.visibleRunFloor(for: spec.user, counter: counter))
+            visibleRunFloor: next.visibleRunFloor(for: spec, counter: counter))
         next.idleReason = .none
         next.recentExitTimes = []
         if state.run == nil {

@@ -14,7 +14,7 @@ struct JobCredentials {
     let userName: String
     /// Whether the runner started as root.
     let isRunnerRoot = geteuid() == 0
-    /// Whether the host would let the job run as root.
+    /// Whether the host and the job's role would let the job run as root.
     let allowsRoot: Bool
     private let groups: [UInt32]
     /// The job's only capabilities, or `nil` for the usual ones of its user.
@@ -61,8 +61,8 @@ struct JobCredentials {
         try self.requireRootGuard(for: feature)
         guard !self.allowsRoot else { return }
         throw RunStepFailure(
-            "\(feature) is allowed only where jobs may run as root; see 'users' and 'allow.root' "
-                + "in the host configuration")
+            "\(feature) is allowed only where an administrator's job may run as root; see "
+                + "'users' and 'allow.root' in the host configuration")
     }
 
     /// Makes the kernel kill this process when its parent dies (G10), or exits if it has.

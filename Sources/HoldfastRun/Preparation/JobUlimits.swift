@@ -30,7 +30,7 @@ struct JobUlimits {
             let problem = "'ulimits.\(name)' exceeds the guard's hard limit of \(available)"
             let advice = "lower it, or raise Limit\(name.uppercased())= in holdfast.service"
             guard limit.hard <= available || mayRaise else {
-                throw RunStepFailure("\(problem), and jobs may not run as root here; \(advice)")
+                throw RunStepFailure("\(problem), and the job may not run as root; \(advice)")
             }
             current.rlim_cur = max(current.rlim_cur, rlim_t(limit.soft))
             current.rlim_max = max(current.rlim_max, rlim_t(limit.hard))

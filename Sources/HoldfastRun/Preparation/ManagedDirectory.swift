@@ -50,7 +50,12 @@ struct ManagedDirectory {
         let usualPath = ([self.base] + components).joined(separator: "/")
         if !self.identity.isRunnerRoot {
             components = self.base.fields(separatedBy: "/") + components
-        } else if !self.identity.allowsRoot, !self.isProvided {
+        } else if !self.isOwned(below: self.base),
+            // A job keeps its files when an administrator takes it over from an operator.
+            !self.identity.allowsRoot
+                || self.kind != .runtime && self.isOwned(below: self.confinedBase)
+                    && access(usualPath, F_OK) != 0
+        {
             components.insert(RunPlan.confinedDirectoryName, at: 0)
         }
         var path = self.identity.isRunnerRoot ? self.base : ""
@@ -63,9 +68,9 @@ struct ManagedDirectory {
             close(directory)
             directory = next
         }
-        if components.count > self.components.count, self.identity.isRunnerRoot {
+        if path != usualPath, self.identity.isRunnerRoot, !self.identity.allowsRoot {
             JobLogPipeWriter.write(
-                "'\(self.field)' is \(path), because jobs may not run as root on this host; to use "
+                "'\(self.field)' is \(path), because the job may not run as root; to use "
                     + "\(usualPath), create it for user \(self.identity.userName)")
         }
         guard let status = System.status(of: directory), status.st_uid == self.identity.userID
@@ -84,9 +89,11 @@ struct ManagedDirectory {
         return path
     }
 
-    /// Whether the administrator has made the directory, or a parent of it, for the job's user.
-    private var isProvided: Bool {
-        var path = self.base
+    private var confinedBase: String { self.base + "/" + RunPlan.confinedDirectoryName }
+
+    /// Returns whether root has made the directory, or a parent of it, for the job's user.
+    private func isOwned(below base: String) -> Bool {
+        var path = base
         for name in self.components {
             path += "/" + name
             var status = stat()

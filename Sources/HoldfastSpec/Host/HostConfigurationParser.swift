@@ -139,15 +139,6 @@ struct HostConfigurationParser {
         configuration.ports = ports?.value ?? configuration.ports
         configuration.http = http?.value
         if let user, users == .agentUser { configuration.users = .only([user]) }
-        if configuration.hasOperators {
-            configuration.allow.root = false
-            if allow.root, let node = allowTable["root"] {
-                diagnostics.report(
-                    node.position,
-                    "'root: true' would let every operator administer the cluster; remove it, or "
-                        + "make the operators administrators")
-            }
-        }
         return configuration
     }
 

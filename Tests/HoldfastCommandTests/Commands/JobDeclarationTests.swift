@@ -112,8 +112,7 @@ struct JobDeclarationTests {
     @Test("An operator cannot declare a job that needs root")
     func operatorCannotUseRoot() throws {
         let server = try TestServer(
-            access: APIAuthorizationPolicy(agentUserID: getuid(), operatorGroupID: 8),
-            allowsRoot: false)
+            access: APIAuthorizationPolicy(agentUserID: getuid(), operatorGroupID: 8))
         defer { server.stop() }
         let path = try server.serve(as: APIClientIdentity(userID: 7, groupID: 8))
         func status(_ fields: String, on path: String?) throws -> Int {

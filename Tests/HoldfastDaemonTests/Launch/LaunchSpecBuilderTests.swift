@@ -116,21 +116,32 @@ struct LaunchSpecBuilderTests {
         #expect(try !isAllowed("27", administrators: "sys"))
     }
 
-    @Test(
-        "If operators are configured, jobs cannot run as root or as the agent's user",
-        arguments: [
-            "access: {operators: ops}",
-            "api: {listen: '127.0.0.1:1', certificate: c, key: k, client_ca: a, roles: {ci: operator}}",
-        ])
-    func operators(_ setting: String) throws {
-        let text = "name: h1\nusers: any\n\(setting)\n"
-        let configuration = try HostConfiguration.parse(text: text, file: "host.yaml")
-        #expect(!configuration.allow.root)
-        #expect(throws: InvalidConfigFileError.self) {
-            try HostConfiguration.parse(text: text + "allow: {root: true}\n", file: "host.yaml")
+    @Test("G24: An operator's job has no rights of an administrator, whatever the host allows")
+    func operators() throws {
+        func launch(_ role: JobRole, _ change: (inout JobSpec) -> Void) throws -> Result<
+            LaunchSpec, LaunchPreparationError
+        > {
+            var job = JobSpec(command: ["/bin/true"], user: "bin")
+            (job.role, job.plan.runtimeDirectory) = (role, "nscd")
+            change(&job)
+            return try self.prepare(job, users: .any, access: .init(group: "sys", operators: "ops"))
         }
-        let ownJob = JobSpec(command: ["/bin/true"])
-        #expect(!self.succeeded(try self.prepare(ownJob, access: .init(operators: "ops"))))
+        let changes: [(field: String, change: (inout JobSpec) -> Void)] = [
+            ("'user'", { $0.user = "root" }), ("'user'", { $0.user = nil }),
+            ("'user'", { $0.user = "sys" }), ("'group'", { $0.group = "disk" }),
+            ("'pre_start'", { $0.plan.preStart = [.init(command: ["id"], runsAsRoot: true)] }),
+            ("'capabilities'", { $0.plan.capabilities = ["setuid"] }),
+        ]
+        for (field, change) in changes {
+            #expect(self.succeeded(try launch(.administrator, change)), "\(field)")
+            let error = #expect(throws: LaunchPreparationError.self) {
+                try launch(.operator, change).get()
+            }
+            let words = [field, "an operator", "an administrator"]
+            #expect(words.allSatisfy { error?.reason.contains($0) == true }, "\(field)")
+        }
+        #expect(try launch(.administrator) { _ in }.get().allowsRoot)
+        #expect(try !launch(.operator) { _ in }.get().allowsRoot)
     }
 
     @Test("A job cannot use a group that its user is not a member of")

@@ -67,7 +67,7 @@ struct CompromisedAgentTests: GuardSuite {
             try first.startSession()
             #expect(try Self.outcome(first) { $0.userID = 0 } == "launched")
             #expect(try Self.outcome(first) == "launched")
-            try Self.configure(harness, "users: any\naccess: {operators: sys}\n")
+            try Self.configure(harness, "users: any\nallow: {root: false}\n")
             let second = try harness.connect()
             defer { second.close() }
             try second.startSession()

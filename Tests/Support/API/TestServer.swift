@@ -36,7 +36,6 @@ package final class TestServer: Sendable {
     private let dataDirectory: String
     private let access: APIAuthorizationPolicy
     private let limits: APILimits
-    private let allowsRoot: Bool
     private let agent = Mutex<Agent?>(nil)
 
     /// Starts the agent, and waits until it can run jobs.
@@ -44,14 +43,13 @@ package final class TestServer: Sendable {
     /// If `isInCluster` is `false`, the host has not created or joined a cluster yet.
     package init(
         access: APIAuthorizationPolicy? = nil, limits: APILimits = APILimits(),
-        isInCluster: Bool = true, allowsRoot: Bool = true
+        isInCluster: Bool = true
     ) throws {
         self.directory = try TemporaryTestDirectory.make("api")
         self.dataDirectory = try TemporaryTestDirectory.make("api-data", inMemory: true)
         self.socket = self.directory + "/holdfast.sock"
         self.access = access ?? APIAuthorizationPolicy(agentUserID: getuid())
         self.limits = limits
-        self.allowsRoot = allowsRoot
         try self.start(cluster: isInCluster ? "dev" : nil)
     }
 
@@ -60,11 +58,10 @@ package final class TestServer: Sendable {
         let cluster = try SingleHostCluster(
             host: host, cluster: name, directory: self.dataDirectory, fakeGuard: self.fakeGuard)
         let state: NIOLoopBound<State> = try cluster.run { node, promise in
-            var configuration = HostConfiguration(
+            let configuration = HostConfiguration(
                 name: host, dataDirectory: self.dataDirectory + "/data",
                 logsDirectory: self.dataDirectory, socket: self.socket, guardSocket: "",
                 listen: nil, users: .any)
-            configuration.allow.root = self.allowsRoot
             let api = APILoopState(
                 configuration: configuration,
                 hostInfo: SingleHostCluster.info(of: host), node: node,

@@ -1,0 +1,113 @@
+import Foundation
+import TestSupport
+import Testing
+
+@testable import ClusterHarness
+
+extension EndToEndTests {
+    /// Tries to gain rights through Holdfast, on hosts in the packaged layout.
+    ///
+    /// Only h1 has operators, and only h2 has the account `super`, which has root's user ID.
+    @Suite(
+        "Privileges",
+        .enabled(if: Privileges.canCreateNetworkNamespaces, Privileges.networkRequirement),
+        .timeLimit(.minutes(5)))
+    struct PrivilegeTests {
+        private static let setup = """
+            groupadd ops; useradd -m -G ops bob; useradd -m app; chmod 755 /home/app
+            mount -t tmpfs -o mode=755 tmpfs /var/log
+            mount -t tmpfs -o mode=755 tmpfs /var/cache
+            """
+        private static let bob = "setpriv --reuid bob --regid bob --init-groups"
+        private static let app = "setpriv --reuid app --regid app --init-groups"
+        private static let onH2 = "hosts: {require: {host: h2}}"
+
+        private static func run(_ body: (Cluster, _ h2: TestHost) throws -> Void) throws {
+            try Cluster.runOnMachines(setup: Self.setup) { cluster in
+                try cluster.hosts[0].configure("access", "{operators: ops}")
+                try cluster.hosts[0].restartAgent()
+                try cluster.waitUntilServing()
+                try cluster.expectCommand(
+                    "echo super:x:0:0::/:/bin/sh >> /etc/passwd", at: cluster.hosts[1])
+                try body(cluster, cluster.hosts[1])
+            }
+        }
+
+        /// Returns the command that applies one job, given as the fields of a YAML mapping.
+        private static func apply(_ key: String, _ fields: String, as user: String = "") -> String {
+            "\(user) holdfast apply --no-wait - <<'END'\n"
+                + "{version: 1, jobs: {\(key): {\(Self.onH2), \(fields)}}}\nEND"
+        }
+
+        private static func waitFor(_ text: String, in command: String, _ cluster: Cluster) throws {
+            do {
+                try cluster.retryUntilSuccess(
+                    "\(command) 2>&1 | tr -s ' \\n' ' ' | grep -F -- \"\(text)\"", within: 30)
+            } catch {
+                Issue.record("no '\(text)' in: \(try cluster.shell(command).output)")
+            }
+        }
+
+        @Test("G24: An operator's job has no rights of root on a host without operators")
+        func operatorJobs() throws {
+            try Self.run { cluster, h2 in
+                try cluster.expectCommand("install -m 600 <(echo A=secret) /etc/private", at: h2)
+                let id = "shell: 'id; env; sleep 1000'"
+                for (key, fields) in [
+                    ("directory", "user: bob, runtime_directory: nscd"),
+                    ("file", "user: bob, env_file: /etc/private"),
+                    ("account", "user: super"),
+                ] {
+                    try cluster.expectCommand(Self.apply(key, "\(id), \(fields)", as: Self.bob))
+                }
+                try Self.waitFor("=/run/holdfast-run/nscd", in: "holdfast logs directory", cluster)
+                try Self.waitFor("Permission denied", in: "holdfast show file", cluster)
+                let refusal = "not allowed for an operator: the job would run as root"
+                try Self.waitFor(refusal, in: "holdfast show account", cluster)
+                try cluster.expectCommand("test ! -e /run/nscd", at: h2)
+
+                // A rollback by an administrator restores the operator's role with the definition.
+                try cluster.expectCommand(Self.apply("account", "command: [sleep, '1000']"))
+                _ = try cluster.waitUntilRunning("account")
+                try cluster.expectCommand("holdfast undo account --to 1", status: 1)
+                try Self.waitFor(refusal, in: "holdfast show account", cluster)
+
+                // An administrator's job runs as root, also on the host that has operators.
+                try cluster.expectCommand(
+                    "holdfast run own --attach --user root --require host=h1 -- id",
+                    prints: "uid=0")
+            }
+        }
+
+        @Test("G24: An operator gets no command into a queue, run or hook of an administrator")
+        func derivedCommands() throws {
+            try Self.run { cluster, h2 in
+                for user in ["root", "super"] {
+                    try cluster.expectCommand(Self.apply(user, "user: \(user), queue: {}"))
+                    try cluster.expectCommand("holdfast queue add \(user) --key own -- id")
+                    try Self.waitFor("done", in: "holdfast queue show \(user) own", cluster)
+                }
+                let add = "\(Self.bob) holdfast queue add"
+                try cluster.expectCommand(
+                    "\(add) root -- touch /etc/mark", status: 77, prints: "an operator cannot")
+                try cluster.expectCommand("\(add) super --key t -- touch /etc/mark")
+                try Self.waitFor("for an operator", in: "holdfast queue show super t", cluster)
+
+                // The same definition keeps its role. Another one does not reach the old run.
+                let service = "shell: 'trap \"\" TERM; sleep 1000', stop: {grace: 60s}, user: super"
+                try cluster.expectCommand(Self.apply("web", service + ", reload: {command: id}"))
+                _ = try cluster.waitUntilRunning("web")
+                try cluster.expectCommand(
+                    Self.apply("web", service + ", reload: {command: id}", as: Self.bob),
+                    prints: "unchanged")
+                try cluster.retryUntilSuccess("\(Self.bob) holdfast reload web")
+                let attack = ", reload: {command: touch /etc/mark}, on_failure: touch /etc/mark"
+                try cluster.expectCommand(Self.apply("web", service + attack, as: Self.bob))
+                try cluster.expectCommand(
+                    "! \(Self.bob) holdfast reload web", prints: "holdfast restart web")
+                try cluster.expectCommand("! \(Self.bob) holdfast alert test web")
+                try cluster.expectCommand("test ! -e /etc/mark", at: h2)
+            }
+        }
+    }
+}
