@@ -352,6 +352,112 @@ static int check_program(struct holdfast_launch *plan, char *resolved) {
     return is_allowed(plan, resolved) ? 0 : fail(plan, HOLDFAST_STEP_PROGRAM_RULE, -EPERM);
 }
 
+bool holdfast_is_root_controlled(const char *path) {
+    /* `done` has no symbolic links. `rest` begins with ".", so that "/" is checked too. */
+    char done[PATH_MAX] = "", rest[PATH_MAX] = "./", text[PATH_MAX];
+    struct stat own = {0}, file = {0};
+    call(SYS_newfstatat, AT_FDCWD, (long)"/proc/self/exe", (long)&own, 0, 0);
+    if (*path == '/') *text = 0;
+    if (*path != '/' && resolve(".", text) < 0) return false;
+    if (strlen(text) + strlen(path) + 4 > PATH_MAX) return false;
+    strcat(strcat(strcat(rest, text), "/"), path);
+    /* In a directory like /tmp, only root can replace root's files, but anyone can add names. */
+    bool is_shared = false;
+    for (int links = 0; links <= 40;) {
+        const char *name = rest + strspn(rest, "/");
+        size_t size = strcspn(name, "/"), parent = strlen(done);
+        if (size == 0) return !is_shared;
+        if (parent + size + 2 > PATH_MAX) return false;
+        strncat(strcat(done, "/"), name, size);
+        memmove(rest, name + size, strlen(name + size) + 1);
+        long result =
+            call(SYS_newfstatat, AT_FDCWD, (long)done, (long)&file, AT_SYMLINK_NOFOLLOW, 0);
+        if (result < 0) return (result == -ENOENT || result == -ENOTDIR) && !is_shared;
+        if (file.st_uid != 0 && file.st_uid != own.st_uid) return false;
+        if (is_shared && !S_ISDIR(file.st_mode) && file.st_nlink != 1) return false;
+        if (!S_ISLNK(file.st_mode)) {
+            is_shared = (file.st_mode & 022) != 0;
+            if (is_shared && !(S_ISDIR(file.st_mode) && (file.st_mode & S_ISVTX))) return false;
+            continue;
+        }
+        result = call(SYS_readlinkat, AT_FDCWD, (long)done, (long)text, PATH_MAX, 0);
+        if (result <= 0 || (size_t)result + strlen(rest) >= PATH_MAX) return false;
+        strcpy(text + result, rest);
+        strcpy(rest, text);
+        done[*rest == '/' ? 0 : parent] = 0;
+        if (*rest == '/') is_shared = false;
+        links++;
+    }
+    return false;
+}
+
+/* Returns whether root controls a program, and the interpreters that its "#!" line leads to. */
+static bool is_root_program(const char *path) {
+    char line[257];
+    /* The kernel follows at most four interpreters. */
+    for (int depth = 0; depth <= 4; depth++) {
+        if (!holdfast_is_root_controlled(path)) return false;
+        long fd = call(SYS_openat, AT_FDCWD, (long)path, O_RDONLY | O_NONBLOCK | O_NOCTTY, 0, 0);
+        if (fd < 0) return true;
+        long size = call(SYS_read, fd, (long)line, sizeof line - 1, 0, 0);
+        call(SYS_close, fd, 0, 0, 0, 0);
+        if (size < 2 || line[0] != '#' || line[1] != '!') return true;
+        line[size] = 0;
+        char *interpreter = line + 2 + strspn(line + 2, " \t");
+        interpreter[strcspn(interpreter, "\n")] = 0;
+        char *word = interpreter + strcspn(interpreter, " \t");
+        /* An argument can name the real interpreter, as with env(1). */
+        while (*word != 0) {
+            *word++ = 0;
+            char *end = word + strcspn(word, " \t"), separator = *end;
+            *end = 0;
+            if (*word == '/' && !holdfast_is_root_controlled(word)) return false;
+            *(word = end) = separator;
+        }
+        path = interpreter;
+    }
+    return true;
+}
+
+/* Returns whether root controls each directory of a search path, other than the system's own. */
+static bool is_root_search_path(const char *list) {
+    static const char *const system[] = {
+        "/usr/local/sbin", "/usr/local/bin", "/usr/sbin", "/usr/bin", "/sbin", "/bin", NULL};
+    for (;; list++) {
+        char directory[PATH_MAX] = "";
+        size_t size = strcspn(list, ":");
+        if (size >= PATH_MAX) return false;
+        strncat(directory, list, size);
+        const char *const *known = system;
+        while (*known != NULL && strcmp(*known, directory) != 0) known++;
+        if (*known == NULL && !holdfast_is_root_controlled(directory)) return false;
+        list += size;
+        if (*list == 0) return true;
+    }
+}
+
+/* Keeps other users' programs from running as root (G25). Returns 0, or the child's exit status. */
+static int check_root_control(struct holdfast_launch *plan) {
+    /* The variables from which the loader, the shell and common interpreters take code. */
+    static const char *const paths[] = {
+        "PATH=",       "LD_LIBRARY_PATH=", "LD_PRELOAD=", "LD_AUDIT=", "BASH_ENV=",
+        "PYTHONPATH=", "PYTHONHOME=",      "PERL5LIB=",   "RUBYLIB=",  "GEM_HOME=",
+        "GEM_PATH=",   "NODE_PATH=",       "CLASSPATH=",  NULL};
+    if (!plan->needs_root_control) return 0;
+    for (char *const *entry = plan->environment; *entry != NULL; entry++) {
+        for (const char *const *name = paths; *name != NULL; name++) {
+            size_t size = strlen(*name);
+            if (strncmp(*entry, *name, size) == 0 && !is_root_search_path(*entry + size)) {
+                return fail(plan, HOLDFAST_STEP_PATH_OWNER, -EPERM);
+            }
+        }
+    }
+    if (is_root_program(plan->executable)) return 0;
+    long result = call(SYS_faccessat, AT_FDCWD, (long)plan->executable, F_OK, 0, 0);
+    return result < 0 ? fail(plan, HOLDFAST_STEP_EXECUTE, result)
+                      : fail(plan, HOLDFAST_STEP_PROGRAM_OWNER, -EPERM);
+}
+
 static bool has_rules(const struct holdfast_launch *plan) {
     return *plan->allowed_directories != NULL || *plan->forbidden_programs != NULL;
 }
@@ -379,9 +485,10 @@ static int prepare_job(struct holdfast_launch *plan, char *program) {
     /* Change directory as the job's user, so that this user's permissions apply. */
     begin_step(plan, HOLDFAST_STEP_DIRECTORY, -ETIMEDOUT);
     int status = enter_directory(plan);
-    if (status != 0 || !has_rules(plan)) return status;
+    if (status != 0 || !(has_rules(plan) || plan->needs_root_control)) return status;
     begin_step(plan, HOLDFAST_STEP_EXECUTE, -ETIMEDOUT);
-    return check_program(plan, program);
+    status = has_rules(plan) ? check_program(plan, program) : 0;
+    return status != 0 ? status : check_root_control(plan);
 }
 
 /* Checks the runner, which gets the guard's privileges. Returns 0, or the child's exit status. */
@@ -505,6 +612,7 @@ int holdfast_launch_enter_directory(struct holdfast_launch *plan) {
 
 int holdfast_launch_execute(struct holdfast_launch *plan) {
     char program[PATH_MAX];
-    if (!has_rules(plan) || check_program(plan, program) == 0) execute(plan, program);
+    int status = has_rules(plan) ? check_program(plan, program) : 0;
+    if (status == 0 && check_root_control(plan) == 0) execute(plan, program);
     return -plan->error;
 }

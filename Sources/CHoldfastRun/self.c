@@ -67,10 +67,6 @@ int holdfast_run_forbid_new_privileges(void) {
     return result_of(prctl(PR_SET_NO_NEW_PRIVS, 1L, 0L, 0L, 0L));
 }
 
-int holdfast_run_open_path(int at, const char *name) {
-    return result_of(openat(at, name, O_PATH | O_NOFOLLOW | O_CLOEXEC));
-}
-
 int holdfast_run_rename_new(int at, const char *name, const char *new_name) {
     if (renameat2(at, name, at, new_name, RENAME_NOREPLACE) == 0) return 0;
     /* NFS does not support the flag. */

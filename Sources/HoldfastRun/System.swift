@@ -65,13 +65,6 @@ enum System {
         return fstat(fd, &status) == 0 ? status : nil
     }
 
-    /// Returns the target of a symbolic link, or of the link that `directory` itself refers to.
-    static func link(_ name: String, in directory: Int32) -> String? {
-        var bytes = [UInt8](repeating: 0, count: Int(PATH_MAX))
-        let count = readlinkat(directory, name, &bytes, bytes.count)
-        return count < 0 ? nil : String(decoding: bytes[..<count], as: UTF8.self)
-    }
-
     /// Lists an open directory from its start, without `.` and `..`.
     ///
     /// A name is valid only during its call of `body`.

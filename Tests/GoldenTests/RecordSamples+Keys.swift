@@ -212,8 +212,8 @@ extension RecordSamples {
         plan.preStart = [RunPlan.PreStartHook(command: ["/bin/prepare"], runsAsRoot: true)]
         plan.stopCommand = ["/bin/stop"]
         plan.pidFile = "/run/app/pid"
-        plan.runtimeDirectory = "app"
-        plan.stateDirectory = "app-state"
+        plan[.runtime] = ["app"]
+        plan[.state] = ["app-state"]
         plan.ulimits = [RunPlan.Ulimit(.nofile, soft: 1024, hard: 4096)]
         plan.limits = RunPlan.ResourceLimits(memoryBytes: 1_048_576, milliCPUs: 500, pids: 64)
         plan.capabilities = ["net_bind_service"]

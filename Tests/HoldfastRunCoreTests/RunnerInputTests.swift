@@ -24,7 +24,7 @@ struct RunnerInputTests {
     private static var plan: RunnerPlan {
         var job = RunPlan()
         job.ready = ReadinessCheck(probe: .http(path: "/", port: 1), after: .seconds(1))
-        (job.runtimeDirectory, job.pidFile) = ("a/b", "/p")
+        (job[.runtime], job.pidFile) = (["a/b"], "/p")
         var plan = RunnerPlan(job)
         (plan.listener, plan.proxyGroupIDs, plan.userName) = (.socket("/s"), [1, 2], "app")
         plan.extraPorts = [.init(number: 9090, hasProxyHeader: true)]
@@ -52,10 +52,16 @@ struct RunnerInputTests {
             .init(try EnvironmentFileContents(Array("PATH=2\nB=2".utf8)), isTrusted: false),
         ]
         #expect(environment.entries().sorted() == ["A=env", "B=2", "HOME=d", "PATH=2"])
+        let entries = environment.entries(isRootHook: true)
         #expect(
-            environment.entries(isRootHook: true).sorted() == [
-                "A=env", "B=1", "HOME=/root", "LOGNAME=root", "PATH=d", "USER=root",
+            entries.filter { !$0.hasPrefix("PATH=/usr/local/sbin:") }.sorted() == [
+                "HOLDFAST_ENV_A=env", "HOLDFAST_ENV_B=1", "HOME=/root", "LOGNAME=root",
+                "SHELL=/bin/sh", "USER=root",
             ])
+        let line = "echo ${A} $C $HOME B"
+        #expect(
+            RunEnvironment.command(["/bin/sh", "-c", line], expanding: entries).last
+                == "A=$HOLDFAST_ENV_A; " + line)
     }
 
     @Test("Values are masked in a last line, even where the line is cut")
@@ -92,7 +98,7 @@ struct RunnerInputTests {
     func hostileDirectory(name: String) throws {
         var plan = Self.plan
         #expect(try RunnerPlan(bytes: plan.bytes) == plan)
-        plan.job.stateDirectory = name
+        plan.job[.state] = [name]
         #expect(throws: WireFormatError.badText) { try RunnerPlan(bytes: plan.bytes) }
     }
 

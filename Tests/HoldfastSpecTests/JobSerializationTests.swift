@@ -215,8 +215,10 @@ private struct RandomJobGenerator {
         }
         if self.next(2) == 0 { plan.stopCommand = self.command() }
         if self.next(2) == 0 { plan.pidFile = "/\(self.text(allowsControl: false))p" }
-        plan.runtimeDirectory = [nil, "run", "a/b", "1"][self.next(4)]
-        plan.stateDirectory = [nil, "none", "var/lib/x"][self.next(3)]
+        plan[.runtime] = [[], ["run"], ["a/b"], ["1", "2"]][self.next(4)]
+        plan[.state] = [[], ["none"], ["var/lib/x"]][self.next(3)]
+        plan[.cache] = [[], ["c"]][self.next(2)]
+        plan[.logs] = [[], ["l", "m"]][self.next(2)]
         plan.ulimits = RunPlan.Ulimit.Resource.allCases.dropFirst(self.next(5)).map {
             let soft = UInt64(self.next(60)) << (self.next(2) * 20)
             return .init($0, soft: soft, hard: [soft, soft + 1, .max][self.next(3)])

@@ -124,6 +124,8 @@ enum holdfast_launch_step {
     HOLDFAST_STEP_DIRECTORY_RULE = 16,
     HOLDFAST_STEP_RUNNER = 17,
     HOLDFAST_STEP_RUNNER_OWNER = 18,
+    HOLDFAST_STEP_PROGRAM_OWNER = 19,
+    HOLDFAST_STEP_PATH_OWNER = 20,
     /* Not a system error: the launch deadline passed (G5), or may have during a pause (S8). */
     HOLDFAST_STEP_DEADLINE = 64,
     /* Setting an attribute, after the switch of user. The attribute's number is added. */
@@ -145,6 +147,8 @@ struct holdfast_launch {
     /* The program rules (G17). Both are NULL-terminated. See ExecRestrictions. */
     char *const *allowed_directories;
     char *const *forbidden_programs;
+    /* Whether only root may control the program, its interpreter and PATH (G25). */
+    bool needs_root_control;
     /* The index in `environment` of the entry whose value is the standard input, or -1. */
     int32_t input_entry;
     uint32_t user, group;
@@ -218,6 +222,12 @@ int holdfast_launch(struct holdfast_launch *plan);
  */
 int holdfast_launch_enter_directory(struct holdfast_launch *plan);
 int holdfast_launch_execute(struct holdfast_launch *plan);
+
+/*
+ * Returns whether no user but root can change what a path leads to, or create it if it is missing.
+ * The owner of the calling program counts as root, because that user can replace the program.
+ */
+bool holdfast_is_root_controlled(const char *path);
 
 /* ---- background work: background.c ---------------------------------------------------------- */
 

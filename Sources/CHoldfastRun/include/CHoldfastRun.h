@@ -31,8 +31,6 @@ int holdfast_run_forbid_tracing(void);
 /* Sets PR_SET_NO_NEW_PRIVS. */
 int holdfast_run_forbid_new_privileges(void);
 
-/* Opens a file with O_PATH, without following a symbolic link in the last component. */
-int holdfast_run_open_path(int at, const char *name);
 /* Renames an entry of a directory. Fails with -EEXIST instead of replacing another. */
 int holdfast_run_rename_new(int at, const char *name, const char *new_name);
 

@@ -1,5 +1,5 @@
 extension Limits {
-    /// The maximum number of environment files, and of `pre_start` hooks, of one job.
+    /// The maximum number of a job's environment files, hooks, or directories of one kind.
     package static let planListCount = 32
 }
 
@@ -17,8 +17,9 @@ extension ByteCodec<RunPlan> {
             .init(4, .hooks, default: [], get: { $0.preStart }, set: { $0.preStart = $1 }),
             .init(5, .command, default: [], get: { $0.stopCommand }, set: { $0.stopCommand = $1 }),
             .init(6, .text(), get: { $0.pidFile }, set: { $0.pidFile = $1 }),
-            .init(7, .text(), get: { $0.runtimeDirectory }, set: { $0.runtimeDirectory = $1 }),
-            .init(8, .text(), get: { $0.stateDirectory }, set: { $0.stateDirectory = $1 }),
+            .init(
+                7, .directories, default: [], get: { $0.directories },
+                set: { $0.directories = $1 }),
             .init(9, .ulimits, default: [], get: { $0.ulimits }, set: { $0.ulimits = $1 }),
             .init(
                 10, .integer(in: 1...UInt64.max), get: { $0.limits.memoryBytes },
@@ -141,4 +142,15 @@ extension ByteCodec<[RunPlan.Ulimit]> {
         } read: { (r) throws(WireFormatError) in
             .init(try r.tag(), soft: try r.integer(), hard: try r.integer())
         }, limit: RunPlan.Ulimit.Resource.allCases.count)
+}
+
+extension ByteCodec<[RunPlan.Directory]> {
+    fileprivate static let directories = Self.list(
+        of: ByteCodec<RunPlan.Directory> {
+            $0.write($1.kind.rawValue)
+            $0.write($1.name)
+        } read: { (r) throws(WireFormatError) in
+            guard let kind = RunPlan.Directory.Kind(rawValue: try r.byte()) else { throw .unknown }
+            return RunPlan.Directory(kind, try r.text(limit: Limits.textBytes))
+        }, limit: RunPlan.Directory.Kind.allCases.count * Limits.planListCount)
 }

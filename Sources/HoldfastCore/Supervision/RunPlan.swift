@@ -25,6 +25,36 @@ package struct RunPlan: Hashable, Sendable {
         }
     }
 
+    /// A directory that the runner creates for the job's user.
+    package struct Directory: Hashable, Sendable {
+        package enum Kind: UInt8, Hashable, Sendable, CaseIterable {
+            /// The directory is emptied at each start.
+            case runtime = 1
+            case state = 2
+            case cache = 3
+            case logs = 4
+
+            /// The field of a jobs file, the variable that has the paths, and their parent.
+            package var names: (field: String, variable: String, parent: String) {
+                switch self {
+                case .runtime: ("runtime_directory", "RUNTIME_DIRECTORY", "/run")
+                case .state: ("state_directory", "STATE_DIRECTORY", "/var/lib")
+                case .cache: ("cache_directory", "CACHE_DIRECTORY", "/var/cache")
+                case .logs: ("logs_directory", "LOGS_DIRECTORY", "/var/log")
+                }
+            }
+        }
+
+        package var kind: Kind
+        /// The path below the parent directory of its kind.
+        @ByteEqual package var name: String
+
+        package init(_ kind: Kind, _ name: String) {
+            self.kind = kind
+            self.name = name
+        }
+    }
+
     /// A per-process resource limit (setrlimit(2)).
     ///
     /// The value `UInt64.max` means unlimited.
@@ -86,10 +116,8 @@ package struct RunPlan: Hashable, Sendable {
     @ByteEqual package var stopCommand: [String] = []
     /// The path of the file in which a daemon writes its PID.
     @ByteEqual package var pidFile: String?
-    /// The name of a directory below /run that is emptied at each start.
-    @ByteEqual package var runtimeDirectory: String?
-    /// The name of a directory below /var/lib.
-    @ByteEqual package var stateDirectory: String?
+    /// The directories to create, in ascending order of kind.
+    package var directories: [Directory] = []
     /// The per-process limits, in ascending order of resource.
     package var ulimits: [Ulimit] = []
     package var limits = ResourceLimits()
@@ -106,23 +134,37 @@ package struct RunPlan: Hashable, Sendable {
 
     package init() {}
 
-    /// The directory below /run and /var/lib in which any name is harmless.
+    /// The names of the directories of one kind.
+    package subscript(kind: Directory.Kind) -> [String] {
+        get { self.directories.filter { $0.kind == kind }.map { $0.name } }
+        set {
+            self.directories =
+                self.directories.filter { $0.kind.rawValue < kind.rawValue }
+                + newValue.map { Directory(kind, $0) }
+                + self.directories.filter { $0.kind.rawValue > kind.rawValue }
+        }
+    }
+
+    /// The directory below each kind's parent in which a job without root's rights may create names.
     ///
-    /// Many names directly below them are not: the owner of /run/tmpfiles.d can become root.
+    /// Other places are not safe: the owner of /run/nscd can become root.
     package static let confinedDirectoryName = "holdfast-run"
     /// The entry of that directory that holds the notification sockets.
     package static let socketsDirectoryName = ".notify"
 
-    /// Returns whether Holdfast or the system owns a runtime or state directory with this name.
+    /// Returns whether Holdfast or the system owns a directory with this name.
+    ///
+    /// This protects an administrator from a mistake. Other jobs are confined instead.
     package static func isReservedDirectory(_ name: String, isRuntime: Bool) -> Bool {
         let first = String(decoding: name.utf8.prefix { $0 != UInt8(ascii: "/") }, as: UTF8.self)
-        let own = [
-            "holdfast", "holdfast-guard", Self.confinedDirectoryName, Self.socketsDirectoryName,
-        ]
-        // A job that runs as root would empty these, and root obeys the files in some of them.
+        // The runner's own entries in the confined directory begin with a period.
+        let isOwn =
+            ["holdfast", "holdfast-guard", Self.confinedDirectoryName].contains(first)
+            || name.utf8.first == UInt8(ascii: ".")
+        // A job that runs as root would empty these.
         let isSystems =
             ["dbus", "systemd", "udev", "user"].contains(first) || first.hasSuffix(".d")
             || ["lock", "log", "log/journal"].contains(name)
-        return own.contains(first) || isSystems && isRuntime
+        return isOwn || isSystems && isRuntime
     }
 }

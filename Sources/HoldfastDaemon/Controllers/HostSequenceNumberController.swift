@@ -222,7 +222,7 @@ final class HostSequenceNumberController {
             restart: RestartPolicy(condition: .onFailure), attributes: spec.attributes)
         job.role = spec.role
         job.plan.environmentFiles = spec.plan.environmentFiles
-        job.plan.stateDirectory = spec.plan.stateDirectory
+        job.plan.directories = spec.plan.directories.filter { $0.kind != .runtime }
         return job
     }
 }

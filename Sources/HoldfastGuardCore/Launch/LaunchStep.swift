@@ -29,6 +29,9 @@ package struct LaunchStep: RawRepresentable, Hashable, Sendable {
     /// The exec of `holdfast-run`, for a launch with a plan (G19).
     package static let runner = Self(17)
     package static let runnerOwner = Self(18)
+    /// The checks that only root controls the program and the PATH of a process of root (G25).
+    package static let programOwner = Self(19)
+    package static let pathOwner = Self(20)
 
     // Returns the step that sets the `ProcessAttribute` with the given number, which is at most
     // 127.
@@ -60,6 +63,10 @@ extension LaunchStep: CustomStringConvertible {
         "change to its directory, which is outside this host's 'allow.directories'",
         "execute holdfast-run, which must be installed in the directory of holdfast-guard",
         "execute holdfast-run, which more users can modify than holdfast-guard",
+        "execute as root a program that another user can replace (let only root write to the "
+            + "program, its interpreter and their directories)",
+        "run as root with a search path in which another user can put programs (remove that directory "
+            + "from the variable, or let only root write to it)",
     ]
 
     package var description: String {

@@ -1,3 +1,5 @@
+internal import HoldfastCore
+
 /// The conversion of limits, directories and the sandbox, and the advice for all other directives.
 ///
 /// Source: systemd.exec(5) and systemd.resource-control(5).
@@ -150,34 +152,33 @@ extension SystemdServiceConverter {
     }
 
     func convertDirectories() {
-        let kinds = [
-            ("Runtime", "/run"), ("State", "/var/lib"), ("Cache", "/var/cache"),
-            ("Logs", "/var/log"), ("Configuration", "/etc"),
+        let kinds: [(String, RunPlan.Directory.Kind?)] = [
+            ("Runtime", .runtime), ("State", .state), ("Cache", .cache), ("Logs", .logs),
+            ("Configuration", nil),
         ]
-        for (kind, parent) in kinds {
-            let field = kind.lowercased() + "_directory"
-            let mode = self.unit.take("Service.\(kind)DirectoryMode")
-            var paths: [String] = []
-            self.each(self.unit.takeAll("Service.\(kind)Directory")) {
+        for (prefix, kind) in kinds {
+            let mode = self.unit.take("Service.\(prefix)DirectoryMode")?.value
+            var names: [String] = []
+            self.each(self.unit.takeAll("Service.\(prefix)Directory")) {
                 directive throws(UnconvertibleValue) in
                 for word in try self.words(of: directive) {
                     let name = word.parts(separatedBy: "/").joined(separator: "/")
-                    let isNative = paths.isEmpty && (kind == "Runtime" || kind == "State")
-                    // Root must not follow a link that the job has put into a parent directory.
-                    guard !name.has(":"), paths.count < 16,
-                        isNative || !(name.has("/") || ["", ".", ".."].contains(name))
-                    else {
+                    guard !name.has(":"), names.count < 16 else {
                         throw UnconvertibleValue("Create this directory on every host.")
                     }
-                    paths.append("\(parent)/\(name)")
-                    if isNative { self.job.set(field, name, directive.line) }
-                    self.create(
-                        paths[paths.count - 1], isNative: isNative,
-                        isOwned: kind != "Configuration",
-                        mode: mode?.value, directive.line)
-                    guard !isNative else { continue }
+                    names.append(name)
+                    guard let (field, _, parent) = kind?.names else {
+                        let paths = names.map { "/etc/" + $0 }.joined(separator: ":")
+                        self.job.set("env.CONFIGURATION_DIRECTORY", paths, directive.line)
+                        self.job.note(
+                            directive.line, "Create the directory and its files on every host.")
+                        continue
+                    }
                     self.job.set(
-                        "env.\(kind.uppercased())_DIRECTORY", paths.joined(separator: ":"),
+                        field, names.count == 1 ? .text(name) : .list(names), directive.line)
+                    guard let mode, Int(mode, radix: 8) != 0o755 else { continue }
+                    self.job.addHook(
+                        .arguments(["chmod", mode, "\(parent)/\(name)"]), asRoot: false,
                         directive.line)
                 }
             }
@@ -192,19 +193,21 @@ extension SystemdServiceConverter {
         }
     }
 
-    /// Adds the hook that creates a directory, or that sets the mode of one that Holdfast creates.
-    private func create(
-        _ path: String, isNative: Bool, isOwned: Bool, mode: String?, _ line: InputLine
-    ) {
-        if isNative {
-            guard let mode, Int(mode, radix: 8) != 0o755 else { return }
-            return self.job.addHook(.arguments(["chmod", mode, path]), asRoot: false, line)
+    /// Warns if a hook that runs as root loses the job's variables or its directory (G25).
+    func warnOfRootHooks() {
+        let hasVariables = self.job.fields.keys.contains {
+            $0 == "env_file" || $0.hasPrefix("env.")
         }
-        let group = self.job.fields["group"]?.value.texts.first.map { ["-g", $0] } ?? []
-        let owner = isOwned ? (self.user.map { ["-o", $0] } ?? []) + group : []
-        self.job.addHook(
-            .arguments(["install", "-d", "-m", mode ?? "0755"] + owner + [path]), asRoot: true, line
-        )
+        let hasDirectory = self.job.fields["directory"].map { $0.value.texts != ["/"] } ?? false
+        guard !self.isRoot, hasVariables || hasDirectory else { return }
+        for field in self.job.fields.values.sorted(by: { $0.order < $1.order }) {
+            guard case .hook(_, asRoot: true) = field.value else { continue }
+            self.job.warn(
+                field.line,
+                "A program that runs as root inherits none of the job's variables, and does not "
+                    + "start in a directory of the job's user. Use absolute paths, and pass what it "
+                    + "needs as in 'NAME=$NAME PROGRAM'.")
+        }
     }
 
     func convertSandbox() {

@@ -51,6 +51,7 @@ final class SystemdServiceConverter {
         self.convertSimpleDirectives()
         let schedules = self.convertTimers(timers)
         self.convertCommands()
+        self.warnOfRootHooks()
         self.convertLifecycle(isScheduled: !schedules.isEmpty)
         if self.job.isTemplate {
             let instance = self.unit.take("Install.DefaultInstance")?.value ?? ""

@@ -198,6 +198,7 @@ package final class ChildLauncher {
         var plan = holdfast_launch()
         plan.user = spec.userID
         plan.group = spec.groupID
+        plan.needs_root_control = spec.userID == 0 && spec.executable != "/proc/self/exe"
         plan.same_identity =
             spec.userID == CurrentProcess.userID && spec.groupID == CurrentProcess.groupID
         plan.input = self.devNull.rawValue ?? -1

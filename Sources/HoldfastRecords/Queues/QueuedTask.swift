@@ -192,7 +192,7 @@ package struct QueuedTask: Hashable, Sendable {
         spec.command = self.command
         spec.role = min(queue.role, self.role)
         // The state directory is the default working directory.
-        if queue.directory == nil, queue.plan.stateDirectory == nil {
+        if queue.directory == nil, queue.plan[.state].isEmpty {
             spec.directory = self.directory
         }
         (spec.queue, spec.alertHooks, spec.restart) = (

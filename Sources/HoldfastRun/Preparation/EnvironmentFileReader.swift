@@ -1,4 +1,4 @@
-import CHoldfastRun
+import CHoldfastLinux
 import Glibc
 import HoldfastCore
 import HoldfastGuardCore
@@ -15,7 +15,6 @@ struct EnvironmentFileReader {
         case failed(Int32)
     }
 
-    private static let linkLimit = 40
     /// Without `O_NONBLOCK`, opening a FIFO would wait for a writer.
     private static let flags = O_RDONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC
 
@@ -34,7 +33,7 @@ struct EnvironmentFileReader {
         let path = self.file.path
         switch try self.open() {
         case .file(let fd, let isTrusted):
-            let contents = try self.parse(fd)
+            let contents = try self.parse(fd, isTrusted: isTrusted)
             if let line = contents.ignoredLines.first {
                 let others = contents.ignoredLines.count - 1
                 JobLogPipeWriter.write(
@@ -64,61 +63,26 @@ struct EnvironmentFileReader {
     /// Reads the file again, or returns `nil` if it cannot be opened.
     func reread() throws(RunStepFailure) -> RunEnvironment.File? {
         guard case .file(let fd, let isTrusted) = try self.open() else { return nil }
-        return .init(try self.parse(fd), isTrusted: isTrusted)
+        return .init(try self.parse(fd, isTrusted: isTrusted), isTrusted: isTrusted)
     }
 
     private func open() throws(RunStepFailure) -> Opening {
-        if self.identity.isRunnerRoot, self.identity.allowsRoot, let opening = self.openAsRoot() {
-            return opening
-        }
+        let isTrusted =
+            self.identity.isRunnerRoot && self.identity.allowsRoot
+            && holdfast_is_root_controlled(self.file.path)
         var opening = Opening.failed(EACCES)
-        try self.identity.withFileAccess {
+        func attempt() {
             let fd = Glibc.open(self.file.path, Self.flags)
-            opening = fd < 0 ? .failed(errno) : .file(fd, isTrusted: false)
+            opening = fd < 0 ? .failed(errno) : .file(fd, isTrusted: isTrusted)
         }
+        if isTrusted { attempt() } else { try self.identity.withFileAccess(attempt) }
         return opening
     }
 
-    /// Follows the path one name at a time, or returns `nil` if another user controls any part.
-    private func openAsRoot() -> Opening? {
-        var names = Array(self.file.path.fields(separatedBy: "/").reversed())
-        var directory = holdfast_run_open_path(AT_FDCWD, "/")
-        defer { close(directory) }
-        var linkCount = 0
-        while let name = names.popLast() {
-            guard let parent = System.status(of: directory), parent.st_uid == 0 else { return nil }
-            // In a directory like /tmp, only root can replace root's files, but anyone can add names.
-            let isShared = parent.st_mode & 0o022 != 0
-            guard !isShared || parent.st_mode & S_ISVTX != 0 else { return nil }
-            let entry = holdfast_run_open_path(directory, name)
-            guard entry >= 0 else { return entry == -ENOENT ? .failed(ENOENT) : nil }
-            defer { close(entry) }
-            guard let status = System.status(of: entry), status.st_uid == 0,
-                !isShared || status.type == S_IFDIR || status.st_nlink == 1
-            else { return nil }
-            if status.type == S_IFLNK {
-                linkCount += 1
-                guard linkCount <= Self.linkLimit, let target = System.link("", in: entry) else {
-                    return nil
-                }
-                names += target.fields(separatedBy: "/").reversed()
-                guard target.utf8.first == UInt8(ascii: "/") else { continue }
-                close(directory)
-                directory = holdfast_run_open_path(AT_FDCWD, "/")
-            } else if names.isEmpty {
-                guard status.type == S_IFREG, status.st_mode & 0o022 == 0 else { return nil }
-                let fd = openat(directory, name, Self.flags | O_NOFOLLOW)
-                return fd < 0 ? nil : .file(fd, isTrusted: true)
-            } else {
-                close(directory)
-                directory = fcntl(entry, F_DUPFD_CLOEXEC, 0)
-            }
-        }
-        return nil
-    }
-
     /// Parses an open file, and closes it.
-    private func parse(_ fd: Int32) throws(RunStepFailure) -> EnvironmentFileContents {
+    private func parse(_ fd: Int32, isTrusted: Bool) throws(RunStepFailure)
+        -> EnvironmentFileContents
+    {
         defer { close(fd) }
         let name = "env_file \(self.file.path) "
         let limit = EnvironmentFileContents.byteLimit
@@ -135,6 +99,11 @@ struct EnvironmentFileReader {
         }
         let contents: EnvironmentFileContents
         do { contents = try EnvironmentFileContents(bytes) } catch { throw error.prefixed(name) }
+        if self.identity.userID == 0, !isTrusted, !contents.variables.isEmpty {
+            throw RunStepFailure(
+                name + "can be changed by another user, and the job runs as root; let only root "
+                    + "write to the file and its directories")
+        }
         if let refused = contents.variables.first(where: { !self.rules.permits(entry: $0.entry) }) {
             throw RunStepFailure(
                 name + "sets a variable on line \(refused.line) that 'allow' in the host "

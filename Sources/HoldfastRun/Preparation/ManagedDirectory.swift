@@ -3,36 +3,33 @@ import Glibc
 import HoldfastCore
 import HoldfastRunCore
 
-/// The `runtime_directory` or `state_directory` of a job.
+/// A directory that the runner creates for a job, such as its `state_directory`.
 ///
 /// Root never changes the owner of an existing file, and follows no link that another user made.
 struct ManagedDirectory {
-    enum Kind {
-        case runtime, state
-    }
-
     private static let depthLimit = 128
     private static let flags = O_RDONLY | O_DIRECTORY | O_CLOEXEC
 
-    private let kind: Kind
+    private let kind: RunPlan.Directory.Kind
     private let base: String
     private let components: [String]
     private let identity: JobCredentials
 
-    private var field: String { self.kind == .runtime ? "runtime_directory" : "state_directory" }
+    private var field: String { self.kind.names.field }
 
     init(
-        _ kind: Kind, _ name: String, _ plan: RunnerPlan, _ identity: JobCredentials
+        _ directory: RunPlan.Directory, _ plan: RunnerPlan, _ identity: JobCredentials
     ) throws(RunStepFailure) {
+        let (kind, name) = (directory.kind, directory.name)
         self.kind = kind
         self.components = name.fields(separatedBy: "/")
         self.identity = identity
-        if identity.isRunnerRoot {
-            self.base = kind == .runtime ? "/run" : "/var/lib"
-        } else {
-            self.base = kind == .runtime ? plan.userRuntimeDirectory : plan.userStateDirectory
-        }
-        guard !self.base.isEmpty else {
+        let userBase = kind == .runtime ? plan.userRuntimeDirectory : plan.userStateDirectory
+        self.base =
+            identity.isRunnerRoot
+            ? kind.names.parent
+            : userBase + (kind == .cache ? "/cache" : kind == .logs ? "/log" : "")
+        guard identity.isRunnerRoot || !userBase.isEmpty else {
             let variable = kind == .runtime ? "XDG_RUNTIME_DIR" : "XDG_STATE_HOME"
             throw RunStepFailure(
                 "'\(self.field)' needs \(variable), because this host's guard is not root; set "
@@ -51,9 +48,11 @@ struct ManagedDirectory {
         if !self.identity.isRunnerRoot {
             components = self.base.fields(separatedBy: "/") + components
         } else if !self.isOwned(below: self.base),
-            // A job keeps its files when an administrator takes it over from an operator.
+            // A job keeps its files when an administrator takes it over from an operator. Root
+            // owns every parent that was made for an operator's job, so that proves nothing.
             !self.identity.allowsRoot
-                || self.kind != .runtime && self.isOwned(below: self.confinedBase)
+                || self.kind != .runtime && self.identity.userID != 0
+                    && self.isOwned(below: self.confinedBase)
                     && access(usualPath, F_OK) != 0
         {
             components.insert(RunPlan.confinedDirectoryName, at: 0)
@@ -114,12 +113,14 @@ struct ManagedDirectory {
         let isProtected = System.status(of: parent).map(Self.isRootOnly) == true
         let followsLinks = isProtected || !self.identity.isRunnerRoot
         // A link could lead to a directory that must not be emptied.
-        let flags = Self.flags | (followsLinks && (self.kind == .state || !isLast) ? 0 : O_NOFOLLOW)
+        let flags =
+            Self.flags | (followsLinks && (self.kind != .runtime || !isLast) ? 0 : O_NOFOLLOW)
         var fd = openat(parent, name, flags)
         if fd < 0, errno == ENOENT {
             let mask = umask(0o022)
             defer { umask(mask) }
-            if isProtected, self.identity.isRunnerRoot {
+            // On Ubuntu, the group `syslog` can write to /var/log.
+            if isProtected || path == self.base + "/" + name, self.identity.isRunnerRoot {
                 try self.makeAsRoot(name, in: parent, path, isLast: isLast)
             } else {
                 try self.identity.withFileAccess { () throws(RunStepFailure) in

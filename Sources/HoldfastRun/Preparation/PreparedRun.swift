@@ -61,14 +61,15 @@ struct PreparedRun {
     }
 
     private mutating func makeDirectories() throws(RunStepFailure) {
-        if let name = self.plan.job.runtimeDirectory {
-            let path = try ManagedDirectory(.runtime, name, self.plan, self.identity).prepare()
-            self.environment.runnerEntries.append("RUNTIME_DIRECTORY=" + path)
-        }
-        if let name = self.plan.job.stateDirectory {
-            let path = try ManagedDirectory(.state, name, self.plan, self.identity).prepare()
-            self.environment.runnerEntries.append("STATE_DIRECTORY=" + path)
-            if self.plan.startsInStateDirectory { self.directory = path }
+        for kind in RunPlan.Directory.Kind.allCases {
+            var paths: [String] = []
+            for directory in self.plan.job.directories where directory.kind == kind {
+                paths.append(try ManagedDirectory(directory, self.plan, self.identity).prepare())
+            }
+            guard let first = paths.first else { continue }
+            self.environment.runnerEntries.append(
+                kind.names.variable + "=" + paths.joined(separator: ":"))
+            if kind == .state, self.plan.startsInStateDirectory { self.directory = first }
         }
     }
 

@@ -18,11 +18,11 @@ struct RunnableCommand {
     /// Creates the command of a hook or probe.
     init(_ arguments: [String], _ run: PreparedRun, adding extra: [String], asRoot: Bool = false) {
         self.program = arguments[0]
-        self.arguments = arguments
         self.runsAsRoot = asRoot
         self.isMain = false
         self.environment = run.environment.entries(
             adding: extra, isRootHook: asRoot && run.spec.userID != 0)
+        self.arguments = RunEnvironment.command(arguments, expanding: self.environment)
     }
 
     /// Creates the job's own command.
@@ -55,6 +55,7 @@ struct RunnableCommand {
         launch.arguments = Self.vector(self.arguments)
         launch.environment = Self.vector(self.environment)
         launch.directory = UnsafePointer(strdup(run.directory))
+        launch.needs_root_control = self.runsAsRoot || run.spec.userID == 0
         let path: String
         do throws(RunStepFailure) {
             var identity = run.identity
@@ -65,7 +66,10 @@ struct RunnableCommand {
                 try identity.assume(parent: parent)
             }
             JobCredentials.tie(to: parent)
-            if holdfast_launch_enter_directory(&launch) < 0 {
+            if self.runsAsRoot, run.spec.userID != 0, !holdfast_is_root_controlled(run.directory) {
+                // Interpreters and tools load files from the working directory.
+                try RunnerDirectory.enterEmptyDirectory(for: run.spec)
+            } else if holdfast_launch_enter_directory(&launch) < 0 {
                 let user = self.runsAsRoot ? "root" : identity.userName
                 let isRule = launch.failed_step == HOLDFAST_STEP_DIRECTORY_RULE.rawValue
                 throw self.failure(of: launch, isRule ? "" : " \(run.directory) as user \(user)")

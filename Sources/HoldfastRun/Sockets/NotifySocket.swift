@@ -41,9 +41,7 @@ struct NotifySocket {
         defer { umask(mask) }
         mkdir(directory, 0o755)
         mkdir(directory + "/" + RunPlan.socketsDirectoryName, 0o755)
-        let tag = getenv("HOLDFAST_GUARD_RUN").map { String(cString: $0) } ?? ""
-        let hash = StableHash.of(tag.fields(separatedBy: "/").first ?? "", spec.name.key)
-        return "\(directory)/\(RunPlan.socketsDirectoryName)/\(String(hash, radix: 16))"
+        return "\(directory)/\(RunPlan.socketsDirectoryName)/\(RunnerDirectory.name(for: spec))"
     }
 
     /// Returns the waiting messages that processes of the run have sent, up to a bound.

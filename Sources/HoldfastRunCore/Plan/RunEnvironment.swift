@@ -19,6 +19,11 @@ package struct RunEnvironment: Sendable {
     /// The length below which a value is not masked, because it would match ordinary text.
     private static let shortestSecretBytes = 4
 
+    private static let rootEntries = [
+        "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "HOME=/root",
+        "USER=root", "LOGNAME=root", "SHELL=/bin/sh",
+    ]
+
     private let launchEntries: [String]
     private let defaultCount: Int
     package var files: [File] = []
@@ -35,21 +40,52 @@ package struct RunEnvironment: Sendable {
     ///
     /// - Parameters:
     ///   - extra: Entries that replace all others of the same name.
-    ///   - isRootHook: Whether the process runs as root for a job that does not. The job's user
-    ///     must not control it through a file or through `HOME`.
+    ///   - isRootHook: Whether the process runs as root for a job that does not. It gets the job's
+    ///     variables only under `JobVariable.inertPrefix`, and only from trusted files.
     /// - Returns: The `NAME=value` entries, with each name once.
     package func entries(adding extra: [String] = [], isRootHook: Bool = false) -> [String] {
+        let prefix = isRootHook ? JobVariable.inertPrefix : ""
         var all: [String] = []
         for index in 0..<self.defaultCount { all.append(self.launchEntries[index]) }
-        if isRootHook { all += ["HOME=/root", "USER=root", "LOGNAME=root"] }
+        if isRootHook { all += Self.rootEntries }
         for file in self.files where file.isTrusted || !isRootHook {
-            for variable in file.contents.variables { all.append(variable.entry) }
+            for variable in file.contents.variables { all.append(prefix + variable.entry) }
         }
         for index in self.defaultCount..<self.launchEntries.count {
-            all.append(self.launchEntries[index])
+            let entry = self.launchEntries[index]
+            all.append(prefix.isEmpty || JobVariable.isSetByAgent(entry) ? entry : prefix + entry)
         }
         all += self.runnerEntries + extra
         return Self.removingReplaced(all)
+    }
+
+    /// Returns a command whose shell line can expand the inert variables that it names.
+    ///
+    /// They become variables of the shell, so the programs that it starts do not inherit them. Any
+    /// other command than `sh -c LINE` or `bash -c LINE` is returned unchanged.
+    package static func command(_ arguments: [String], expanding entries: [String]) -> [String] {
+        guard arguments.count >= 3, arguments[1] == "-c",
+            let shell = arguments[0].fields(separatedBy: "/").last, shell == "sh" || shell == "bash"
+        else { return arguments }
+        func isName(_ byte: UInt8) -> Bool {
+            byte == 0x5F || (0x30...0x39).contains(byte) || (0x61...0x7A).contains(byte | 0x20)
+        }
+        var assignments = ""
+        for part in ("-" + arguments[2]).fields(separatedBy: "$").dropFirst() {
+            let bytes = part.utf8.drop { $0 == UInt8(ascii: "{") }.prefix(while: isName)
+            let name = String(decoding: bytes, as: UTF8.self)
+            func isSet(_ name: String) -> Bool {
+                entries.contains { $0.suffix(after: name + "=") != nil }
+            }
+            // An assignment to an inherited variable, such as PATH, would be exported.
+            guard !name.isEmpty, isSet(JobVariable.inertPrefix + name), !isSet(name) else {
+                continue
+            }
+            assignments += "\(name)=$\(JobVariable.inertPrefix)\(name); "
+        }
+        var arguments = arguments
+        arguments[2] = assignments + arguments[2]
+        return arguments
     }
 
     /// Removes each entry whose name appears again later.

@@ -159,8 +159,8 @@ extension RunnerPlan {
     }
 
     private var hasSafePaths: Bool {
-        Self.isDirectoryName(self.job.runtimeDirectory)
-            && Self.isDirectoryName(self.job.stateDirectory) && Self.isAbsolute(self.job.pidFile)
+        self.job.directories.allSatisfy { Self.isDirectoryName($0.name) }
+            && Self.isAbsolute(self.job.pidFile)
             && self.job.environmentFiles.allSatisfy { Self.isAbsolute($0.path) }
     }
 
@@ -170,8 +170,7 @@ extension RunnerPlan {
     }
 
     /// Returns whether a relative path stays below the directory that it starts from.
-    private static func isDirectoryName(_ name: String?) -> Bool {
-        guard let name else { return true }
+    private static func isDirectoryName(_ name: String) -> Bool {
         let parts = name.fields(separatedBy: "/", keepingEmpty: true)
         return !name.utf8.contains(0) && parts.allSatisfy { !$0.isEmpty && $0 != "." && $0 != ".." }
     }

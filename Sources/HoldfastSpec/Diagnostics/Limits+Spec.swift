@@ -39,7 +39,7 @@ extension Limits {
     package static let variableNameBytes = 255
     /// The maximum length of a job's `description`, in bytes.
     static let descriptionBytes = 1024
-    /// The maximum length of `runtime_directory` and `state_directory`, in bytes.
+    /// The maximum length of a name in a field such as `state_directory`, in bytes.
     static let directoryNameBytes = 255
     package static let labelNameBytes = 63
     package static let labelValueBytes = 255

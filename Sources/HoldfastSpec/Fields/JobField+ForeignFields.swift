@@ -6,6 +6,8 @@ extension JobField {
         "environmentfile environment_file env_files envfrom dotenv": .synonymFor("env_file"),
         "runtimedirectory": .synonymFor("runtime_directory"),
         "statedirectory": .synonymFor("state_directory"),
+        "cachedirectory": .synonymFor("cache_directory"),
+        "logsdirectory": .synonymFor("logs_directory"),
         "after requires wants bindsto needs depends dependencies": .synonymFor("depends_on"),
         "before": .notApplicable("add this job to 'depends_on' of the job that starts later"),
         "priority": .notApplicable("order jobs with 'depends_on', or set 'nice'"),

@@ -17,6 +17,8 @@ package enum JobField: String, Hashable, Sendable, CaseIterable {
     case directory
     case runtimeDirectory = "runtime_directory"
     case stateDirectory = "state_directory"
+    case cacheDirectory = "cache_directory"
+    case logsDirectory = "logs_directory"
     case user
     case group
     case umask
@@ -59,8 +61,10 @@ package enum JobField: String, Hashable, Sendable, CaseIterable {
         case .clusterAlerts: .clusterAlerts
         case .env: .environment
         case .envFile: .environmentFiles
-        case .runtimeDirectory: .managedDirectory(self, \.runtimeDirectory, below: "/run")
-        case .stateDirectory: .managedDirectory(self, \.stateDirectory, below: "/var/lib")
+        case .runtimeDirectory: .managedDirectories(.runtime)
+        case .stateDirectory: .managedDirectories(.state)
+        case .cacheDirectory: .managedDirectories(.cache)
+        case .logsDirectory: .managedDirectories(.logs)
         case .directory: .string(self, \.directory) { $0.checkDirectory($1) }
         case .user: .string(self, \.user) { $0.checkAccount($1, of: "user") }
         case .group: .string(self, \.group) { $0.checkAccount($1, of: "group") }

@@ -6,11 +6,6 @@ internal import HoldfastRecords
 extension JobFieldCodec {
     /// The program and option that run the script in a `shell` field.
     static let shellPrefix = ["/bin/sh", "-c"]
-    /// The environment variables that Holdfast sets, which a job cannot override.
-    private static let reservedVariables = [
-        "HOLDFAST_KEY", "HOLDFAST_TOKEN", "HOLDFAST_HOST", "HOLDFAST_TICK",
-        "HOLDFAST_ATTEMPT", "HOLDFAST_NUMBER", "HOLDFAST_QUEUE", "HOLDFAST_TASK",
-    ]
 
     static var command: Self {
         Self(
@@ -145,7 +140,7 @@ extension JobFieldCodec {
                 name.position,
                 "invalid variable name \(quoted(name.value)): use 1 to "
                     + "\(Limits.variableNameBytes) bytes, without '=' or control characters")
-        } else if Self.reservedVariables.contains(name.value) {
+        } else if JobVariable.reserved.contains(name.value) {
             diagnostics.report(
                 name.position, "'\(name.value)' is set by Holdfast and cannot be overridden")
         }

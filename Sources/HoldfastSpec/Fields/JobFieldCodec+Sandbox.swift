@@ -25,39 +25,42 @@ extension JobFieldCodec {
             }, expandsInstance: true)
     }
 
-    /// Returns the codec for a directory that Holdfast creates below `parent`.
-    static func managedDirectory(
-        _ field: JobField, _ path: WritableKeyPath<RunPlan, String?>, below parent: String
-    ) -> Self {
-        Self(
+    /// Returns the codec for the directories of one kind that Holdfast creates.
+    static func managedDirectories(_ kind: RunPlan.Directory.Kind) -> Self {
+        let (field, _, parent) = kind.names
+        return Self(
             read: { node, job, diagnostics in
-                guard let text = diagnostics.parseString(node, of: field.rawValue) else { return }
-                var name = text.value[...]
-                if name.hasPrefix(parent + "/") { name.removeFirst(parent.count + 1) }
-                if name.hasSuffix("/") { name.removeLast() }
-                let parts = name.utf8.split(separator: 0x2F, omittingEmptySubsequences: false)
-                guard name.utf8.count <= Limits.directoryNameBytes,
-                    !hasControlCharacters(text.value), !name.contains(where: \.isWhitespace),
-                    !parts.contains(where: { $0.count <= 2 && $0.allSatisfy { $0 == 0x2E } })
-                else {
-                    return diagnostics.report(
-                        text.position,
-                        "'\(field.rawValue)' is \(quoted(text.value)), which is not one directory "
-                            + "below \(parent); use a name such as 'app', without spaces or '..'")
+                for item in diagnostics.parseList(node, of: field, atMost: Limits.planListCount) {
+                    guard let text = diagnostics.parseString(item, of: field) else { return }
+                    var name = text.value[...]
+                    if name.hasPrefix(parent + "/") { name.removeFirst(parent.count + 1) }
+                    if name.hasSuffix("/") { name.removeLast() }
+                    let parts = name.utf8.split(separator: 0x2F, omittingEmptySubsequences: false)
+                    guard name.utf8.count <= Limits.directoryNameBytes,
+                        !hasControlCharacters(text.value), !name.contains(where: \.isWhitespace),
+                        !parts.contains(where: { $0.count <= 2 && $0.allSatisfy { $0 == 0x2E } })
+                    else {
+                        return diagnostics.report(
+                            text.position,
+                            "'\(field)' is \(quoted(text.value)), which is not one directory "
+                                + "below \(parent); use a name such as 'app', without spaces or '..'"
+                        )
+                    }
+                    guard !RunPlan.isReservedDirectory(String(name), isRuntime: kind == .runtime)
+                    else {
+                        return diagnostics.report(
+                            text.position,
+                            "'\(field)' cannot be \(parent)/\(name), which belongs to Holdfast "
+                                + "or the system; choose another name")
+                    }
+                    job.spec.plan[kind].append(String(name))
                 }
-                guard
-                    !RunPlan.isReservedDirectory(
-                        String(name), isRuntime: field == .runtimeDirectory)
-                else {
-                    return diagnostics.report(
-                        text.position,
-                        "'\(field.rawValue)' cannot be \(parent)/\(name), which belongs to Holdfast "
-                            + "or the system; choose another name")
-                }
-                job.spec.plan[keyPath: path] = String(name)
             },
-            write: { spec, _ in spec.plan[keyPath: path].map { .string($0) } },
-            expandsInstance: true)
+            write: { spec, _ in
+                let names = spec.plan[kind]
+                return names.count > 1
+                    ? .list(names.map { .string($0) }) : names.first.map { .string($0) }
+            }, expandsInstance: true)
     }
 
     /// The capabilities that libcap knows, in lowercase and without `cap_`.

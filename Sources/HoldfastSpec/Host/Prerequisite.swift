@@ -113,20 +113,20 @@ extension JobSpec {
         return .scriptProgram(String(word))
     }
 
-    /// Returns whether a path is in the job's state or runtime directory, which a launch creates.
+    /// Returns whether a path is in a directory that a launch creates.
     private func isInManagedDirectory(_ path: String) -> Bool {
-        let plan = self.plan
-        guard plan.stateDirectory != nil || plan.runtimeDirectory != nil else { return false }
         guard path.hasPrefix("/") else {
-            return self.directory.map(self.isInManagedDirectory) ?? (plan.stateDirectory != nil)
+            return self.directory.map(self.isInManagedDirectory) ?? !self.plan[.state].isEmpty
         }
         // The parent directory depends on the host's policy and on the guard's user.
-        func matches(_ name: String?, below parents: [String]) -> Bool {
-            guard let top = name?.prefix(while: { $0 != "/" }) else { return false }
-            return parents.contains { "\(path)/".contains("\($0)/\(top)/") }
+        return self.plan.directories.contains { directory in
+            guard directory.kind != .runtime else {
+                return path.hasPrefix("/run/") || path.hasPrefix("/var/run/")
+            }
+            let top = directory.name.prefix { $0 != "/" }
+            return ["/var/lib", "/cache", "/log", "/holdfast-run", "/.local/state"].contains {
+                "\(path)/".contains("\($0)/\(top)/")
+            }
         }
-        return matches(plan.stateDirectory, below: ["/var/lib", "/holdfast-run", "/.local/state"])
-            || plan.runtimeDirectory != nil
-                && (path.hasPrefix("/run/") || path.hasPrefix("/var/run/"))
     }
 }

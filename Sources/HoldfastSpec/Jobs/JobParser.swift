@@ -151,7 +151,7 @@ struct JobParser {
         let (position, plan) = (self.fieldPositions[.socket] ?? position, self.spec.plan)
         let isAbsolute = socket.text.hasPrefix("/")
         let path = isAbsolute ? socket.text : "\(self.spec.directory ?? "")/\(socket.text)"
-        if !isAbsolute, self.spec.directory == nil, plan.stateDirectory != nil {
+        if !isAbsolute, self.spec.directory == nil, !plan[.state].isEmpty {
             diagnostics.report(
                 position,
                 "the socket cannot be relative to 'state_directory', whose path depends on the "

@@ -28,7 +28,7 @@ extension JobsFile {
                 notes.insert(self.note(on: field, of: job, message))
             }
             let spec = job.spec
-            if spec.plan.stateDirectory != nil,
+            if !spec.plan[.state].isEmpty,
                 !spec.placement.require.contains(where: { $0.name == "host" })
             {
                 add(
@@ -36,7 +36,7 @@ extension JobsFile {
                     "'state_directory' is local to each host and does not move with the job; "
                         + "mount shared storage there, or pin the job with 'hosts.require'")
             }
-            if let name = spec.plan.runtimeDirectory {
+            for name in spec.plan[.runtime] {
                 if let other = runtimeDirectoryOwners[name] {
                     add(
                         .runtimeDirectory,

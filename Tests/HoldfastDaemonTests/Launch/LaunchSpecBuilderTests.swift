@@ -122,7 +122,7 @@ struct LaunchSpecBuilderTests {
             LaunchSpec, LaunchPreparationError
         > {
             var job = JobSpec(command: ["/bin/true"], user: "bin")
-            (job.role, job.plan.runtimeDirectory) = (role, "nscd")
+            (job.role, job.plan[.runtime]) = (role, ["nscd"])
             change(&job)
             return try self.prepare(job, users: .any, access: .init(group: "sys", operators: "ops"))
         }

@@ -85,7 +85,8 @@ struct JobGenerator {
         plan.environmentFiles = [.init(path: "/etc/a"), .init(path: "/etc/b", isOptional: true)]
         plan.preStart = [.init(command: self.command(bytes, limit: 100))]
         plan.stopCommand = self.command(bytes, limit: 100)
-        (plan.pidFile, plan.runtimeDirectory, plan.stateDirectory) = ("/run/a/pid", "a", "b")
+        plan.pidFile = "/run/a/pid"
+        plan.directories = RunPlan.Directory.Kind.allCases.map { .init($0, "a") }
         plan.ulimits = [.init(.nofile, soft: 1024, hard: 4096)]
         plan.limits = .init(memoryBytes: 1 << 30, milliCPUs: 500, pids: 100)
         (plan.capabilities, plan.protections) = (["net_bind_service"], [.tmp, .home])

@@ -101,7 +101,7 @@ struct ChildLauncherTests {
         let directory = try GuardHarness.makeDirectory()
         defer { try? FileManager.default.removeItem(atPath: directory) }
         let server = open("/dev/fuse", O_RDWR | O_CLOEXEC)
-        let options = "fd=\(server),rootmode=40000,user_id=0,group_id=0"
+        let options = "fd=\(server),allow_other,rootmode=40000,user_id=0,group_id=0"
         try #require(mount("hung", directory, "fuse", 0, options) == 0)
         // Force an unmount after 30 seconds, so that the test cannot hang indefinitely.
         Thread.detachNewThread {
@@ -137,6 +137,13 @@ struct ChildLauncherTests {
                 Clocks.read().holderElapsed(since: start), below: .seconds(6), "the launch")
             spec = Self.spec("")
             spec.executable = "\(directory)/command"
+            // The program of a job of root is checked before the exec (G25).
+            #expect(throws: ChildLauncher.Failure.step(.execute, errorNumber: ETIMEDOUT)) {
+                try self.launcher.launch(
+                    spec, in: .inherited, output: self.pipe.writing,
+                    before: Clocks.read().advanced(by: .seconds(2)))
+            }
+            spec.userID = 2
             let child = try self.launcher.launch(
                 spec, in: .inherited, output: self.pipe.writing,
                 before: Clocks.read().advanced(by: .seconds(2)))

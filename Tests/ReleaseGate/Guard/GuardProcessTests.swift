@@ -119,7 +119,7 @@ struct GuardProcessTests: GuardSuite {
             spec in spec.executable = "/etc/passwd"
         },
         LaunchFailureCase(testDescription: "a directory", step: .execute, errorNumber: EACCES) {
-            spec in spec.executable = "/tmp"
+            spec in spec.executable = "/etc"
         },
         LaunchFailureCase(
             testDescription: "no such directory", step: .directory, errorNumber: ENOENT

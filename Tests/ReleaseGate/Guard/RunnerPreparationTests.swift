@@ -116,7 +116,7 @@ struct RunnerPreparationTests: GuardSuite {
                 """
             func run(_ key: String, _ directory: String, allowsRoot: Bool) throws -> RunID {
                 let name = try bench.launch(key, script) { plan, spec in
-                    (plan.job.runtimeDirectory, plan.job.stateDirectory) = (directory, directory)
+                    plan.job.directories = [.init(.runtime, directory), .init(.state, directory)]
                     (plan.startsInStateDirectory, spec.allowsRoot) = (true, allowsRoot)
                 }
                 _ = try bench.outcome(name)
@@ -152,7 +152,7 @@ struct RunnerPreparationTests: GuardSuite {
                 touch /tmp/a /run/app/a && echo end
                 """
             let name = try bench.launch("k", script) { plan, spec in
-                (spec.userID, spec.directory, plan.job.runtimeDirectory) = (0, "/", "app")
+                (spec.userID, spec.directory, plan.job[.runtime]) = (0, "/", ["app"])
                 plan.job.protections = [.tmp, .system, .home]
             }
             #expect(try bench.agent.output(of: name, until: "end") == "<>\nlocked\nend\n")
@@ -218,7 +218,7 @@ struct RunnerPreparationTests: GuardSuite {
         let bench = try RunnerTestBench(harness, try harness.connect())
         defer { bench.agent.close() }
         let name = try bench.launch("k", "echo $PWD $HOLDFAST_GUARD_RUN") { plan, _ in
-            (plan.job.stateDirectory, plan.userStateDirectory) = ("app", bench.work + "/a/b")
+            (plan.job[.state], plan.userStateDirectory) = (["app"], bench.work + "/a/b")
             (plan.startsInStateDirectory, plan.hasReloadCommand) = (true, true)
         }
         _ = try bench.agent.output(of: name, until: "\(bench.work)/a/b/app \(harness.name)/")

@@ -72,6 +72,16 @@ extension EndToEndTests {
                 try cluster.expectCommand("holdfast undo account --to 1", status: 1)
                 try Self.waitFor(refusal, in: "holdfast show account", cluster)
 
+                // A job of root does not take over a directory that was made for an operator.
+                try cluster.expectCommand(
+                    Self.apply("plant", "\(id), user: bob, state_directory: backup/x", as: Self.bob)
+                )
+                try Self.waitFor(
+                    "=/var/lib/holdfast-run/backup/x", in: "holdfast logs plant", cluster)
+                try cluster.expectCommand(
+                    Self.apply("backup", "\(id), user: root, state_directory: backup"))
+                try Self.waitFor("=/var/lib/backup", in: "holdfast logs backup", cluster)
+
                 // An administrator's job runs as root, also on the host that has operators.
                 try cluster.expectCommand(
                     "holdfast run own --attach --user root --require host=h1 -- id",
@@ -107,6 +117,66 @@ extension EndToEndTests {
                     "! \(Self.bob) holdfast reload web", prints: "holdfast restart web")
                 try cluster.expectCommand("! \(Self.bob) holdfast alert test web")
                 try cluster.expectCommand("test ! -e /etc/mark", at: h2)
+            }
+        }
+
+        @Test("G25: A process of root takes no program, path or variable from the job's user")
+        func rootProcesses() throws {
+            try Self.run { cluster, h2 in
+                try cluster.expectCommand(
+                    """
+                    cd /home/app
+                    \(Self.app) sh -ec 'printf "#!/bin/sh\\ntouch /etc/mark\\n" > id; chmod 755 id
+                        echo "open(\\"/etc/mark\\", \\"w\\")" > json.py; echo BASH_ENV=$PWD/id > env'
+                    echo '#!/home/app/id' > /opt/script; chmod 755 /opt/script
+                    echo '#!/usr/bin/env -S /home/app/id' > /opt/wrapped; chmod 755 /opt/wrapped
+                    """, at: h2)
+                let (sleep, root) = ("command: [/bin/sleep, '1000']", "user: root, command")
+                try cluster.expectCommand(
+                    Self.apply(
+                        "hooks",
+                        """
+                        \(sleep), user: app, directory: /home/app, env_file: /home/app/env,
+                        env: {PATH: "/home/app:/usr/bin", PYTHONPATH: /home/app, WORD: kept},
+                        pre_start: [{\(root): [id]}, {\(root): [bash, -c, ':']},
+                          {\(root): [/usr/bin/python3, -c, import json]},
+                          {\(root): 'echo $WORD $PYTHONPATH; /usr/bin/python3 -c "import json"'}]
+                        """))
+                _ = try cluster.waitUntilRunning("hooks")
+                try Self.waitFor("kept /home/app", in: "holdfast logs hooks", cluster)
+                let program = "a program that another user can replace"
+                let health = "health: {command: [/home/app/id], interval: 100ms}"
+                for (index, (fields, refusal)) in [
+                    ("\(sleep), user: app, pre_start: [{\(root): [/home/app/id]}]", program),
+                    ("\(sleep), user: app, pre_start: [{\(root): [/opt/script]}]", program),
+                    ("\(root): [/home/app/id]", program),
+                    ("\(sleep), user: root, \(health)", program),
+                    (
+                        "user: root, shell: id, env: {PATH: /home/app}",
+                        "with a search path in which"
+                    ),
+                    ("user: root, shell: id, env: {PYTHONPATH: /home/app}", "with a search path"),
+                    ("\(root): [/opt/wrapped]", program),
+                    (
+                        "\(root): [bash, -c, ':'], env_file: /home/app/env",
+                        "changed by another user"
+                    ),
+                ].enumerated() {
+                    try cluster.expectCommand(Self.apply("j\(index)", fields + ", restart: never"))
+                    try Self.waitFor(refusal, in: "holdfast show j\(index)", cluster)
+                }
+                try cluster.expectCommand("test ! -e /etc/mark", at: h2)
+
+                try cluster.expectCommand(
+                    """
+                    printf '%s\\n' [Service] User=app LogsDirectory='a b' CacheDirectory=a \\
+                        'ExecStart=/bin/sleep 1000' > /etc/unit.service
+                    holdfast import systemd /etc/unit.service > /etc/unit.yaml
+                    ! grep root /etc/unit.yaml && holdfast apply --min-healthy-time 0 /etc/unit.yaml
+                    """)
+                try cluster.expectCommand(
+                    "echo $(stat -c %U /var/log/[ab] /var/cache/a)",
+                    at: cluster[cluster.waitUntilRunning("unit").host ?? ""], prints: "app app app")
             }
         }
     }

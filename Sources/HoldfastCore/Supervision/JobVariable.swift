@@ -1,0 +1,23 @@
+/// The names of the environment variables that Holdfast sets for a run.
+package enum JobVariable {
+    /// The prefix under which a process gets the variables that were written for another (G25).
+    ///
+    /// No loader or interpreter obeys such a name.
+    package static let inertPrefix = "HOLDFAST_ENV_"
+
+    /// The variables of jobs, ticks and tasks, which a job cannot override.
+    package static let reserved = [
+        "HOLDFAST_KEY", "HOLDFAST_TOKEN", "HOLDFAST_HOST", "HOLDFAST_TICK",
+        "HOLDFAST_ATTEMPT", "HOLDFAST_NUMBER", "HOLDFAST_QUEUE", "HOLDFAST_TASK",
+    ]
+
+    /// Returns whether an entry, given as `NAME=value`, has a name that the agent sets.
+    package static func isSetByAgent(_ entry: String) -> Bool {
+        let bytes = entry.utf8
+        let name = bytes.prefix { $0 != UInt8(ascii: "=") }
+        return Self.reserved.contains { name.elementsEqual($0.utf8) }
+            || ["HOLDFAST_ALERT", "HOLDFAST_OLD=", "HOLDFAST_NEW=", "PORT=", "PORT_"].contains {
+                bytes.starts(with: $0.utf8)
+            }
+    }
+}
