@@ -115,6 +115,10 @@ package struct HostConfiguration: Equatable, Sendable {
         package var root: Bool
         /// Whether jobs may be shell scripts.
         package var shell: Bool
+        /// The names of the variables that a job may set, where a final `*` stands for any text.
+        ///
+        /// If it is `nil`, a host that restricts programs permits none, and any other permits all.
+        package var variables: [String]?
 
         package init(directories: [String]? = nil, root: Bool = true, shell: Bool = true) {
             self.directories = directories

@@ -121,8 +121,7 @@ struct AlertHookJobBuilder {
             + (spec.role == .operator ? [HostJobLaunchPolicy.operatorRefusalPrefix] : [])
         let hasAccount = !accountProblems.contains(where: cause.contains)
         if cause.contains(HostJobLaunchPolicy.environmentRefusalPrefix) {
-            let strictest = ExecRestrictions(directories: ["/usr/bin"])
-            environment.removeAll { !strictest.permits(entry: "\($0.name)=\($0.value)") }
+            environment = alertVariables
         }
         var job = JobSpec(
             command: first.command,

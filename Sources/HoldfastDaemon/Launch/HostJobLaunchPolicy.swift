@@ -185,12 +185,18 @@ package struct HostJobLaunchPolicy: Sendable {
         return false
     }
 
-    /// The restrictions on the programs that jobs may execute.
+    /// Whether the host restricts the programs that jobs may execute.
+    var restrictsPrograms: Bool { self.allow.directories != nil || !self.allow.shell }
+
+    /// Returns the restrictions on the programs and variables of a user with this home directory.
     ///
     /// Computing them may read `/etc/shells`.
-    var programRules: ExecRestrictions {
-        ExecRestrictions(
-            directories: self.allow.directories ?? [], shells: self.allow.shell ? [] : Self.shells)
+    func programRules(home: String) -> ExecRestrictions {
+        let names = self.allow.variables ?? (self.restrictsPrograms ? [] : nil)
+        return ExecRestrictions(
+            directories: self.allow.directories ?? [], shells: self.allow.shell ? [] : Self.shells,
+            variables: names.map { ["HOME=" + home, "SHELL=/bin/sh", "USER", "LOGNAME"] + $0 } ?? []
+        )
     }
 
     /// The system's login shells, plus `/bin/sh`, which runs a job's `shell:` command.

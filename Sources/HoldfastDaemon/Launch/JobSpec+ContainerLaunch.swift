@@ -16,7 +16,7 @@ extension JobSpec {
         account: UserAccount, policy: HostJobLaunchPolicy
     ) throws(LaunchPreparationError) -> JobSpec {
         guard let container = self.container else { return self }
-        guard policy.programRules.isEmpty else {
+        guard !policy.restrictsPrograms else {
             throw LaunchPreparationError(
                 reason: "containers are not allowed on this host: its configuration has "
                     + "'allow.directories' or 'allow.shell: false', and an image can contain "

@@ -85,7 +85,8 @@ package final class LaunchSpecBuilder {
             Result { () throws(LaunchPreparationError) in
                 let account = try UserAccount.resolve(user: user, group: group)
                 try policy.check(account)
-                return Permission(account: account, programRules: policy.programRules)
+                return Permission(
+                    account: account, programRules: policy.programRules(home: account.home))
             }
         }
         let lookup: Lookup =
@@ -170,9 +171,9 @@ package final class LaunchSpecBuilder {
                 throw LaunchPreparationError(
                     reason:
                         "\(HostJobLaunchPolicy.environmentRefusalPrefix): 'allow' in the host configuration "
-                        + "forbids variables that load other code, such as LD_PRELOAD, "
-                        + "PYTHONPATH or a PATH outside 'allow.directories'; see "
-                        + "holdfast.yaml(5)")
+                        + "permits only the variables in 'allow.env', the account's own HOME, "
+                        + "and a PATH in 'allow.directories'; 'holdfast check --cluster' names "
+                        + "the variable")
             }
             try Self.check(order)
             return .success(order)

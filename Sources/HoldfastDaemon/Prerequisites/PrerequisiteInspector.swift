@@ -19,7 +19,7 @@ struct PrerequisiteInspector: Sendable {
     /// Returns the problem with each prerequisite, or `nil` for one that has none.
     func problems(with prerequisites: [Prerequisite]) -> [Problem?] {
         let view = JobFileSystemView(guardProcessID: self.guardProcessID)
-        let rules = self.policy.programRules
+        let rules = self.policy.programRules(home: "")
         return prerequisites.map { prerequisite in
             var problem =
                 HostPrerequisiteCheck.problem(with: prerequisite, isVisible: view.isVisible)
@@ -51,7 +51,8 @@ struct PrerequisiteInspector: Sendable {
         case .account(let user, let group): return self.accountProblem(user, group)
         case .variable(let entry):
             let name = entry.prefix { $0 != "=" }
-            return rules.permits(entry: entry) ? nil : forbidden("variable \(name)", by: "allow")
+            return rules.permits(entry: entry)
+                ? nil : forbidden("variable \(name)", by: "allow.env")
         case .directory(let path):
             return path != "/" && isOutside(path)
                 ? forbidden("directory '\(path)'", by: "allow.directories") : nil

@@ -11,34 +11,42 @@ package struct ExecRestrictions: Hashable, Sendable {
     /// The programs that may not be executed.
     package var shells: [String]
 
-    package init(directories: [String] = [], shells: [String] = []) {
+    /// The environment variables that a child may have besides those of Holdfast.
+    ///
+    /// An element is `NAME`, `PREFIX*`, or `NAME=value` for only that value. An empty list allows
+    /// any variable.
+    package var variables: [String]
+
+    package init(directories: [String] = [], shells: [String] = [], variables: [String] = []) {
         self.directories = directories
         self.shells = shells
+        self.variables = variables
     }
 
-    /// Whether the rules allow everything.
+    /// Whether the rules allow every program.
     package var isEmpty: Bool { self.directories.isEmpty && self.shells.isEmpty }
 
-    /// The prefixes of environment entries that make a loader or an interpreter run other code.
-    ///
-    /// The list is based on `env_delete` in sudoers(5) and on ld.so(8).
-    private static let codeLoadingEntries = [
-        "LD_", "GCONV_PATH=", "GLIBC_TUNABLES=", "OPENSSL_CONF=", "OPENSSL_ENGINES=",
-        "OPENSSL_MODULES=", "BASH_ENV=", "BASH_FUNC_", "BASHOPTS=", "SHELLOPTS=", "PS4=",
-        "ZDOTDIR=", "FPATH=", "PERL5OPT=", "PERL5LIB=", "PERLLIB=", "PERL5DB=", "PYTHONPATH=",
-        "PYTHONHOME=", "PYTHONUSERBASE=", "PYTHONWARNINGS=", "RUBYLIB=", "RUBYOPT=",
-        "NODE_OPTIONS=", "NODE_PATH=", "JAVA_TOOL_OPTIONS=", "JDK_JAVA_OPTIONS=", "_JAVA_OPTIONS=",
-    ]
     private static let systemDirectories = [
         "/usr/local/sbin", "/usr/local/bin", "/usr/sbin", "/usr/bin", "/sbin", "/bin",
     ]
 
     /// Returns whether a child may have an environment entry, given as `NAME=value`.
     package func permits(entry: String) -> Bool {
-        guard !self.isEmpty else { return true }
         let bytes = entry.utf8
-        if Self.codeLoadingEntries.contains(where: { bytes.starts(with: $0.utf8) }) { return false }
-        guard !self.directories.isEmpty, bytes.starts(with: "PATH=".utf8) else { return true }
+        if self.variables.isEmpty
+            || self.variables.contains(where: { $0.utf8.elementsEqual(bytes) })
+            || JobVariable.isSetByAgent(entry)
+        {
+            return true
+        }
+        // Many programs load code from the home directory, so no name or prefix permits another.
+        guard !bytes.starts(with: "HOME=".utf8) else { return false }
+        let isListed = self.variables.contains { name in
+            name.utf8.last == UInt8(ascii: "*") && !name.utf8.contains(UInt8(ascii: "="))
+                ? bytes.starts(with: name.utf8.dropLast())
+                : !name.utf8.contains(UInt8(ascii: "=")) && bytes.starts(with: (name + "=").utf8)
+        }
+        guard !isListed, bytes.starts(with: "PATH=".utf8) else { return isListed }
         // PATH chooses the interpreter of a script that begins with `#!/usr/bin/env`.
         let slash = UInt8(ascii: "/")
         let roots = (Self.systemDirectories + self.directories).map {
@@ -65,11 +73,13 @@ extension ByteCodec<ExecRestrictions> {
     static let programRules = Self { writer, rules in
         writer.write(list: rules.directories) { $0.write($1) }
         writer.write(list: rules.shells) { $0.write($1) }
+        writer.write(list: rules.variables) { $0.write($1) }
     } read: { (r) throws(WireFormatError) in
         let (count, size) = (Limits.rulePathCount, Limits.rulePathBytes)
         guard let directories = try? r.cStrings(count: count, size: size, .text),
-            let shells = try? r.cStrings(count: count, size: size, .text)
+            let shells = try? r.cStrings(count: count, size: size, .text),
+            let variables = try? r.cStrings(count: count, size: size, .text)
         else { throw .badText }
-        return ExecRestrictions(directories: directories, shells: shells)
+        return ExecRestrictions(directories: directories, shells: shells, variables: variables)
     }
 }

@@ -106,8 +106,8 @@ struct EnvironmentFileReader {
         }
         if let refused = contents.variables.first(where: { !self.rules.permits(entry: $0.entry) }) {
             throw RunStepFailure(
-                name + "sets a variable on line \(refused.line) that 'allow' in the host "
-                    + "configuration forbids, because it loads other code; see holdfast.yaml(5)")
+                name + "sets a variable on line \(refused.line) that 'allow.env' in the host "
+                    + "configuration does not permit; see holdfast.yaml(5)")
         }
         return contents
     }

@@ -104,7 +104,7 @@ struct HostConfigurationParser {
         let user = self.user(&diagnostics)
         let allowTable = YAMLFieldTable(
             self.table["allow"] ?? .mapping([]), of: "allow",
-            known: ["directories", "root", "shell"], &diagnostics)
+            known: ["directories", "env", "root", "shell"], &diagnostics)
         let allow = self.jobRestrictions(allowTable, &diagnostics)
         let access = self.access(&diagnostics)
         let lease = self.lease(&diagnostics)
@@ -354,6 +354,22 @@ struct HostConfigurationParser {
         }
         if let node = table["shell"] {
             allow.shell = diagnostics.parseBool(node, of: "shell") ?? allow.shell
+        }
+        if let node = table["env"] {
+            allow.variables = diagnostics.parseList(node, of: "env", atMost: 200).compactMap {
+                guard let text = diagnostics.parseString($0, of: "env") else { return nil }
+                let name = text.value.hasSuffix("*") ? text.value.dropLast() : text.value[...]
+                guard (1...64).contains(text.value.utf8.count), text.value != "HOME",
+                    name.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || $0 == "_") })
+                else {
+                    diagnostics.report(
+                        text.position,
+                        "'env' cannot permit \(quoted(text.value)); list names other than HOME, "
+                            + "such as [LANG, APP_*]")
+                    return nil
+                }
+                return text.value
+            }
         }
         guard let node = table["directories"] else { return allow }
         guard case .sequence(let items) = node.content, !items.isEmpty else {

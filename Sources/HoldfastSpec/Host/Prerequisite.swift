@@ -47,9 +47,8 @@ extension JobSpec {
             add(.account(user: "root", group: nil), .capabilities)
         }
         for variable in self.environment where self.container == nil {
-            add(
-                .variable("\(variable.name)=\(variable.name == "PATH" ? variable.value : "")"), .env
-            )
+            let isChecked = ["PATH", "SHELL"].contains(variable.name)
+            add(.variable("\(variable.name)=\(isChecked ? variable.value : "")"), .env)
         }
         if plan.limits.memoryBytes != nil { add(.controller("memory"), .limits) }
         if plan.limits.milliCPUs != nil { add(.controller("cpu"), .limits) }

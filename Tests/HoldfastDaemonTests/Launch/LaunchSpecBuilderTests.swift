@@ -76,9 +76,10 @@ struct LaunchSpecBuilderTests {
         #expect(!self.succeeded(try self.prepare(ownJob, users: .only(["\(getuid() + 4242)"]))))
     }
 
-    @Test("G17: A launch spec carries the program rules and no variable that can load code")
+    @Test("G17: A launch spec carries the program rules and only permitted variables")
     func jobRestrictions() throws {
-        let allow = HostConfiguration.JobRestrictions(directories: ["/opt/app"], shell: false)
+        var allow = HostConfiguration.JobRestrictions(directories: ["/opt/app"], shell: false)
+        allow.variables = ["WORLD_SIZE", "H*"]
         let rules = try self.prepare(JobSpec(command: ["/bin/true"]), allow: allow).get()
             .programRules
         #expect(rules.directories == ["/opt/app"] && rules.shells.contains("/bin/sh"))
@@ -87,6 +88,8 @@ struct LaunchSpecBuilderTests {
             ("PATH", "/tmp:/bin", false), ("PATH", "/bin:", false),
             ("PATH", "/opt/app/../../tmp", false), ("PATH", "/opt/application", false),
             ("PATH", "/opt/app/bin:/usr/bin/", true), ("WORLD_SIZE", "2", true),
+            ("WORLD_SIZE_2", "2", false), ("HTTP_PROXY", "x", true), ("HOME", "/tmp", false),
+            ("LUA_INIT", "x", false), ("XDG_CONFIG_HOME", "/tmp", false), ("SHELL", "/x", false),
         ]
         for (name, value, isAllowed) in cases {
             let job = JobSpec(

@@ -79,7 +79,7 @@ struct PrerequisiteTests {
         #expect(try Self.problems("command: [/bin/sleep]", allow: allow) == "")
         #expect(
             try Self.problems("command: [sleep], directory: /etc, env: {LD_X: a}", allow: allow)
-                == "variable LD_X is not allowed by 'allow'; "
+                == "variable LD_X is not allowed by 'allow.env'; "
                 + "directory '/etc' is not allowed by 'allow.directories'")
     }
 

@@ -82,12 +82,12 @@ struct RunnerPreparationTests: GuardSuite {
             try #require(mkfifo(bench.work + "/fifo", 0o644) == 0)
             let problems = [
                 "link": "Permission denied", "fifo": "not a regular file", "none": "does not exist",
-                "own": "on line 2 that 'allow'",
+                "own": "on line 2 that 'allow.env'",
             ]
             for (file, problem) in problems {
                 let name = try bench.launch(file, "true") { plan, spec in
                     plan.job.environmentFiles = [.init(path: bench.work + "/" + file)]
-                    spec.programRules.shells = ["/nonexistent"]
+                    spec.programRules.variables = ["OWN"]
                 }
                 #expect(try bench.outcome(name).contains(problem))
             }

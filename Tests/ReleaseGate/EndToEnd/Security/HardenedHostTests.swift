@@ -115,6 +115,7 @@ extension EndToEndTests {
                 ("--group man -- \(app)/echo", "is not in group"),
                 ("--user 65533 -- \(app)/echo", "not allowed by 'users'"),
                 ("--env LD_PRELOAD=x -- \(app)/echo", "environment not allowed"),
+                ("--env HOME=/tmp -- \(app)/echo", "environment not allowed"),
                 ("-- /bin/echo", "outside this host's 'allow.directories'"),
                 ("-- \(app)/link -c id", "'allow.shell'"),
             ]
