@@ -139,7 +139,7 @@ let package = Package(
                 "HoldfastCore", "HoldfastGuardCore", "HoldfastRunCore", "CHoldfastLinux",
                 "CHoldfastRun", "CCap",
             ]),
-        module("HoldfastContainer", ["CHoldfastLinux", "CHoldfastRun"]),
+        module("HoldfastContainer", ["HoldfastCore", "CHoldfastLinux", "CHoldfastRun"]),
         module(
             "HoldfastSpec",
             [

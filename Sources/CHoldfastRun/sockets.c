@@ -65,38 +65,30 @@ int holdfast_run_connection_state(int fd) {
     return error == 0 || error == ECONNRESET || error == EPIPE ? 1 : -error;
 }
 
-int holdfast_run_notify_socket(const char *path, char abstract_name[8]) {
+/* Returns a socket that is bound to a path. */
+static int bind_path(const char *path, int type) {
     struct sockaddr_un address = {.sun_family = AF_UNIX};
     if (strlen(path) >= sizeof address.sun_path) return -ENAMETOOLONG;
     strcpy(address.sun_path, path);
-    socklen_t size = *path == 0 ? sizeof address.sun_family : sizeof address;
-    int on = 1, fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+    int fd = socket(AF_UNIX, type | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
     if (fd < 0) return -errno;
-    if (bind(fd, (struct sockaddr *)&address, size) < 0
-        || setsockopt(fd, SOL_SOCKET, SO_PASSCRED, &on, sizeof on) < 0) {
-        return abandon(fd);
-    }
+    return bind(fd, (struct sockaddr *)&address, sizeof address) < 0 ? abandon(fd) : fd;
+}
+
+int holdfast_run_notify_socket(const char *path) {
+    int on = 1, fd = bind_path(path, SOCK_DGRAM);
+    if (fd < 0) return fd;
+    if (setsockopt(fd, SOL_SOCKET, SO_PASSCRED, &on, sizeof on) < 0) return abandon(fd);
     setsockopt(fd, SOL_SOCKET, hf_SO_PASSPIDFD, &on, sizeof on);
-    size = sizeof address;
-    if (getsockname(fd, (struct sockaddr *)&address, &size) < 0) return abandon(fd);
-    memset(abstract_name, 0, 8);
-    abstract_name[0] = '@';
-    memcpy(abstract_name + 1, address.sun_path + 1, 5);
     return fd;
 }
 
-int holdfast_run_listen_abstract(const void *name, size_t size) {
-    struct sockaddr_un address = {.sun_family = AF_UNIX};
-    if (size > sizeof address.sun_path) return -ENAMETOOLONG;
-    memcpy(address.sun_path, name, size);
-    int off = 0, fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-    if (fd < 0) return -errno;
+int holdfast_run_listen(const char *path) {
+    int off = 0, fd = bind_path(path, SOCK_STREAM);
+    if (fd < 0) return fd;
     /* Closing a descriptor that a peer has sent can block. Linux 6.16 can refuse them. */
     setsockopt(fd, SOL_SOCKET, hf_SO_PASSRIGHTS, &off, sizeof off);
-    if (bind(fd, (struct sockaddr *)&address, sizeof address) < 0 || listen(fd, 128) < 0) {
-        return abandon(fd);
-    }
-    return fd;
+    return listen(fd, 128) < 0 ? abandon(fd) : fd;
 }
 
 int holdfast_run_accept_user(int listener, uid_t user) {

@@ -6,10 +6,6 @@ struct ContainerOptions {
     var user = ""
     /// The home directory of the job's user, below which Podman stores that user's images.
     var home = ""
-    /// The names of the environment variables that describe the host, each with its default value.
-    ///
-    /// The container gets such a variable only if the job has changed it.
-    var hostVariables: [String] = []
     /// Whether the container gets `NOTIFY_SOCKET`.
     var passesNotifications = false
     /// Whether the container is ready only after it has sent `READY=1`.
@@ -32,7 +28,6 @@ struct ContainerOptions {
             switch parts[0] {
             case "--account": self.user = value
             case "--home": self.home = value
-            case "--host-variable": self.hostVariables.append(value)
             case "--pass-notifications": self.passesNotifications = true
             case "--await-notification": self.awaitsNotification = true
             case "--await-port": self.awaitedPorts += UInt16(value).map { [$0] } ?? []

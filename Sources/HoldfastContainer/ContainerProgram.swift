@@ -142,10 +142,16 @@ package struct ContainerProgram {
             try self.notifications.listen(at: directory + "/notify")
             arguments.append("--volume=\(directory)/notify:\(NotificationRelay.containerPath)")
         }
-        arguments += Self.inheritedAttributes() + environment.podmanOptions
+        let secrets = environment.secrets.indices.map { "\(self.registration.name)-\($0)" }
+        defer { if !secrets.isEmpty { _ = try? self.podman.run(["secret", "rm"] + secrets) } }
+        for (secret, variable) in zip(secrets, environment.secrets) {
+            try self.podman.createSecret(secret, variable.value)
+            arguments.append("--secret=\(secret),type=env,target=\(variable.name)")
+        }
+        arguments += Self.inheritedAttributes()
         arguments += self.options.podmanOptions + ["--", self.options.image] + self.options.command
         let status = Processes.wait(
-            for: try self.podman.start(arguments, adding: environment.inherited, isAttached: true))
+            for: try self.podman.start(arguments, isAttached: true))
         guard status == 0, let container = pid_t(Files.read(directory + "/container.pid")),
             let monitor = pid_t(Files.read(directory + "/conmon.pid"))
         else {

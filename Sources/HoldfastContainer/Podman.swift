@@ -55,18 +55,26 @@ struct Podman {
     /// Starts a Podman command, and returns its process ID.
     ///
     /// An attached command writes to the job's log.
-    func start(
-        _ arguments: [String], adding variables: [String] = [], isAttached: Bool = false
-    ) throws(ContainerError) -> pid_t {
-        // The first of two variables with the same name wins.
+    func start(_ arguments: [String], isAttached: Bool = false) throws(ContainerError) -> pid_t {
         try Processes.start(
             ["podman", "--log-level=error", "--runroot=\(self.directory)/containers"] + arguments,
-            environment: self.environment + variables, errorFile: isAttached ? nil : self.errorFile)
+            environment: self.environment, errorFile: isAttached ? nil : self.errorFile)
     }
 
     /// Runs a Podman command, and returns its exit status.
     func run(_ arguments: [String]) throws(ContainerError) -> Int32 {
         Processes.wait(for: try self.start(arguments))
+    }
+
+    /// Creates a secret whose value is stored only in this instance's directory.
+    func createSecret(_ name: String, _ value: String) throws(ContainerError) {
+        let file = self.directory + "/secret"
+        try Files.write(value, to: file)
+        defer { unlink(file) }
+        let store = ["--driver=file", "--driver-opts=path=\(self.directory)/secrets"]
+        guard try self.run(["secret", "create"] + store + [name, file]) == 0 else {
+            throw ContainerError("cannot pass a variable to Podman: \(self.lastError)")
+        }
     }
 
     /// Removes a container from the image store, and returns whether it is gone.

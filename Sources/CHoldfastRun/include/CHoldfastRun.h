@@ -53,17 +53,11 @@ int holdfast_run_connect_path(const char *path);
 /* Returns 1 if the socket is connected, 0 if it is still connecting, or its pending error. */
 int holdfast_run_connection_state(int fd);
 
-/*
- * Creates a datagram socket for sd_notify(3) that does not block. With an empty `path`, the kernel
- * chooses an abstract name, which is stored in `abstract_name` as "@" and five digits.
- */
-int holdfast_run_notify_socket(const char *path, char abstract_name[8]);
+/* Creates a datagram socket for sd_notify(3) that does not block. */
+int holdfast_run_notify_socket(const char *path);
 
-/*
- * Listens on a Unix stream socket that does not block. Its abstract name is the `size` bytes of
- * `name`, of which the first is 0, padded with zeros to the size of `sun_path`.
- */
-int holdfast_run_listen_abstract(const void *name, size_t size);
+/* Listens on a Unix stream socket that does not block. */
+int holdfast_run_listen(const char *path);
 /* Accepts a connection. Closes it and fails with -EACCES if it does not come from `user`. */
 int holdfast_run_accept_user(int listener, uid_t user);
 

@@ -1,7 +1,7 @@
-/// The name of the abstract Unix socket on which `holdfast-run` serves the pipes of a run.
+/// The name of the Unix socket on which `holdfast-run` serves the pipes of a run.
 ///
-/// Abstract sockets have no permissions, so each side checks the credentials of the other. The name
-/// is unpredictable, so that no other user can bind it first.
+/// Only the agent's user can open the socket. The name is random, so that clusters can share a
+/// machine.
 package struct AttachSocketName: Equatable, Sendable {
     package let number: UInt64
 
@@ -12,8 +12,9 @@ package struct AttachSocketName: Equatable, Sendable {
         self.number = StableHash.mix(secret ^ StableHash.mix(token))
     }
 
-    /// The start of `sun_path`, whose remaining bytes are zero and belong to the name.
-    package var bytes: [UInt8] {
-        [0] + Array("holdfast-attach/\(String(self.number, radix: 16))".utf8)
-    }
+    /// The prefix of every `fileName`.
+    package static let prefix = "attach-"
+
+    /// The name of the socket in one of `RunPlan.socketDirectories`.
+    package var fileName: String { Self.prefix + String(self.number, radix: 16) }
 }

@@ -37,6 +37,9 @@ extension ByteCodec<RunPlan> {
                 14, .list(of: .tag, limit: 4), default: [], get: { $0.protections },
                 set: { $0.protections = $1 }),
             .init(15, .integer(), get: { $0.attachSecret }, set: { $0.attachSecret = $1 }),
+            .init(
+                16, .bool, default: false, get: { $0.hasContainerVariables },
+                set: { $0.hasContainerVariables = $1 }),
         ], of: RunPlan())
 }
 

@@ -131,6 +131,11 @@ package struct RunPlan: Hashable, Sendable {
     ///
     /// The runs derive their `AttachSocketName` from it. It is not part of a job's document.
     package var attachSecret: UInt64?
+    /// Whether the job's variables were written for a container, so that every process on the host
+    /// gets them only under `JobVariable.inertPrefix` (G25).
+    ///
+    /// It is not part of a job's document.
+    package var hasContainerVariables = false
 
     package init() {}
 
@@ -149,8 +154,16 @@ package struct RunPlan: Hashable, Sendable {
     ///
     /// Other places are not safe: the owner of /run/nscd can become root.
     package static let confinedDirectoryName = "holdfast-run"
-    /// The entry of that directory that holds the notification sockets.
-    package static let socketsDirectoryName = ".notify"
+
+    /// Returns the directories in which a runner may have its sockets, in order of preference.
+    ///
+    /// The sockets are files, because a container can reach every abstract socket of its host.
+    /// `runtimeDirectory` is the `XDG_RUNTIME_DIR` of the runner's user, or "".
+    package static func socketDirectories(userID: UInt32, runtimeDirectory: String) -> [String] {
+        let base = userID == 0 ? "/run" : runtimeDirectory
+        return (base.isEmpty ? [] : ["\(base)/\(Self.confinedDirectoryName)/.sockets"])
+            + ["/tmp/\(Self.confinedDirectoryName)-\(userID)"]
+    }
 
     /// Returns whether Holdfast or the system owns a directory with this name.
     ///

@@ -134,7 +134,7 @@ struct AlertHookJobBuilder {
             restart: RestartPolicy(
                 condition: .onFailure, delay: .seconds(10), maximumDelay: .seconds(600),
                 limit: .init(count: 20, within: .seconds(86_400))))
-        job.role = spec.role
+        (job.role, job.plan.hasContainerVariables) = (spec.role, spec.container != nil)
         if message.isTest { job.restart = RestartPolicy(condition: .never) }
         // An environment file may be the reason why the job failed to start.
         if hasAccount, !cause.contains("env_file") {

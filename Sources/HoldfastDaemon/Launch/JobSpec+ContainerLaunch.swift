@@ -23,9 +23,6 @@ extension JobSpec {
                     + "any program")
         }
         var options = ["--account=\(account.name)", "--home=\(account.home)"]
-        options += Self.hostVariables(of: account)
-            .filter { variable in !self.environment.contains { $0.name == variable.name } }
-            .map { "--host-variable=\($0.name)=\($0.value)" }
         options += container.volumes.map { "--volume=\($0.text)" }
         options += container.entrypoint.map { ["--entrypoint=\($0)"] } ?? []
         options += container.user.map { ["--user=\($0)"] } ?? []
@@ -39,22 +36,13 @@ extension JobSpec {
         ready.waitsForNotification = true
         var job = self
         job.container = nil
-        job.plan.ready = ready
+        (job.plan.ready, job.plan.hasContainerVariables) = (ready, true)
         // A task's command takes the place of the placeholder.
         let command = self.task == nil ? container.command : self.command
         job.command =
             [try Self.runnerPath(), "container"] + options + self.portOptions(for: container)
             + ["--", container.image] + command
         return job
-    }
-
-    /// The variables that describe the host, and would hide those of the image.
-    private static func hostVariables(of account: UserAccount) -> [EnvironmentVariable] {
-        [
-            ("PATH", ProgramPathResolver.defaultPath), ("HOME", account.home),
-            ("USER", account.name),
-            ("LOGNAME", account.name), ("SHELL", "/bin/sh"),
-        ].map { EnvironmentVariable(name: $0.0, value: $0.1) }
     }
 
     /// Returns the options that publish the container's ports and wait for the relevant ones.

@@ -140,6 +140,7 @@ package final class LaunchSpecBuilder {
                     reason: "\(HostJobLaunchPolicy.operatorRefusalPrefix): \(refusal.why); "
                         + "\(refusal.remedy), or have an administrator \(action)")
             }
+            let isContainer = spec.container != nil
             let spec = try spec.replacingContainer(account: account, policy: policy)
             let (environment, defaultCount) = Self.environment(name, spec, number, account, host)
             let executable = try Self.executable(spec)
@@ -162,7 +163,7 @@ package final class LaunchSpecBuilder {
                 order.allowsRoot = spec.role == .administrator && policy.allowsRoot
                 if !order.allowsRoot { try Self.checkNeedsNoRoot(spec.plan) }
                 var plan = try RunnerPlan(spec, account)
-                plan.defaultVariableCount = UInt8(defaultCount)
+                (plan.defaultVariableCount, plan.isContainer) = (UInt8(defaultCount), isContainer)
                 order.plan = plan.bytes
             }
             order.stdinEntryIndex = environment.firstIndex { $0.name == AlertJobRules.textVariable }
@@ -220,7 +221,7 @@ package final class LaunchSpecBuilder {
     /// Holdfast sets.
     ///
     /// No variable is inherited from the agent. `defaultCount` is the number of standard variables
-    /// that remain, which an `env_file` may replace.
+    /// that the runner may replace.
     private static func environment(
         _ name: RunID, _ spec: JobSpec, _ number: UInt64?, _ account: UserAccount,
         _ host: HostName
@@ -241,19 +242,20 @@ package final class LaunchSpecBuilder {
             holdfastVariables.append(
                 EnvironmentVariable(name: "HOLDFAST_NUMBER", value: "\(number)"))
         }
-        let defaultCount = variables.count { standard in
-            !spec.environment.contains { $0.name == standard.name }
-        }
+        // The runner needs all standard variables, because some processes do not get the job's.
+        let defaults = spec.needsRunner ? exchange(&variables, with: []) : []
         for variable in spec.environment + holdfastVariables {
             variables.removeAll { ByteEqualString($0.name) == ByteEqualString(variable.name) }
             variables.append(variable)
         }
-        return (variables, defaultCount)
+        return (defaults + variables, defaults.count)
     }
 
     private static func executable(_ spec: JobSpec) throws(LaunchPreparationError) -> String {
         // The runner looks the program up later, because a hook may provide it or a file set PATH.
-        if !spec.plan.preStart.isEmpty || !spec.plan.environmentFiles.isEmpty {
+        if !spec.plan.preStart.isEmpty || !spec.plan.environmentFiles.isEmpty
+            || spec.plan.hasContainerVariables
+        {
             return spec.command[0]
         }
         let lookup = ProgramPathResolver(spec)

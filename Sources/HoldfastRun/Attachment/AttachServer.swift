@@ -45,9 +45,11 @@ final class AttachServer {
     init(_ name: AttachSocketName, for run: PreparedRun, epoll: Int32, at now: Duration)
         throws(RunStepFailure)
     {
-        let path = name.bytes
-        let fd = try System.check(
-            holdfast_run_listen_abstract(path, path.count), "create the socket for its client")
+        let (fd, path) = try RunnerDirectory.makeSocket(
+            name.fileName, run.plan, owner: run.plan.proxyUserID, mode: 0o600
+        ) { holdfast_run_listen($0) }
+        // The number is random, and listing the directory for every run would slow down `each`.
+        if name.number % 32 == 0 { RunnerDirectory.removeStaleAttachSockets(beside: path) }
         self.listener = WatchedDescriptor(fd, epoll: epoll)
         self.pipes = try JobPipes(for: run, epoll: epoll)
         self.epoll = epoll

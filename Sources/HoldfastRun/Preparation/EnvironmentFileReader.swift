@@ -18,15 +18,11 @@ struct EnvironmentFileReader {
     /// Without `O_NONBLOCK`, opening a FIFO would wait for a writer.
     private static let flags = O_RDONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC
 
-    private let file: RunPlan.EnvironmentFile
-    private let identity: JobCredentials
-    private let rules: ExecRestrictions
-
-    init(_ file: RunPlan.EnvironmentFile, _ identity: JobCredentials, _ rules: ExecRestrictions) {
-        self.file = file
-        self.identity = identity
-        self.rules = rules
-    }
+    let file: RunPlan.EnvironmentFile
+    let identity: JobCredentials
+    let rules: ExecRestrictions
+    /// Whether no process on the host obeys the file's variables.
+    let isInert: Bool
 
     /// Reads the file, which has no variables if it is optional and missing.
     func read() throws(RunStepFailure) -> RunEnvironment.File {
@@ -76,7 +72,26 @@ struct EnvironmentFileReader {
             opening = fd < 0 ? .failed(errno) : .file(fd, isTrusted: isTrusted)
         }
         if isTrusted { attempt() } else { try self.identity.withFileAccess(attempt) }
+        // A container can create links in its volumes, which could lead to any file of the user.
+        if self.isInert, case .file(let fd, _) = opening, !self.isAtItsPath(fd) {
+            close(fd)
+            throw RunStepFailure(
+                "the path of a container's env_file has a symbolic link or '..'; use the real path",
+                lastLine: self.file.path)
+        }
         return opening
+    }
+
+    /// Returns whether an open file was found without following a link.
+    private func isAtItsPath(_ fd: Int32) -> Bool {
+        var bytes = [UInt8](repeating: 0, count: Int(PATH_MAX))
+        let count = readlink("/proc/self/fd/\(fd)", &bytes, bytes.count)
+        let names = self.file.path.fields(separatedBy: "/").filter { $0 != "" && $0 != "." }
+        let path = "/" + names.joined(separator: "/")
+        // The file may have been replaced since it was opened.
+        return [path, path + " (deleted)"].contains {
+            $0.utf8.elementsEqual(bytes.prefix(max(0, count)))
+        }
     }
 
     /// Parses an open file, and closes it.
@@ -99,7 +114,7 @@ struct EnvironmentFileReader {
         }
         let contents: EnvironmentFileContents
         do { contents = try EnvironmentFileContents(bytes) } catch { throw error.prefixed(name) }
-        if self.identity.userID == 0, !isTrusted, !contents.variables.isEmpty {
+        if self.identity.userID == 0, !isTrusted, !self.isInert, !contents.variables.isEmpty {
             throw RunStepFailure(
                 name + "can be changed by another user, and the job runs as root; let only root "
                     + "write to the file and its directories")

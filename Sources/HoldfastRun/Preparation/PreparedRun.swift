@@ -34,6 +34,7 @@ struct PreparedRun {
         self.ulimits = try JobUlimits(plan.job.ulimits, mayRaise: spec.allowsRoot)
         self.environment = RunEnvironment(
             spec.environment, defaultCount: Int(plan.defaultVariableCount))
+        self.environment.isInert = plan.job.hasContainerVariables
         // The guard finds the run's processes by the tag, which is the runner's whole environment.
         if let tag = getenv("HOLDFAST_GUARD_RUN") {
             self.environment.runnerEntries.append("HOLDFAST_GUARD_RUN=" + String(cString: tag))
@@ -46,7 +47,7 @@ struct PreparedRun {
         try CgroupLimits.apply(plan.job.limits, to: cgroup)
         try self.makeDirectories()
         for file in plan.job.environmentFiles {
-            let reader = EnvironmentFileReader(file, self.identity, spec.programRules)
+            let reader = self.reader(of: file)
             self.environment.files.append(try reader.read())
         }
         if plan.usesNotifications { self.notifySocket = try NotifySocket(spec, plan) }
@@ -58,6 +59,12 @@ struct PreparedRun {
     /// The guard reports a death by SIGALRM as a failed setup.
     func startAlarm() {
         holdfast_run_set_alarm(UInt32(clamping: max(5, self.plan.readyTimeout.components.seconds)))
+    }
+
+    private func reader(of file: RunPlan.EnvironmentFile) -> EnvironmentFileReader {
+        EnvironmentFileReader(
+            file: file, identity: self.identity, rules: self.spec.programRules,
+            isInert: self.environment.isInert)
     }
 
     private mutating func makeDirectories() throws(RunStepFailure) {
@@ -80,7 +87,7 @@ struct PreparedRun {
         self.startAlarm()
         defer { holdfast_run_set_alarm(0) }
         for (index, file) in self.plan.job.environmentFiles.enumerated() {
-            let reader = EnvironmentFileReader(file, self.identity, self.spec.programRules)
+            let reader = self.reader(of: file)
             if let contents = try reader.reread() { self.environment.files[index] = contents }
         }
     }

@@ -1,4 +1,5 @@
 import CHoldfastLinux
+import CHoldfastRun
 import Glibc
 import HoldfastCore
 import HoldfastGuardCore
@@ -11,6 +12,60 @@ enum RunnerDirectory {
         let tag = getenv("HOLDFAST_GUARD_RUN").map { String(cString: $0) } ?? ""
         let hash = StableHash.of(tag.fields(separatedBy: "/").first ?? "", spec.name.key)
         return String(hash, radix: 16)
+    }
+
+    /// Creates a socket file with `bind`, which returns a descriptor or -errno.
+    ///
+    /// The file replaces one with the same name, and gets `owner` and `mode`.
+    static func makeSocket(
+        _ name: String, _ plan: RunnerPlan, owner: uid_t, mode: mode_t, _ bind: (String) -> Int32
+    ) throws(RunStepFailure) -> (descriptor: Int32, path: String) {
+        let mask = umask(0o022)
+        defer { umask(mask) }
+        var failure = ""
+        for directory in RunPlan.socketDirectories(
+            userID: geteuid(), runtimeDirectory: plan.userRuntimeDirectory)
+        {
+            umask(0o022)
+            mkdir("/" + directory.fields(separatedBy: "/").dropLast().joined(separator: "/"), 0o755)
+            mkdir(directory, 0o755)
+            var status = stat()
+            guard lstat(directory, &status) == 0, status.type == S_IFDIR,
+                status.st_uid == geteuid(), status.st_mode & 0o022 == 0
+            else {
+                failure = "\(directory) cannot be created, or belongs to another user"
+                continue
+            }
+            let path = directory + "/" + name
+            unlink(path)
+            umask(0o777 & ~mode)
+            let fd = bind(path)
+            if fd >= 0, lchown(path, owner, .max) == 0 { return (fd, path) }
+            failure = "\(path): \(System.text(fd < 0 ? -fd : errno))"
+            if fd >= 0 { close(fd) }
+        }
+        throw RunStepFailure("cannot create a socket: \(failure)")
+    }
+
+    /// Removes the sockets of attached runs that have ended, from the directory that has `path`.
+    ///
+    /// A runner cannot remove its own, because it has given up root's rights by then.
+    static func removeStaleAttachSockets(beside path: String) {
+        let parent = "/" + path.fields(separatedBy: "/").dropLast().joined(separator: "/")
+        let directory = open(parent, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
+        guard directory >= 0 else { return }
+        defer { close(directory) }
+        System.forEachEntry(in: directory) { name, _ in
+            let text = String(cString: name)
+            var status = stat()
+            // A new socket may not listen yet.
+            guard text.suffix(after: AttachSocketName.prefix) != nil,
+                fstatat(directory, name, &status, 0) == 0, status.st_mtim.tv_sec < time(nil) - 60
+            else { return }
+            let fd = holdfast_run_connect_path(parent + "/" + text)
+            if fd >= 0 { close(fd) }
+            if fd == -ECONNREFUSED { unlinkat(directory, name, 0) }
+        }
     }
 
     /// Changes to the directory of a root hook whose job's directory another user controls (G25).

@@ -33,10 +33,10 @@ struct RunnableCommand {
             extra.append("WATCHDOG_USEC=\(period.wholeNanoseconds / 1000)")
         }
         self.program = run.spec.executable
-        self.arguments = run.spec.arguments
         self.runsAsRoot = false
         self.isMain = true
         self.environment = run.environment.entries(adding: extra)
+        self.arguments = RunEnvironment.command(run.spec.arguments, expanding: self.environment)
     }
 
     /// Replaces this process with the command.
@@ -55,7 +55,9 @@ struct RunnableCommand {
         launch.arguments = Self.vector(self.arguments)
         launch.environment = Self.vector(self.environment)
         launch.directory = UnsafePointer(strdup(run.directory))
-        launch.needs_root_control = self.runsAsRoot || run.spec.userID == 0
+        // The main process of a container is holdfast-run, which the guard has checked.
+        launch.needs_root_control =
+            (self.runsAsRoot || run.spec.userID == 0) && !(self.isMain && run.plan.isContainer)
         let path: String
         do throws(RunStepFailure) {
             var identity = run.identity

@@ -10,38 +10,16 @@ struct NotifySocket {
     /// The value of `NOTIFY_SOCKET`.
     let address: String
 
-    /// Creates a socket that only the job's user can reach, or an abstract one if /run is unusable.
+    /// Creates a socket that only the job's user can reach.
     ///
-    /// Other users could otherwise fill its queue, or send descriptors whose close blocks.
+    /// Other users could otherwise fill its queue, or send descriptors whose close blocks. All runs
+    /// of the key on this guard share its path, because none can remove it.
     init(_ spec: LaunchSpec, _ plan: RunnerPlan) throws(RunStepFailure) {
-        var name = [CChar](repeating: 0, count: 8)
-        if let path = Self.makePath(spec, plan) {
-            unlink(path)
-            // A job that starts as root may send its messages as another user.
-            let mask = umask(spec.userID == 0 ? 0o111 : 0o177)
-            let fd = holdfast_run_notify_socket(path, &name)
-            umask(mask)
-            if fd >= 0, lchown(path, spec.userID, spec.groupID) == 0 {
-                (self.descriptor, self.address) = (fd, path)
-                return
-            }
-            if fd >= 0 { close(fd) }
-        }
-        self.descriptor = try System.check(
-            holdfast_run_notify_socket("", &name), "create its notification socket")
-        self.address = String(decoding: name.prefix(6).map { UInt8(bitPattern: $0) }, as: UTF8.self)
-    }
-
-    /// Returns a path that all runs of the key on this guard share, because none can remove it.
-    private static func makePath(_ spec: LaunchSpec, _ plan: RunnerPlan) -> String? {
-        let base = geteuid() == 0 ? "/run" : plan.userRuntimeDirectory
-        guard !base.isEmpty else { return nil }
-        let directory = base + "/" + RunPlan.confinedDirectoryName
-        let mask = umask(0o022)
-        defer { umask(mask) }
-        mkdir(directory, 0o755)
-        mkdir(directory + "/" + RunPlan.socketsDirectoryName, 0o755)
-        return "\(directory)/\(RunPlan.socketsDirectoryName)/\(RunnerDirectory.name(for: spec))"
+        // A job that starts as root may send its messages as another user.
+        (self.descriptor, self.address) = try RunnerDirectory.makeSocket(
+            RunnerDirectory.name(for: spec), plan, owner: spec.userID,
+            mode: spec.userID == 0 ? 0o666 : 0o600
+        ) { holdfast_run_notify_socket($0) }
     }
 
     /// Returns the waiting messages that processes of the run have sent, up to a bound.

@@ -27,6 +27,8 @@ package struct RunEnvironment: Sendable {
     private let launchEntries: [String]
     private let defaultCount: Int
     package var files: [File] = []
+    /// Whether every process gets the job's variables only under `JobVariable.inertPrefix`.
+    package var isInert = false
     /// The runner's entries for all processes, such as `RUNTIME_DIRECTORY`.
     package var runnerEntries: [String] = []
 
@@ -44,7 +46,7 @@ package struct RunEnvironment: Sendable {
     ///     variables only under `JobVariable.inertPrefix`, and only from trusted files.
     /// - Returns: The `NAME=value` entries, with each name once.
     package func entries(adding extra: [String] = [], isRootHook: Bool = false) -> [String] {
-        let prefix = isRootHook ? JobVariable.inertPrefix : ""
+        let prefix = isRootHook || self.isInert ? JobVariable.inertPrefix : ""
         var all: [String] = []
         for index in 0..<self.defaultCount { all.append(self.launchEntries[index]) }
         if isRootHook { all += Self.rootEntries }

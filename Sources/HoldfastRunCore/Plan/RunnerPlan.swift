@@ -38,6 +38,8 @@ package struct RunnerPlan: Hashable, Sendable {
     /// Whether the processes that the command leaves behind are the job.
     package var isDaemon = false
     package var hasReloadCommand = false
+    /// Whether the command is `holdfast-run container`.
+    package var isContainer = false
     /// The time allowed for the `pre_start` hooks and for becoming ready.
     package var readyTimeout: Duration
     package var successCodes: [UInt8] = [0]
@@ -113,6 +115,7 @@ extension RunnerPlan {
         writer.write(self.isService)
         writer.write(self.isDaemon)
         writer.write(self.hasReloadCommand)
+        writer.write(self.isContainer)
         writer.write(self.readyTimeout)
         writer.write(self.successCodes)
         writer.write(self.defaultVariableCount)
@@ -147,6 +150,7 @@ extension RunnerPlan {
         self.isService = try reader.bool()
         self.isDaemon = try reader.bool()
         self.hasReloadCommand = try reader.bool()
+        self.isContainer = try reader.bool()
         self.readyTimeout = try reader.configuredDuration()
         self.successCodes = try reader.blob(limit: 256)
         self.defaultVariableCount = try reader.byte()

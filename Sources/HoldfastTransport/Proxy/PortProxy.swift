@@ -78,6 +78,13 @@ package final class PortProxy {
     private static let maxConcurrentConnects = 32
     private static let retryDelay = TimeAmount.milliseconds(20)
     private static let attachTimeout = TimeAmount.seconds(10)
+    /// The places of the runners' sockets, for a guard that is root or has the agent's user.
+    private static let runnerSocketDirectories = [0, geteuid()].flatMap {
+        RunPlan.socketDirectories(
+            userID: $0,
+            runtimeDirectory: getenv("XDG_RUNTIME_DIR").map { String(cString: $0) } ?? ""
+        )
+    }
 
     let loop: any EventLoop
     let budget: ProxyStreamResourceLimits
@@ -305,14 +312,16 @@ package final class PortProxy {
         switch frame {
         case .open(let key, let token, let port): self.open(key, token, port: port, for: client)
         case .attach(let name, let processID):
-            var address = sockaddr_un()
-            address.sun_family = sa_family_t(AF_UNIX)
-            withUnsafeMutableBytes(of: &address.sun_path) { $0.copyBytes(from: name.bytes) }
+            guard
+                let path = Self.runnerSocketDirectories.map({ $0 + "/" + name.fileName })
+                    .first(where: { access($0, F_OK) == 0 }),
+                let address = try? SocketAddress(unixDomainSocketPath: path)
+            else { return client.handle(.reset) }
             // The lease is not checked. The stream belongs to one run, and a frozen run is silent.
             let endpoint = ProxySocketEndpoint(budget: self.budget)
             (endpoint.isJob, endpoint.share) = (true, self.attachShare)
             (endpoint.peer, client.peer) = (client, endpoint)
-            self.connect(endpoint, to: SocketAddress(address), ofRun: processID)
+            self.connect(endpoint, to: address, ofRun: processID)
         default: client.handle(.reset)
         }
     }

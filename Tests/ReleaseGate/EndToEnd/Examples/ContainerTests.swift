@@ -118,6 +118,44 @@ extension EndToEndTests {
             }
         }
 
+        @Test("G25: A container configures no process on the host, and reaches no socket of a run")
+        func isolation() throws {
+            try Self.run { cluster in
+                // The loader reports a missing library of any process that obeys the variable.
+                try cluster.expectCommand(
+                    """
+                    mkdir -m 777 /srv/data; printf 'LD_PRELOAD="/missing.so \\n"\\nTO=me\\n' > /srv/data/env
+                    mkfifo input; exec 3<>input
+                    holdfast run shell --attach --user root --require host=h1 -- cat <input &>/dev/null &
+                    """)
+                _ = try cluster.waitUntilRunning("shell")
+                for user in ["root", "hello"] {
+                    try cluster.apply(
+                        """
+                          \(user):
+                            user: \(user)
+                            hosts: {require: {host: h1}}
+                            env: {BASH_ENV: '$(echo obeyed >&2)', PATH: /nowhere}
+                            env_file: /srv/data/env
+                            container: {image: localhost/hello, volumes: ["/srv/data:/data"], init: false}
+                            pre_start: [[bash, -c, 'echo hook $TO; env | grep -c ^TO=; true']]
+                            on_failure: 'echo alert $TO; ! env 2>&1 | grep -e ^LD_ -e ^ERROR'
+                            restart: never
+                            shell: 'echo "<$LD_PRELOAD>"; /bin/busybox grep @holdfast /proc/net/unix | /bin/busybox grep -v -e -client/; exit 3'
+                        """)
+                    try cluster.retryUntilSuccess("holdfast history \(user) | grep 'exit.* 3'")
+                    let log = try cluster.expectCommand("holdfast logs --raw \(user)")
+                    #expect(log == "hook me\n0\n</missing.so \n>\n")
+                    try cluster.expectCommand("holdfast alert test \(user)", prints: "alert me")
+                }
+                try cluster.expectCommand(
+                    "echo A=1 > /srv/secret; ln -sf /srv/secret /srv/data/env; "
+                        + "holdfast restart root --no-wait")
+                try cluster.retryUntilSuccess("holdfast history root | grep 'symbolic link'")
+                try cluster.expectCommand("holdfast stop shell")
+            }
+        }
+
         @Test("A container gets the job's settings and signals, and its failures are explained")
         func settings() throws {
             try Self.run { cluster in

@@ -97,18 +97,18 @@ extension EndToEndTests {
                     import os, socket, struct, sys
                     os.setuid(54321)
                     peer = socket.socket(socket.AF_UNIX)
-                    peer.connect(("\\0" + sys.argv[1]).ljust(108, "\\0"))
                     try:
+                        peer.connect(sys.argv[1])
                         peer.send(struct.pack("<IBQQQ", 25, 1, 1, 1, 0))
                         print("received", len(peer.recv(100)))
-                    except ConnectionError:
+                    except (ConnectionError, PermissionError):
                         print("received 0")
                     """
                 try cluster.expectCommand(
                     """
                     holdfast run a --attach -- sh -c 'echo $PPID; sleep 100' </dev/null >runner &
                     \(Self.wait("test -s runner"))
-                    name=$(ss -xlp | grep "pid=$(cat runner)," | grep -o 'holdfast-attach/[0-9a-f]*')
+                    name=$(ss -xlp | grep "pid=$(cat runner)," | grep -o '/run/[^ ]*')
                     python3 -c '\(intruder)' $name; kill $!
                     """, prints: "received 0")
             }
