@@ -138,7 +138,7 @@ def jobs():
     call("GET", "/v1/keys/{key}/runs", "web", until=lambda list: list["runs"])
     failing = {"command": ["/no/such/program"], "restart": "never", **pinned}
     call("POST", "/v1/keys/{key}/run", "a/b c", body=failing, wait=30)
-    call("POST", "/v1/keys/{key}/run", "piped", body={**failing, "command": ["/bin/cat"]}, attach=True)
+    call("POST", "/v1/keys/{key}/run", "piped", body={**failing, "command": ["/bin/cat"]}, attach=7)
     call("POST", "/v1/keys/{key}/attach", "piped").close()
     call("DELETE", "/v1/keys/{key}", "piped")
     call("GET", "/v1/keys")

@@ -138,8 +138,10 @@ extension AnyParameter {
     ).required(hint: "pass a number of seconds, such as duration=3")
     package static let runToken = unsigned(
         "token", "Fail unless the job's current run has this fencing token.")
-    package static let attach = flag(
-        "attach", "Start the command when a client attaches, and connect it to that client.")
+    package static let attach = unsigned(
+        "attach",
+        "A secret random number. The command starts when a client attaches with this number in its "
+            + "hello, and takes its input only from that client.")
     package static let attachConnection = unsigned(
         "connection",
         "The ID in the client's hello. If it is set, a disconnect ends the run sooner.")

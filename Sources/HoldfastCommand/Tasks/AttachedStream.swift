@@ -42,7 +42,7 @@ final class AttachedStream: Sendable {
     private let client: HoldfastClient
     private let input: CInt?
     private let output: @Sendable (OutputChannel, [UInt8]) -> Void
-    private let clientID = UInt64.random(in: 0...UInt64(Int64.max))
+    private let clientID: UInt64
     private let state = Mutex(State())
     private let inputWindowOpened = DispatchSemaphore(value: 0)
     private let runEnded = DispatchSemaphore(value: 0)
@@ -52,12 +52,13 @@ final class AttachedStream: Sendable {
     ///
     /// - Throws: `CommandFailure` if the thread cannot be created.
     init(
-        _ key: Key, _ token: Token, _ client: HoldfastClient, input: CInt?,
+        _ key: Key, _ token: Token, _ client: HoldfastClient, as clientID: UInt64, input: CInt?,
         output: @escaping @Sendable (OutputChannel, [UInt8]) -> Void
     ) throws(CommandFailure) {
         self.key = key
         self.token = token
         self.client = client
+        self.clientID = clientID
         self.input = input
         self.output = output
         guard DetachedThread.start({ self.deliverOutput() }) else { throw self.threadFailure }
@@ -149,7 +150,7 @@ final class AttachedStream: Sendable {
             guard isFirst else { return }
             guard isOwner else {
                 return Output.error(
-                    "holdfast: another client is attached to '\(self.key)'; this one is read-only "
+                    "holdfast: another client started '\(self.key)'; this one is read-only "
                         + "and sends no input")
             }
             guard let input = self.input else { return self.sendInput([], on: .end) }

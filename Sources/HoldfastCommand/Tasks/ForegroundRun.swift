@@ -16,6 +16,8 @@ final class ForegroundRun: Sendable {
     private let key: Key
     private let client: HoldfastClient
     private let startTimeout: Duration
+    /// The secret that makes this client the owner of a run that its request starts.
+    private let clientID = UInt64.random(in: 0...UInt64(Int64.max))
     /// The streams of the latest run that this client has attached to.
     private let stream = Mutex<AttachedStream?>(nil)
     private let isCanceled = Atomic(false)
@@ -63,7 +65,7 @@ final class ForegroundRun: Sendable {
         var isStartedHere =
             (try? self.client.wait { try await $0.describe(self.key.text) })?.token == nil
         var document = try self.client.send(
-            EndpointRequest(.runJob, self.key.text, body: job).with(.attach, true))
+            EndpointRequest(.runJob, self.key.text, body: job).with(.attach, self.clientID))
         try self.checkDefinition(document, job)
         // A run that is stopping is an earlier run, not the requested one.
         let isAlreadyRunning = document.phase != .stopping && document.token != nil
@@ -97,7 +99,10 @@ final class ForegroundRun: Sendable {
                 {
                     throw failure
                 }
-                try self.checkForUnsentInput(input)
+                // Another client's run can end before this one has attached to it.
+                if !(self.status.isOwner ?? !outcome.hasSucceeded) {
+                    try self.requireNoInput(input)
+                }
                 self.warnIfOutputIsMissing(outcome)
                 return outcome
             }
@@ -109,12 +114,12 @@ final class ForegroundRun: Sendable {
                 // Only a run that failed to start has a successor here, and it used no stream.
                 self.finishStream()
                 let stream = try AttachedStream(
-                    self.key, token, self.client, input: input, output: output)
+                    self.key, token, self.client, as: self.clientID, input: input, output: output)
                 self.stream.withLock { $0 = stream }
             }
             let status = self.status
             if let failure = status.failure, status.isOwner != true { throw failure }
-            try self.checkForUnsentInput(input)
+            if status.isOwner == false { try self.requireNoInput(input) }
             let isInterrupted =
                 TerminationSignalRecorder.exitStatus != nil || status.failure != nil
                 || self.isCanceled.load(ordering: .relaxed)
@@ -150,14 +155,20 @@ final class ForegroundRun: Sendable {
             next: "use another name, or wait until that job has finished", exitStatus: .badData)
     }
 
-    /// Fails if this client is read-only and data is waiting in a file or pipe at its input.
+    /// Fails unless the input of a client that does not own the run is a terminal or has ended.
     ///
-    /// The status of the other client's run would otherwise report success for that data.
-    private func checkForUnsentInput(_ input: CInt?) throws(CommandFailure) {
-        var count: CInt = 0
-        guard let input, self.status.isOwner == false, isatty(input) == 0,
-            ioctl(input, UInt(FIONREAD), &count) == 0, count != 0
-        else { return }
+    /// The status of the other client's run would otherwise report success for that input. An open
+    /// pipe counts even if it is empty, because its writer may be slow.
+    private func requireNoInput(_ input: CInt?) throws(CommandFailure) {
+        guard let input, isatty(input) == 0 else { return }
+        var request = pollfd(fd: input, events: Int16(POLLIN), revents: 0)
+        var (waiting, byte) = (CInt(0), UInt8(0))
+        _ = ioctl(input, UInt(FIONREAD), &waiting)
+        if waiting == 0, poll(&request, 1, 0) > 0, case let count = read(input, &byte, 1),
+            count == 0 || count < 0 && errno == EBADF
+        {
+            return
+        }
         throw CommandFailure(
             summary: "cannot send standard input to '\(self.key)'",
             why: "the run takes its input from another client",

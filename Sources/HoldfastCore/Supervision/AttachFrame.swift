@@ -18,7 +18,7 @@ package enum AttachFrame: Equatable, Sendable {
     case hello(client: UInt64, connection: UInt64, next: UInt64)
     /// The first frame from the runner, which it sends once the command has started.
     ///
-    /// The owner is the first client. All others are read-only.
+    /// The owner is the client whose `client` is `RunPlan.attachOwner`. All others are read-only.
     case welcome(isOwner: Bool)
     case chunk(sequence: UInt64, Channel, [UInt8])
     /// Confirms that all chunks before `next` have been passed on.

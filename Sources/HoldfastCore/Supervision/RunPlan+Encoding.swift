@@ -40,6 +40,7 @@ extension ByteCodec<RunPlan> {
             .init(
                 16, .bool, default: false, get: { $0.hasContainerVariables },
                 set: { $0.hasContainerVariables = $1 }),
+            .init(17, .integer(), get: { $0.attachOwner }, set: { $0.attachOwner = $1 }),
         ], of: RunPlan())
 }
 

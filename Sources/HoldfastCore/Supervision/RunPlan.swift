@@ -131,6 +131,10 @@ package struct RunPlan: Hashable, Sendable {
     ///
     /// The runs derive their `AttachSocketName` from it. It is not part of a job's document.
     package var attachSecret: UInt64?
+    /// The secret number of the client that started an attached run, and alone supplies its input.
+    ///
+    /// It is not part of a job's document.
+    package var attachOwner: UInt64?
     /// Whether the job's variables were written for a container, so that every process on the host
     /// gets them only under `JobVariable.inertPrefix` (G25).
     ///

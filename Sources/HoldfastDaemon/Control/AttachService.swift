@@ -78,7 +78,6 @@ final class AttachService {
                         why: "the run on \(run.host) did not accept the connection",
                         next: "check 'holdfast hosts', then try again", exit: .unavailable))
             }
-            // The first client supplies the input, and need not be the user who started the job.
             request.auditor.record(
                 AuditRecord("attach", key: request[.key], .done, category: .task))
             request.splice(with: stream) {

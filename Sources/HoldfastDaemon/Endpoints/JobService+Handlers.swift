@@ -115,7 +115,7 @@ extension JobService {
         }
         router.handle(.runJob) { request in
             let (key, rights) = (request[.key], PrivilegeEscalationCheck(for: request, policy))
-            let (role, isAttached) = (request.role, request[.attach])
+            let (role, owner) = (request.role, request[.attach])
             request.decode(inBackground: role == .operator) { body in
                 var job = try Self.job(body, of: key, fieldPath: "")
                 job.role = role
@@ -123,13 +123,14 @@ extension JobService {
                     throw APIFailure.invalidBody(
                         "schedule", "a scheduled job must be applied with PUT /v1/jobs")
                 }
-                if isAttached {
+                if let owner {
                     guard job.restart.condition == .never, job.container == nil, job.queue == nil
                     else {
                         throw APIFailure.invalidQuery(
                             "'attach' requires 'restart: never', and no 'container' or 'queue'")
                     }
                     job.plan.attachSecret = .random(in: 0...UInt64.max)
+                    job.plan.attachOwner = owner
                 }
                 try rights.check([(key, job)], action: "run job")
                 return job

@@ -5,7 +5,7 @@ import HoldfastRunCore
 
 /// Serves the pipes of an attached run to its clients, which connect through the agent.
 ///
-/// The first client is the owner. The command starts when the owner has connected, takes its input
+/// The client that started the run is the owner. The command starts when the owner has connected, takes its input
 /// from it, and writes only as fast as the owner acknowledges. Other clients are read-only, and
 /// never slow the job down.
 final class AttachServer {
@@ -32,8 +32,10 @@ final class AttachServer {
     private var connections: [AttachedClientConnection] = []
     private var output = AttachReplayBuffer(historyBytes: AttachFrame.windowBytes)
     private var hasSentEnd = false
-    /// The IDs of the owner and of its latest connection.
-    private var ownerIDs: (client: UInt64, connection: UInt64)?
+    /// The secret with which the owner identifies itself.
+    private let ownerID: UInt64?
+    /// The ID of the owner's latest connection.
+    private var ownerConnectionID: UInt64?
     private var owner: AttachedClientConnection?
     /// The time at which the owner counts as lost, or `nil` while it is connected.
     private var ownerDeadline: Duration?
@@ -54,6 +56,7 @@ final class AttachServer {
         self.pipes = try JobPipes(for: run, epoll: epoll)
         self.epoll = epoll
         self.agentUserID = run.plan.proxyUserID
+        self.ownerID = run.plan.job.attachOwner
         self.ownerDeadline = now + Self.connectTimeout
         self.listener.watch(reading: true)
     }
@@ -191,10 +194,10 @@ final class AttachServer {
             guard !connection.isIdentified, !self.isAbandoned, next <= self.output.end else {
                 return false
             }
-            if self.ownerIDs == nil || self.ownerIDs?.client == client {
+            if client == self.ownerID {
                 if let previous = self.owner { self.close(previous, at: now) }
                 (self.owner, self.ownerDeadline) = (connection, nil)
-                self.ownerIDs = (client, connectionID)
+                self.ownerConnectionID = connectionID
                 self.output.acknowledge(next)
             }
             connection.isIdentified = true
@@ -209,7 +212,7 @@ final class AttachServer {
             return connection === self.owner
                 && self.pipes.receiveInput(sequence, channel == .end ? nil : bytes)
         case .hangUp(let connectionID):
-            guard connectionID == self.ownerIDs?.connection, !self.isAbandoned else { return false }
+            guard connectionID == self.ownerConnectionID, !self.isAbandoned else { return false }
             if let owner = self.owner { self.close(owner, at: now) }
             self.ownerDeadline = now + Self.shortTimeout
             return false

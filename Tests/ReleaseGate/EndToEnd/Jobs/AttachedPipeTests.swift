@@ -115,11 +115,10 @@ extension EndToEndTests {
         }
 
         @Test(
-            "A viewer cannot attach, and an operator cannot attach to a job of root",
+            "A viewer cannot attach, and an operator cannot attach to a run of an administrator",
             .enabled(if: Privileges.isRoot))
         func roles() throws {
             try Cluster.run(.init(size: 2)) { cluster in
-                // Only h2 runs jobs as root, because a host with operators does not.
                 try cluster.hosts[0].configure("access", "{operators: sys}")
                 try cluster.start()
                 let asUser = "setpriv --reuid 65533 --regid 65533"
@@ -134,17 +133,19 @@ extension EndToEndTests {
                         \(Self.wait("grep -qx \(user) \(key)"))
                         """)
                 }
-                try cluster.expectCommand(
-                    "\(asOperator) \(request)/rooted/attach",
-                    prints: "an operator cannot attach", "status 403")
+                for key in ["rooted", "plain"] {
+                    try cluster.expectCommand(
+                        "\(asOperator) \(request)/\(key)/attach",
+                        prints: "an operator cannot attach", "status 403")
+                }
                 try cluster.expectCommand(
                     "\(asViewer) \(request)/plain/attach", prints: "status 403")
                 // An accepted connection stays open until curl gives up.
-                for command in ["\(asOperator) \(request)/plain", "\(request)/rooted"] {
+                for command in ["\(request)/plain", "\(request)/rooted"] {
                     try cluster.expectCommand("\(command)/attach", status: 28, prints: "status 200")
                 }
                 try cluster.retryUntilSuccess(
-                    "holdfast events --audit | grep 'plain attach by .*uid 65533'")
+                    "holdfast events --audit | grep 'plain attach by .*uid 0'")
                 try cluster.expectCommand("holdfast stop rooted && holdfast stop plain")
             }
         }

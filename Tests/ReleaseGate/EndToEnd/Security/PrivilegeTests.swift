@@ -120,6 +120,36 @@ extension EndToEndTests {
             }
         }
 
+        @Test("Only the client that started an attached run supplies its input")
+        func attachedInput() throws {
+            try Self.run { cluster, h2 in
+                // This client never attaches, so any other would be the first.
+                let load = "--attach --user app --directory / -- sh -c 'cat >> /home/app/loaded'"
+                try cluster.expectCommand(
+                    """
+                    \(Self.bob) curl -fsS --unix-socket $HOLDFAST_SOCKET 'http://x/v1/keys/first/run?attach=7&wait=0' \\
+                        -H content-type:application/json -d '{"command": ["sh", "-c", "cat >> /home/app/loaded"],
+                        "user": "app", "directory": "/", "restart": "never"}'
+                    echo stolen | timeout 3 holdfast run first \(load); [ $? != 0 ]
+                    """)
+                for host in cluster.hosts {
+                    try cluster.expectCommand("test ! -e /home/app/loaded", at: host)
+                }
+
+                try cluster.expectCommand(
+                    """
+                    (echo first; until [ -e go -o $SECONDS -gt 60 ]; do sleep 0.1; done) |
+                        \(Self.bob) holdfast run load --require host=h2 \(load) &>/dev/null &
+                    """)
+                try cluster.retryUntilSuccess("grep first /home/app/loaded", at: h2)
+                try cluster.expectCommand(
+                    "mkfifo slow; holdfast run load --require host=h2 \(load) <>slow", status: 75,
+                    prints: "takes its input from another client")
+                try cluster.expectCommand(
+                    "(sleep 2; touch go) & holdfast run load --require host=h2 \(load) </dev/null")
+            }
+        }
+
         @Test("G25: A process of root takes no program, path or variable from the job's user")
         func rootProcesses() throws {
             try Self.run { cluster, h2 in
