@@ -94,6 +94,7 @@ final class ImportContext {
                     + "large. Import them separately.")
             return
         }
+        ImportRightsLimit.apply(to: &job, self.options)
         job.key = self.uniqueKey(for: &job)
         job.noteSecrets()
         var single = [job]

@@ -38,9 +38,9 @@ package struct JobImporter: Sendable {
     static let jobCount = 2000
 
     package var format: Format
-    /// The user for jobs whose file names none.
+    /// The user for jobs whose file names none, whose rights no job exceeds.
     ///
-    /// If it is set, a crontab is read as having no user column.
+    /// If it is set, a crontab has no user column, unless `isSystemCrontab` is set too.
     package var user: String?
     /// Whether every crontab has a user column.
     package var isSystemCrontab = false

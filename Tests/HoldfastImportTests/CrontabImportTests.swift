@@ -61,7 +61,8 @@ struct CrontabImportTests {
             ("stranger /opt/a", "stranger", 1),
         ])
     func userColumn(rest: String, user: String, warnings: Int) throws {
-        let fixture = try ImportFixture(.crontab, ["jobs": "@daily " + rest])
+        let fixture = try ImportFixture(
+            .crontab, ["jobs": "@daily " + rest], owner: user == "alice" ? user : "root")
         #expect(fixture.jobs.map(\.spec.user) == [user])
         #expect(fixture.result.warningCount == warnings)
     }

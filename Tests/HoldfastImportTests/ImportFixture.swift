@@ -21,7 +21,8 @@ struct ImportFixture {
     /// `$DIR` in a file stands for that directory, and the name `-` for standard input.
     init(
         _ format: JobImporter.Format, _ files: KeyValuePairs<String, String>,
-        others: [String: String] = [:], configure: (inout JobImporter) -> Void = { _ in }
+        others: [String: String] = [:], owner: String = "root",
+        configure: (inout JobImporter) -> Void = { _ in }
     ) throws {
 
         let root = "/tmp/hf-import-" + UUID().uuidString
@@ -37,7 +38,8 @@ struct ImportFixture {
         }
         var host = ImportHostFacts.current
         (host.userName, host.timeZone) = ("alice", "Europe/Berlin")
-        host.owner = { _ in "alice" }
+        host.owner = { $0.hasPrefix(root) ? owner : nil }
+        host.account = { ["alice": (1000, [1000]), "root": (0, [0])][$0] }
         host.home = { ["alice": "/usr", "root": "/", "nobody": "/nonexistent"][$0] }
         var importer = JobImporter(format, host: host)
         configure(&importer)

@@ -8,7 +8,7 @@ struct ProcfileImportTests {
     func processes() throws {
         try ImportFixture(
             .procfile, ["Procfile": "web: serve -p $PORT\r\n# c\r\nrelease: a && b\r\n"],
-            others: [".env": "TOKEN=hunter2"]
+            others: [".env": "TOKEN=hunter2"], owner: "alice"
         ).expectJobs(
             """
             web: {shell: exec serve -p $PORT, user: alice, directory: $DIR, env_file: $DIR/.env,
@@ -20,12 +20,14 @@ struct ProcfileImportTests {
 
     @Test("Several applications get their own names and ports")
     func severalFiles() throws {
-        try ImportFixture(.procfile, ["a/Procfile": "web: A=1 a", "b/Procfile": "web: b"])
-            .expectJobs(
-                """
-                a/web: {shell: A=1 a, user: alice, directory: $DIR/a, port: 5000}
-                b/web: {shell: exec b, user: alice, directory: $DIR/b, port: 5100}
-                """)
+        try ImportFixture(
+            .procfile, ["a/Procfile": "web: A=1 a", "b/Procfile": "web: b"], owner: "alice"
+        )
+        .expectJobs(
+            """
+            a/web: {shell: A=1 a, user: alice, directory: $DIR/a, port: 5000}
+            b/web: {shell: exec b, user: alice, directory: $DIR/b, port: 5100}
+            """)
     }
 
     @Test("A line of .env that would be misread gets a warning without its value")

@@ -69,7 +69,7 @@ struct SystemdImportTests {
               limits: {memory: 1536M, cpus: 0.5}
               capabilities: [net_bind_service]
               protect: [tmp]
-            """)
+            """, warnings: 1)
     }
 
     @Test(

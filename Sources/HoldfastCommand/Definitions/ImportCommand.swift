@@ -17,6 +17,10 @@ struct ImportCommand: ParsableCommand {
             what to do. The comment is a warning if a meaning or a protection was lost, and a note \
             if the difference is harmless.
 
+            A job gets at most the rights of the user who owns its file. Anything more, such as \
+            another user or a hook that runs as root, is left out with a warning. To import a \
+            file that you trust with all that it asks for, pass --user root.
+
             Run the command on the machine that has the files. It also reads the timer, service \
             and drop-ins that belong to a unit, the files that a supervisord configuration \
             includes, and the .env beside a Procfile.
@@ -50,7 +54,9 @@ struct ImportCommand: ParsableCommand {
 
     @Option(
         help: ArgumentHelp(
-            "The user for jobs whose file names none. A crontab is then read without a user column.",
+            "Give the jobs at most this user's rights, instead of those of the file's owner. Jobs "
+                + "that name no user run as this one, and a crontab has no user column unless "
+                + "--system is given.",
             valueName: "name"))
     var user: String?
 
@@ -66,9 +72,6 @@ struct ImportCommand: ParsableCommand {
     func validate() throws {
         if self.system, self.format != .crontab {
             throw ValidationError("--system applies only to a crontab")
-        }
-        if self.system, self.user != nil {
-            throw ValidationError("--system and --user cannot be combined")
         }
         guard let timezone else { return }
         do {

@@ -59,7 +59,8 @@ struct CrontabConverter {
     /// Returns the user that a personal crontab belongs to, or `nil` if it has a user column.
     private func owner(of file: InputText, entries: [String]) -> String? {
         let (options, host) = (self.context.options, self.context.host)
-        if options.isSystemCrontab || options.user != nil { return options.user }
+        if options.isSystemCrontab { return nil }
+        if let user = options.user { return user }
         let path = file.path.map { host.absolute($0) } ?? ""
         if path.hasSuffix("/etc/crontab") || path.directoryName.fileName == "cron.d" { return nil }
         if path.hasPrefix("/var/spool/cron/") { return path.fileName }

@@ -20,8 +20,17 @@ package struct ImportHostFacts: Sendable {
     /// Returns the home directory of a user, or `nil` if the user does not exist.
     var home: @Sendable (String) -> String? = { _ in nil }
 
-    /// Returns the name of the user who owns a file.
+    /// Returns the name of the user who owns a regular file, or the link to it if that is not root's.
     var owner: @Sendable (String) -> String? = { _ in nil }
+    /// Returns the IDs of a user and of all groups of that user, or `nil` if the user is unknown.
+    var account: @Sendable (String) -> (user: UInt32, groups: [UInt32])? = { _ in nil }
+    /// Returns the ID for a group's name or number.
+    var groupID: @Sendable (String) -> UInt32? = { _ in nil }
+    /// Returns the owner, group and mode of a file, or `nil` if it does not exist.
+    var permissions: @Sendable (String) -> (user: UInt32, group: UInt32, mode: UInt32)? = { _ in nil
+    }
+    /// The hard limits that any user has, by their names in `ulimits`.
+    var hardLimits: [String: UInt64] = [:]
 
     /// A machine without files or users.
     package static let empty = Self()
@@ -32,7 +41,30 @@ package struct ImportHostFacts: Sendable {
         host.owner = { path in
             var status = stat()
             guard stat(path, &status) == 0, status.st_mode & S_IFMT == S_IFREG else { return nil }
-            return Self.name(of: status.st_uid)
+            var link = stat()
+            let isForeignLink = lstat(path, &link) == 0 && link.st_uid != 0
+            return Self.name(of: isForeignLink ? link.st_uid : status.st_uid)
+        }
+        host.account = { name in
+            guard let entry = (getpwnam(name) ?? UInt32(name).flatMap { getpwuid($0) })?.pointee
+            else { return nil }
+            var groups = [gid_t](repeating: 0, count: 1024)
+            var count = Int32(groups.count)
+            getgrouplist(String(cString: entry.pw_name), entry.pw_gid, &groups, &count)
+            return (entry.pw_uid, Array(groups.prefix(Int(count))))
+        }
+        host.groupID = { getgrnam($0)?.pointee.gr_gid ?? UInt32($0) }
+        host.permissions = { path in
+            var status = stat()
+            return stat(path, &status) == 0 ? (status.st_uid, status.st_gid, status.st_mode) : nil
+        }
+        for (name, resource) in [
+            ("nofile", RLIMIT_NOFILE), ("core", RLIMIT_CORE), ("memlock", __RLIMIT_MEMLOCK),
+            ("nproc", __RLIMIT_NPROC),
+        ] {
+            var limit = rlimit()
+            getrlimit(__rlimit_resource_t(resource.rawValue), &limit)
+            host.hardLimits[name] = UInt64(limit.rlim_max)
         }
         host.read = { path throws(Errno) in
             // A FIFO or a device could block the import.
@@ -78,6 +110,21 @@ package struct ImportHostFacts: Sendable {
     }
 
     func exists(_ path: String) -> Bool { self.resolve(path) != nil }
+
+    /// Returns whether a file exists and is the user's own, or its modes let the user read it.
+    func isReadable(_ path: String, by user: String) -> Bool {
+        guard let path = self.resolve(path), let file = self.permissions(path) else { return false }
+        let account = self.account(user)
+        if file.user == account?.user { return true }
+        func permits(_ path: String, _ bit: UInt32) -> Bool {
+            guard let (owner, group, mode) = self.permissions(path) else { return false }
+            let shift = owner == account?.user ? 6 : account?.groups.contains(group) == true ? 3 : 0
+            return mode >> shift & bit != 0
+        }
+        let names = path.parts(separatedBy: "/")
+        return permits(path, 4)
+            && names.indices.allSatisfy { permits("/" + names[..<$0].joined(separator: "/"), 1) }
+    }
 
     /// Returns an absolute path without `.` and `..`, and does not resolve symbolic links.
     func absolute(_ path: String, in directory: String? = nil) -> String {

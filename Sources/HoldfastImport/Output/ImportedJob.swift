@@ -41,6 +41,8 @@ struct ImportedJob {
     var isLongRunning = false
     /// Whether the job is printed as a comment, because it would not do what the original does.
     var isDisabled = false
+    /// The user whose own service manager ran the original, which could not exceed that user's rights.
+    var serviceManagerUser: String?
     /// The fields by their dotted path, such as `stop.grace`.
     var fields: [String: Field] = [:]
     var dependencies: [ImportedDependency] = []

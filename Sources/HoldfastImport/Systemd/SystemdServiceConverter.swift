@@ -30,6 +30,7 @@ final class SystemdServiceConverter {
             origin: unit.origin)
         self.job.isTemplate = unit.isTemplate
         self.isUserUnit = context.host.absolute(unit.origin.file).contains("/systemd/user/")
+        if self.isUserUnit { self.job.serviceManagerUser = self.managerUser }
     }
 
     func convert(timers: [SystemdUnit]) {

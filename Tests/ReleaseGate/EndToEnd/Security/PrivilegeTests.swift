@@ -120,6 +120,22 @@ extension EndToEndTests {
             }
         }
 
+        @Test("Root's import of a user's files gives no right and no secret of root")
+        func importedFiles() throws {
+            try Self.run { cluster, _ in
+                try cluster.expectCommand(
+                    """
+                    cd /home/app; install -m 600 <(printf '[Service]\\nEnvironment=A=secret') /etc/private
+                    \(Self.app) sh -ec 'printf "[Service]\\nUser=root\\nExecStart=/bin/id" | tee a.service > b.service
+                        mkdir b.service.d; ln -s /etc/private b.service.d/link.conf'
+                    for unit in a.service '- < a.service' b.service 'b.service --user app'; do
+                        eval holdfast import systemd $unit > /etc/out.yaml && exit 1
+                        grep -E '^ *(user: root|A: secret)' /etc/out.yaml && exit 2
+                    done; true
+                    """)
+            }
+        }
+
         @Test("Only the client that started an attached run supplies its input")
         func attachedInput() throws {
             try Self.run { cluster, h2 in
