@@ -98,6 +98,21 @@ struct AlertPolicyTests {
         }
     }
 
+    @Test("A message never covers jobs with different environments, and none is dropped")
+    func separateDestinations() throws {
+        var voters = SimulatedVoters()
+        for job in 0..<50 { try voters.add("\(job)", .failed, team: "\(job)") }
+        voters.run(120)
+        #expect(voters.keys.count == 50 && Set(voters.keys.map { $0[0] }).count == 50)
+        #expect(voters.keys.allSatisfy { $0.count == 1 })
+
+        // One of two jobs gets another hook after their shared message has been agreed.
+        var jobs = Array(voters.jobs.prefix(2))
+        for index in jobs.indices { jobs[index].state?.unsent = "shared" }
+        let messages = AlertPolicy.unsentMessages(jobs)
+        #expect(messages.map(\.updates.count) == [1, 1] && messages[0].id != messages[1].id)
+    }
+
     @Test("Jobs with different variables or commands do not cause a flood of alerts")
     func floodLimit() throws {
         func count(_ jobs: Int, _ command: String) throws -> Int {
@@ -109,7 +124,7 @@ struct AlertPolicyTests {
             return voters.sent.count
         }
         #expect(try count(2, "/page") == 2)
-        #expect(try count(100, "/page") == 1)
+        #expect(try count(100, "/page") == 20)
         #expect(try count(10, "mail $TEAM") == 10)
         #expect(try count(100, "mail $TEAM") == 20)
     }

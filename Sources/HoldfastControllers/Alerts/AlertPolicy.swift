@@ -76,39 +76,34 @@ package struct AlertPolicy: Sendable {
         }
     }
 
-    /// The destination of an alert, as far as the hook's command line reveals it.
+    /// Everything that a hook can use to choose the destination of an alert.
     ///
-    /// Alerts with equal recipients are grouped.
+    /// Only alerts with equal recipients are grouped.
     private struct Recipient: Hashable {
         var command: [ByteEqualString]
         var user: String?
         var group: String?
         var role: JobRole
-        /// The job's environment variables that the command mentions.
-        var variables: [EnvironmentVariable]
+        var environment: [EnvironmentVariable]
+        var files: [RunPlan.EnvironmentFile]
+        var directory: String?
+        /// The hosts on which the hook prefers to run, where its files may differ from others.
+        var hosts: [Label]
+        var isContainer: Bool
         var isRecovery: Bool
         var isAboutCluster: Bool
 
         init(_ update: Update) {
-            let words = update.command.flatMap {
-                $0.split { !$0.isLetter && !$0.isNumber && $0 != "_" }
-            }
+            let spec = update.spec
             self.command = update.command.map(ByteEqualString.init)
-            (self.user, self.group) = (update.spec.user, update.spec.group)
-            self.variables = update.spec.environment.filter { words.contains($0.name[...]) }
-            self.role = update.spec.role
+            (self.user, self.group, self.role) = (spec.user, spec.group, spec.role)
+            (self.environment, self.files) = (spec.environment, spec.plan.environmentFiles)
+            self.directory = spec.directory
+            self.hosts = self.files.isEmpty ? [] : spec.placement.require
+            self.isContainer = spec.container != nil
             self.isRecovery = update.state.isOver
-            self.isAboutCluster = update.spec.isClusterAlerts
+            self.isAboutCluster = spec.isClusterAlerts
         }
-    }
-
-    /// The environment and working directory of a hook.
-    ///
-    /// A script may use them to choose its destination.
-    private struct HookEnvironment: Hashable {
-        var environment: [EnvironmentVariable]
-        var files: [RunPlan.EnvironmentFile]
-        var directory: String?
     }
 
     private struct PendingAlert {
@@ -122,15 +117,11 @@ package struct AlertPolicy: Sendable {
     private static let startGrace = ClusterCache.startGrace
     /// The minimum time between two alerts to one recipient.
     ///
-    /// At most `maxRecipients` are notified in this interval.
+    /// At most `maxRecipients` are notified in this interval. The others wait, oldest first.
     private static let groupIntervalMilliseconds: Int64 = 30_000
     private static let maxRecipients = 20
     /// The maximum number of queues whose task failures one recipient gets in that interval.
     private static let maxQueueMessages = 10
-    /// The maximum number of distinct hook environments in one group.
-    ///
-    /// A larger group is sent as one message, in the environment of its first job.
-    private static let maxEnvironments = 3
     /// The delay after which another voter reports a failure that has already cleared.
     ///
     /// A first voter that restarted may never have seen that failure.
@@ -223,7 +214,7 @@ package struct AlertPolicy: Sendable {
                     < (taskFailures[$1.key]?[0].seenAt ?? time, $1.key)
             }
             for message in [others] + oldestFirst.prefix(Self.maxQueueMessages).map({ [$0] }) {
-                updates += Self.assignMessageIDs(message, at: now)
+                updates += Self.assignMessageID(message, at: now)
             }
         }
         return (updates + silent).map { update in
@@ -243,25 +234,15 @@ package struct AlertPolicy: Sendable {
         return cleared
     }
 
-    /// Assigns each update the ID of the message that will carry it.
-    private static func assignMessageIDs(_ updates: [Update], at now: Int64) -> [Update] {
-        let byEnvironment = Dictionary(grouping: updates) {
-            HookEnvironment(
-                environment: $0.spec.environment, files: $0.spec.plan.environmentFiles,
-                directory: $0.spec.directory)
+    /// Assigns the updates the ID of the message that will carry them.
+    private static func assignMessageID(_ updates: [Update], at now: Int64) -> [Update] {
+        guard let first = updates.first else { return [] }
+        let id = String(StableHash.of("\(now) \(first.key)"), radix: 16)
+        return updates.map { update in
+            var update = update
+            update.state.unsent = id
+            return update
         }
-        return
-            (byEnvironment.count > Self.maxEnvironments
-            ? [updates] : byEnvironment.values.sorted { $0[0].key < $1[0].key })
-            .flatMap {
-                updates in
-                let id = String(StableHash.of("\(now) \(updates[0].key)"), radix: 16)
-                return updates.map { update in
-                    var update = update
-                    update.state.unsent = id
-                    return update
-                }
-            }
     }
 
     /// Returns the alert state to report for a job, or `nil` if no notification is due.
@@ -308,7 +289,15 @@ package struct AlertPolicy: Sendable {
             guard let state = job.state, let id = state.unsent else { continue }
             updates[id, default: []].append(Update(key: job.key, spec: job.spec, state: state))
         }
-        return updates.map { Message(id: $0, updates: $1.sorted { $0.key < $1.key }) }
-            .sorted { $0.id < $1.id }
+        // A job's definition can change after its alert was assigned to a shared message.
+        var messages: [Message] = []
+        for (id, shared) in updates {
+            let sorted = shared.sorted { $0.key < $1.key }
+            let groups: [Recipient: [Update]] = Dictionary(grouping: sorted) { Recipient($0) }
+            for (index, group) in groups.values.sorted(by: { $0[0].key < $1[0].key }).enumerated() {
+                messages.append(Message(id: index == 0 ? id : "\(id)-\(index)", updates: group))
+            }
+        }
+        return messages.sorted { $0.id < $1.id }
     }
 }
