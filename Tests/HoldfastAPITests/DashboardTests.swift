@@ -155,7 +155,7 @@ struct DashboardTests {
         defer { server.stop() }
         try Self.populate(server)
         func page() throws -> String { try Self.get(server, "/ui/queue?key=mail&controls=1").text }
-        #expect(try page().contains(#"class="message bad">task &#39;t1&#39; failed"#))
+        #expect(try page().contains(#"class="message bad">a task failed"#))
         #expect(try page().contains(#"value="pause-queue""#))
         try server.call(EndpointRequest(.pauseQueue, "mail"))
         #expect(try page().contains(#"value="resume-queue""#))

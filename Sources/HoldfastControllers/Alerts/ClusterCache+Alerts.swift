@@ -9,6 +9,8 @@ extension ClusterCache {
     package static let noMatchingHostReason = "no available host matches"
 
     /// Returns the alert that the record of a job, or of a queue's tasks, shows.
+    ///
+    /// Every user may read its text, so it names no task.
     package func alert(of key: Key, _ record: KeyRecord, at time: WallTime) -> KeyAlert? {
         guard record.job?.spec.queue != nil else {
             var alert = record.alert(at: time)
@@ -21,7 +23,7 @@ extension ClusterCache {
             let name = QueuedTaskID(id, in: key)
         else { return nil }
         return self.entries[name.entry]?.record.task?.alert(
-            id, others: index.failedCount + index.heldCount - 1)
+            nil, others: index.failedCount + index.heldCount - 1)
     }
 
     /// Returns the dependencies for which a job without a run waits, most serious first (C17).

@@ -382,7 +382,7 @@ package final class APILoopNodeClient {
     /// Records an event if a change shows that a task has just failed or been put on hold.
     private func recordTaskFailure(_ entry: EntryID, before: EntryRecord?, _ now: EntryRecord) {
         guard let name = QueuedTaskID(entry), before?.task?.assignment != nil,
-            let alert = now.task?.alert(name.id)?.withRetryHint(for: name)
+            let alert = now.task?.alert(nil)?.withListHint(for: name.queue)
         else { return }
         let event = ClusterEventLogEntry(
             kind: alert.kind == .held ? .held : .restartLimitReached, key: name.queue,

@@ -82,7 +82,9 @@ final class AlertService {
     private static func describe(_ job: AlertPolicy.JobStatus, at time: WallTime) -> AlertDocument?
     {
         let open = job.state.flatMap { $0.isOver ? nil : $0 }
-        guard let reason = job.alert?.text ?? open?.reason else { return nil }
+        // The stored reason of a queue names a task, which not every user may see.
+        let stored = open.map { job.spec.queue == nil ? $0.reason : "a task has failed or is held" }
+        guard let reason = job.alert?.text ?? stored else { return nil }
         var state: AlertDocument.State = open == nil ? .pending : .firing
         if job.isMuted(at: time) { state = job.isPaused ? .paused : .silenced }
         return AlertDocument(

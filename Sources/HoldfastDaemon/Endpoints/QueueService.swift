@@ -434,6 +434,14 @@ extension KeyAlert {
         alert.text += "; run it again with '\(command)'"
         return alert
     }
+
+    /// Returns an alert that names no task, with the command that lists the tasks.
+    func withListHint(for queue: Key) -> KeyAlert {
+        var alert = self
+        alert.text +=
+            "; see 'holdfast queue ls \(TerminalSanitizer.shellQuote(queue.text)) --failed'"
+        return alert
+    }
 }
 
 extension QueuedTask {

@@ -7,12 +7,11 @@ import HoldfastRecords
 
 /// Queries that need the system's error messages or its time zone database.
 extension ClusterCache {
-    /// Adds the cause of a failed launch, or the command that releases a held task, to an alert.
+    /// Adds the cause of a failed launch, or the command that lists a queue's failed tasks, to an alert.
     func explain(_ alert: KeyAlert, of key: Key, _ record: KeyRecord) -> KeyAlert {
         var alert = alert
         if record.job?.spec.queue != nil {
-            let task = self.tasks[key]?.newestFailedOrHeld.flatMap { QueuedTaskID($0, in: key) }
-            return task.map(alert.withRetryHint) ?? alert
+            return alert.withListHint(for: key)
         } else if let last = record.lastOutcome, last.token == alert.token,
             case .launchFailed(let step, let number) = last.termination
         {

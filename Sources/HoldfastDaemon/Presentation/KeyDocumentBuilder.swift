@@ -85,9 +85,7 @@ struct KeyDocumentBuilder {
         document.description = record.job?.spec.summary
         document.readyTimeoutSeconds = record.job?.spec.readinessLimit?.inSeconds
         document.timeZone = record.job?.spec.schedule?.zone
-        if let task = record.task {
-            (document.reason, document.last) = (reason ?? "task \(task.id)", nil)
-        }
+        if record.task != nil { document.last = nil }
         if let lock = record.lock { self.describe(lock, in: &document) }
         if let holder = record.holder, !self.cache.isClosed(holder.session) {
             document.host = holder.session.host.text
@@ -182,6 +180,9 @@ struct KeyDocumentBuilder {
             return document
         }
         var document = document
+        if let task = record.task, document.reason == nil, redaction.seesSecrets {
+            document.reason = "task \(task.id)"
+        }
         if document.token == record.token, redaction.mayReadLog(of: record.token, record.job) {
             document.statusText = record.holder?.statusText.map(TerminalSanitizer.sanitize)
         }

@@ -201,19 +201,21 @@ extension KeyRecord {
 extension QueuedTask {
     /// Returns an alert if this task has failed or is held.
     ///
-    /// `others` is the number of further such tasks in the queue.
-    package func alert(_ id: Key, others: Int = 0) -> KeyAlert? {
+    /// `id` is the task's key, or `nil` for a text that every user may read. `others` is the number
+    /// of further such tasks in the queue.
+    package func alert(_ id: Key?, others: Int = 0) -> KeyAlert? {
+        let task = id.map { "task '\($0)'" } ?? "a task"
         if self.phase == .held, self.isHeldByRecovery {
             return KeyAlert(
                 .held, token: self.attempts.last?.outcome.token ?? 0, host: nil,
-                "task '\(id)' is held: it may have run before the recovery"
+                "\(task) is held: it may have run before the recovery"
                     + (others > 0 ? " (and \(others) more failed or held)" : ""))
         }
         guard self.phase == .failed || self.phase == .held, let last = self.attempts.last?.outcome
         else { return nil }
         let isHeld = self.phase == .held
         var text =
-            "task '\(id)' \(isHeld ? "is held" : "failed"): \(last.termination.text(last.cause, last.details))"
+            "\(task) \(isHeld ? "is held" : "failed"): \(last.termination.text(last.cause, last.details))"
         if isHeld, self.lossCount > 1 { text += " (\(self.lossCount) runs were lost)" }
         if others > 0 { text += " (and \(others) more failed or held)" }
         return KeyAlert(

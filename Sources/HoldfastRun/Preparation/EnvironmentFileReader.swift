@@ -7,7 +7,8 @@ import HoldfastRunCore
 /// Reads one `env_file`.
 ///
 /// It is read as root only if no other user can change what its path leads to, and the host would
-/// let the job run as root. Otherwise it is read as the job's user. Messages quote no content.
+/// let the job run as root. Otherwise it is read as the job's user. Messages quote no content,
+/// and have the path only in `lastLine`, because not every user may see it.
 struct EnvironmentFileReader {
     /// An open file, or the `errno` value of the attempt to open it.
     private enum Opening {
@@ -43,16 +44,17 @@ struct EnvironmentFileReader {
                 return .init(EnvironmentFileContents(), isTrusted: true)
             }
             throw RunStepFailure(
-                "env_file \(path) does not exist; create it, or write '-\(path)' to make it optional"
+                "an env_file does not exist; create it, or make it optional with '-' before its path",
+                lastLine: path
             )
         case .failed(let number):
             let rule =
                 self.identity.isRunnerRoot && self.identity.allowsRoot
                 ? ", or make it and its directories writable only by root" : ""
             throw RunStepFailure(
-                "cannot read env_file \(path) as user \(self.identity.userName): "
+                "cannot read an env_file as user \(self.identity.userName): "
                     + System.text(number)
-                    + (number == EACCES ? "; let that user read it\(rule)" : ""))
+                    + (number == EACCES ? "; let that user read it\(rule)" : ""), lastLine: path)
         }
     }
 
@@ -99,29 +101,31 @@ struct EnvironmentFileReader {
         -> EnvironmentFileContents
     {
         defer { close(fd) }
-        let name = "env_file \(self.file.path) "
+        func failure(_ predicate: String) -> RunStepFailure {
+            RunStepFailure("an env_file " + predicate, lastLine: self.file.path)
+        }
         let limit = EnvironmentFileContents.byteLimit
         let nullDevice: dev_t = 0x103
         guard let status = System.status(of: fd),
             status.type == S_IFREG || status.type == S_IFCHR && status.st_rdev == nullDevice
-        else { throw RunStepFailure(name + "is not a regular file") }
+        else { throw failure("is not a regular file") }
         guard let bytes = System.readAll(fd, limit: limit) else {
             let number = errno
-            throw RunStepFailure(name + "cannot be read: " + System.text(number))
+            throw failure("cannot be read: " + System.text(number))
         }
         guard bytes.count <= limit else {
-            throw RunStepFailure(name + "is larger than \(limit / 1024) KiB")
+            throw failure("is larger than \(limit / 1024) KiB")
         }
         let contents: EnvironmentFileContents
-        do { contents = try EnvironmentFileContents(bytes) } catch { throw error.prefixed(name) }
+        do { contents = try EnvironmentFileContents(bytes) } catch { throw failure(error.message) }
         if self.identity.userID == 0, !isTrusted, !self.isInert, !contents.variables.isEmpty {
-            throw RunStepFailure(
-                name + "can be changed by another user, and the job runs as root; let only root "
+            throw failure(
+                "can be changed by another user, and the job runs as root; let only root "
                     + "write to the file and its directories")
         }
         if let refused = contents.variables.first(where: { !self.rules.permits(entry: $0.entry) }) {
-            throw RunStepFailure(
-                name + "sets a variable on line \(refused.line) that 'allow.env' in the host "
+            throw failure(
+                "sets a variable on line \(refused.line) that 'allow.env' in the host "
                     + "configuration does not permit; see holdfast.yaml(5)")
         }
         return contents

@@ -143,7 +143,8 @@ extension EndToEndTests {
                 let advice = "holdfast queue retry q pill"
                 try cluster.retryUntilSuccess("grep \"2 runs were lost.*\(advice)\" mail")
                 try cluster.expectCommand(
-                    "holdfast ps --failed", status: 1, prints: "'pill' is held", advice)
+                    "holdfast ps --failed", status: 1, prints: "a task is held",
+                    "holdfast queue ls q --failed")
                 try cluster.expectCommand("holdfast queue ls q", prints: "held", advice)
                 try cluster.expectCommand(
                     "holdfast queue show q pill -n 0", status: 1, prints: advice)

@@ -120,6 +120,29 @@ extension EndToEndTests {
             }
         }
 
+        @Test("No text that every user can read names a task or an env_file")
+        func withheldNames() throws {
+            try Self.run { cluster, _ in
+                let alert = "on_failure: 'true'"
+                try cluster.expectCommand(Self.apply("mail", "queue: {}, \(alert)"))
+                try cluster.expectCommand(
+                    Self.apply("web", "command: [id], env_file: /etc/hidden.env, \(alert)"))
+                try cluster.expectCommand("holdfast queue add mail --key hidden-1 -- false")
+                try Self.waitFor("a task failed", in: "holdfast alert list", cluster)
+                try cluster.expectCommand("holdfast queue add mail --key hidden-2 -- sleep 1000")
+                try Self.waitFor("hidden-2", in: "holdfast ps --json", cluster)
+                try Self.waitFor("/etc/hidden.env", in: "holdfast show web", cluster)
+                for path in [
+                    "keys", "keys/mail", "keys/web", "keys/web/runs", "queues", "events", "alerts",
+                    "status",
+                ] {
+                    let output = try cluster.expectCommand(
+                        "\(Self.app) curl -fsS --unix-socket $HOLDFAST_SOCKET http://x/v1/\(path)")
+                    #expect(!output.contains("hidden"), "\(path)")
+                }
+            }
+        }
+
         @Test("Root's import of a user's files gives no right and no secret of root")
         func importedFiles() throws {
             try Self.run { cluster, _ in
