@@ -137,10 +137,10 @@ package struct FastPath {
             let token = grant.number("token")
         else { return nil }
         let isInside = grant.text("state") == "inside"
-        let isTracked = isInside || grant.text("containment") == "cgroup"
+        let isTracked = grant.text("containment") == "cgroup"
         // On a terminal, `holdfast-cli` warns about a lock without a cgroup.
         guard isInside || grant.text("state") == "held" && grant.text("id") != nil,
-            isTracked || isatty(STDERR_FILENO) == 0,
+            isTracked || isInside || isatty(STDERR_FILENO) == 0,
             (try? child.resume(key: key, token: token, asSubreaper: !isTracked)) != nil
         else { return nil }
         self.commandStatus = child.waitForExit().status

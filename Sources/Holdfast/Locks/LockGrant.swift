@@ -6,7 +6,7 @@ package import HoldfastAPI
 package struct LockGrant: Sendable {
     /// The status update that granted the lock.
     ///
-    /// Its state is `inside` if an ancestor process holds the lock and there is nothing to release.
+    /// Its state is `inside` if the process shares the holding of an ancestor process.
     package let document: LockDocument
     package let token: FencingToken
     let acquisition: LockAcquisition
@@ -39,8 +39,8 @@ package struct LockGrant: Sendable {
         self.updates = updates
     }
 
-    /// The ID of the grant, or `nil` if an ancestor process holds the lock.
-    var id: String? { self.document.state == .held ? self.document.id : nil }
+    /// The ID of the grant.
+    var id: String? { self.document.id }
 
     /// Calls `body` with each status update until the connection ends.
     package func follow(_ body: (LockDocument) -> Void) async {

@@ -103,8 +103,10 @@ public struct LockDocument: Codable, Hashable, Sendable {
         /// This state is sent again, with a new `pid`, if the process exits and one of its
         /// descendants keeps the lock.
         case held
-        /// The process runs inside an existing holder of the same lock, so it receives no grant of
-        /// its own.
+        /// The process runs inside a holder of the same lock, and shares its token.
+        ///
+        /// The lock stays held until the process and its descendants have exited. The grant needs
+        /// no confirmation, and no further updates follow.
         case inside
         /// The request was removed from the queue without a grant.
         ///

@@ -23,8 +23,8 @@ struct LockCommand: ParsableCommand {
             terminate, stop or continue 'holdfast lock' are forwarded to the command.
 
             The lock is held until the command and all of its descendants have exited, even if \
-            'holdfast lock' is killed. A nested request for the same lock succeeds immediately. \
-            Other requests are served in order of arrival. If this host loses the quorum, the \
+            'holdfast lock' is killed. A nested request for the same lock succeeds immediately, \
+            and keeps the lock held until its own command has ended. Other requests are served in order of arrival. If this host loses the quorum, the \
             holder is killed when the lease expires, unless --on-lost says otherwise.
 
             The lock does not cover work that the command hands to a daemon or another machine, \
@@ -118,7 +118,7 @@ struct LockCommand: ParsableCommand {
     @Flag(
         help: """
             Release the lock when the command exits, even if its descendants are still \
-            running.
+            running. A nested request for the same lock still keeps it.
             """)
     var leave = false
 
@@ -140,6 +140,12 @@ struct LockCommand: ParsableCommand {
         var action: AcquireLockRequest.OnLost
         var signal: Int32?
     }
+
+    /// The time that `--pid` lets pass after the grant.
+    ///
+    /// Without a cgroup, the guard tells later children from earlier ones by their start time, which
+    /// has this resolution.
+    private static let clockTickMicroseconds: useconds_t = 10_000
 
     private static func parseLossPolicy(_ text: String) throws -> LossPolicy {
         switch text {
@@ -209,10 +215,13 @@ struct LockCommand: ParsableCommand {
         let grant = try lock.acquire(wait: CommandDeadline.remaining)
         // The limit applies to the wait for the lock, not to holding or releasing it.
         CommandDeadline.set(nil)
-        guard let child else { return Output.line("\(grant.token)") }
+        // The guard's cgroup tracks all descendants.
+        let isTracked = grant.document.containment == "cgroup"
+        guard let child else {
+            if !isTracked { usleep(Self.clockTickMicroseconds) }
+            return Output.line("\(grant.token)")
+        }
         let number = self.number ? try self.readNumber(of: grant, from: client) : nil
-        // The guard's cgroup or an enclosing holder of the lock tracks all descendants.
-        let isTracked = grant.document.containment == "cgroup" || grant.document.state == .inside
         do {
             try child.resume(
                 key: self.key, token: grant.token.rawValue, number: number,

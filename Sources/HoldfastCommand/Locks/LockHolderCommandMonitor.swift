@@ -303,7 +303,9 @@ final class LockHolderCommandMonitor {
             return mayBeDueToLoss ? ExitStatusCode.inputOutput.rawValue : termination.status
         }
         if state.isAgentGone, mayBeDueToLoss { Output.report(self.possiblyLostError) }
-        if let survivor = state.survivor ?? child.survivor { self.reportSurvivor(survivor) }
+        if let survivor = state.survivor ?? child.survivor {
+            self.reportSurvivor(survivor, isNested: releasesOnExit)
+        }
         return termination.status
     }
 
@@ -316,11 +318,14 @@ final class LockHolderCommandMonitor {
         }
     }
 
-    private func reportSurvivor(_ process: Int32) {
+    private func reportSurvivor(_ process: Int32, isNested: Bool) {
         let key = TerminalSanitizer.shellQuote(self.key.text)
         Output.error(
             "holdfast: the lock \(key) is still held by process \(process), which the command "
-                + "left running. To release the lock when the command exits, use --leave.")
+                + "left running"
+                + (isNested
+                    ? " in a nested lock request."
+                    : ". To release the lock when the command exits, use --leave."))
     }
 
     /// Returns whether the command was killed by a signal that the loss of its lock would have

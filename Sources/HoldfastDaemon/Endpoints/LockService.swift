@@ -265,7 +265,10 @@ final class LockService {
         _ completion: @escaping ReplyHandler<LockDocument>
     ) {
         self.authorize("leave", key, id: id, caller) { result in
-            if case .success(let nonce?) = result { self.node.send(.lock(.endsWithProcess(nonce))) }
+            // A nested holding is not in the record. Only its own client knows its ID.
+            if case .success = result, let nonce = Identifier128(id) {
+                self.node.send(.lock(.endsWithProcess(key, nonce)))
+            }
             completion(
                 result.map {
                     LockDocument(key: key.text, state: $0 == nil ? .released : .held, id: id)
@@ -441,11 +444,12 @@ final class LockService {
                 .element(
                     LockDocument(
                         key: key.text, state: .held, id: nonce.description, pid: processID)))
-        case .inside(let token):
-            self.remove(id)
-            subscriber(
-                .element(LockDocument(key: key.text, state: .inside, token: token)))
-            subscriber(.ended(nil))
+        case .inside(let nonce, let token, let containment):
+            self.finish(
+                id,
+                LockDocument(
+                    key: key.text, state: .inside, token: token, id: nonce.description,
+                    containment: containment.description))
         case .refused(let refusal): self.reject(id, self.failure(key, refusal))
         case .lost(let end):
             self.finish(

@@ -21,8 +21,12 @@ extension GuardLoop {
         let cgroup: ChildCgroup?
         switch self.preparations.popResult() {
         case .refused(let refusal): return .attachFailed(slot: slot, refusal)
-        case .inside(let holder, _): return .insideHolder(slot: slot, holder: holder)
-        case .ready(let opened, let group): (pidfd, cgroup) = (opened, group)
+        case .ready(let opened, let group, let enclosingToken):
+            (pidfd, cgroup) = (opened, group)
+            if let enclosingToken {
+                let event = ProcessAttachmentEvent.insideHolder(slot: slot, enclosingToken)
+                self.perform(self.machine.receive(.attachment(event), at: Clocks.read()))
+            }
         }
         do throws(SystemCallFailure) {
             self.launchCount += 1
@@ -66,7 +70,7 @@ extension GuardLoop {
         }
         do throws(SystemCallFailure) {
             if attachment.mode == .treeAfterGrant, child.cgroup.group == nil {
-                if case .ready(_, let cgroup?) = self.preparations.popResult() {
+                if case .ready(_, let cgroup?, _) = self.preparations.popResult() {
                     child.cgroup = cgroup
                     self.children[slot] = child
                     try self.watchCgroup(child, in: slot)

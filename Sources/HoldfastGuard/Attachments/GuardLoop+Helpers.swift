@@ -12,13 +12,11 @@ extension GuardLoop {
     private static let moveFailureLogInterval = Duration.seconds(60)
 
     /// The first byte of a helper process's reply.
+    ///
+    /// The token of the enclosing holder, or 0, follows in decimal, and then a space and a text.
     private enum Reply: UInt8 {
         case processGone
         case notPermitted
-        /// The process is inside a holder of the same lock.
-        ///
-        /// The holder's slot and generation follow in decimal, separated by a space.
-        case inside
         /// The process was not moved to a cgroup.
         ///
         /// The error text follows if a move failed.
@@ -141,7 +139,7 @@ extension GuardLoop {
     {
         guard let pending = self.preparations.pending.removeValue(forKey: processID) else { return }
         self.poller.remove(pending.helper.socket.fileDescriptor)
-        var queue = pending.queue
+        let queue = pending.queue
         self.preparations.queuedCount -= queue.count
         for request in [pending.request].compactMap({ $0 }) + queue {
             self.preparations.waiting[request.nonce] = nil
@@ -150,22 +148,14 @@ extension GuardLoop {
             self.releaseLockCgroup(named: LockCgroups.name(self.tag, number: pending.number))
         }
         if case .attach(let spec)? = pending.request, spec.mode == .processOnly,
-            case .ready(let pidfd, _)? = result
+            case .ready(let pidfd, _, _)? = result
         {
             self.verifiedProcesses.insert(spec, pidfd: pidfd)
         }
         let connectionID = self.connectionID
         if let request = pending.request {
-            if case .inside(let slot, let generation)? = result,
-                self.child(slot)?.generation != generation
-            {
-                // The enclosing lock holder has detached in the meantime, so prepare the request
-                // again.
-                queue.insert(request, at: 0)
-            } else {
-                self.dispatch(request, result ?? .refused(.notPermitted))
-            }
-        } else if case .ready(_, let cgroup?)? = result {
+            self.dispatch(request, result ?? .refused(.notPermitted))
+        } else if case .ready(_, let cgroup?, _)? = result {
             self.releaseLockCgroup(cgroup)
         }
         for request in queue where self.connectionID == connectionID { self.submit(request) }
@@ -174,7 +164,9 @@ extension GuardLoop {
     private func decode(
         _ bytes: [UInt8], _ attached: OwnedDescriptor?, _ pending: PendingProcessAttachments.Pending
     ) -> PendingProcessAttachments.Result? {
-        let text = String(decoding: bytes.dropFirst(), as: UTF8.self)
+        let digits = bytes.dropFirst().prefix { $0 != UInt8(ascii: " ") }
+        let token = Token(String(decoding: digits, as: UTF8.self)).flatMap { $0 > 0 ? $0 : nil }
+        let text = String(decoding: bytes.dropFirst(digits.count + 2), as: UTF8.self)
         switch bytes.first.flatMap(Reply.init) {
         case nil: return nil
         case .processGone: return .refused(.processGone)
@@ -185,10 +177,7 @@ extension GuardLoop {
                 self.preparations.nextLogTime = now.advanced(by: Self.moveFailureLogInterval)
                 GuardLog.write("cannot move a lock holder into a cgroup", ["error": text])
             }
-            return .ready(pidfd: pending.pidfd, nil)
-        case .inside:
-            let numbers = text.split(separator: " ").compactMap { UInt32($0) }
-            return numbers.count == 2 ? .inside(slot: Int(numbers[0]), generation: numbers[1]) : nil
+            return .ready(pidfd: pending.pidfd, nil, inside: token)
         case .moved:
             guard let group = attached?.take().flatMap({ try? Cgroup.inherit($0) }) else {
                 return nil
@@ -197,7 +186,7 @@ extension GuardLoop {
                 name: LockCgroups.name(self.tag, number: pending.number),
                 launchNumber: Int32(truncatingIfNeeded: pending.number), group: group,
                 path: text)
-            return .ready(pidfd: pending.pidfd, cgroup)
+            return .ready(pidfd: pending.pidfd, cgroup, inside: token)
         }
     }
 
@@ -207,7 +196,7 @@ extension GuardLoop {
         self.preparations.result = result
         self.dispatch(.attachment(request))
         // The result is still unconsumed if the state machine rejected the request.
-        if case .ready(_, let cgroup?) = self.preparations.popResult() {
+        if case .ready(_, let cgroup?, _) = self.preparations.popResult() {
             self.releaseLockCgroup(cgroup)
         }
     }
@@ -276,9 +265,11 @@ extension GuardLoop {
         _ request: ProcessAttachmentRequest, _ processID: Int32, _ pidfd: OwnedDescriptor,
         groupName: String, replyingTo socket: UnixSeqpacketSocket
     ) {
+        var enclosingToken: Token = 0
         @discardableResult
         func reply(_ kind: Reply, _ text: String = "", attached: Int32? = nil) -> Bool {
-            socket.send([kind.rawValue] + text.utf8, attached: attached) == .sent
+            socket.send([kind.rawValue] + "\(enclosingToken) \(text)".utf8, attached: attached)
+                == .sent
         }
         var shouldMove = true
         if case .attach(let spec) = request {
@@ -287,9 +278,7 @@ extension GuardLoop {
             guard (try? ProcStat.openPidFD(processID, startTicks: spec.startTicks)) != nil,
                 !ProcStat.hasExited(pidfd)
             else { return _ = reply(.processGone) }
-            if spec.mode != .processOnly, let slot = self.enclosingHolder(of: spec) {
-                return _ = reply(.inside, "\(slot) \(self.child(slot)?.generation ?? 0)")
-            }
+            if spec.mode != .processOnly { enclosingToken = self.enclosingToken(of: spec) ?? 0 }
             shouldMove = spec.mode == .treeImmediately && self.strategy.containment == .cgroup
         }
         guard shouldMove, !ProcStat.hasExited(pidfd) else { return _ = reply(.notMoved) }
@@ -314,28 +303,37 @@ extension GuardLoop {
         reply(.notMoved)
     }
 
-    /// Returns the slot of the holder of the same key that encloses a process.
-    ///
-    /// A holder encloses the processes in or below its cgroup, and its own descendants.
-    private func enclosingHolder(of spec: ProcessAttachmentSpec) -> Int? {
+    /// Returns the token of the holder of the same key that contains a process (C29).
+    private func enclosingToken(of spec: ProcessAttachmentSpec) -> Token? {
         let exact = ByteEqualString(spec.key)
-        let holders = self.children.indices.filter { slot in
-            guard let child = self.children[slot], let attachment = child.attachment else {
-                return false
+        for case (let slot, let child?) in self.children.enumerated() {
+            guard let holding = self.machine.holding(in: slot),
+                child.attachment?.mode != .processOnly, ByteEqualString(child.name.key) == exact
+            else { continue }
+            let isInside =
+                child.isAttachedWithoutCgroup
+                ? Self.isProcess(spec.processID, startedBy: child, after: holding.since)
+                : child.cgroup.containsProcess(spec.processID) == true
+            if isInside { return holding.token }
+        }
+        return nil
+    }
+
+    /// Returns whether a process is the holder, or descends from a child that the holder started
+    /// after its grant.
+    private static func isProcess(
+        _ processID: Int32, startedBy holder: SupervisedProcessTree, after grant: ClockReading
+    ) -> Bool {
+        guard !holder.hasExited else { return false }
+        var visited: Set<Int32> = []
+        var next = processID
+        while next > 1, visited.insert(next).inserted, let parent = ProcStat.parent(of: next) {
+            guard parent != holder.processID else {
+                return holder.attachment?.mode == .treeImmediately
+                    || ProcStat.of(next)?.wasStarted(after: grant) == true
             }
-            return attachment.isHeld && attachment.mode != .processOnly
-                && ByteEqualString(child.name.key) == exact
+            next = parent
         }
-        guard !holders.isEmpty else { return nil }
-        var ancestors: Set<Int32> = []
-        var next = spec.processID
-        while next > 1, ancestors.insert(next).inserted {
-            next = ProcStat.parent(of: next) ?? 0
-        }
-        return holders.first { slot in
-            guard let child = self.children[slot] else { return false }
-            if child.cgroup.containsProcess(spec.processID) == true { return true }
-            return !child.hasExited && ancestors.contains(child.processID)
-        }
+        return processID == holder.processID
     }
 }

@@ -11,12 +11,11 @@ struct PendingProcessAttachments {
     /// The outcome of a helper process's work.
     enum Result {
         case refused(ProcessAttachmentRefusal)
-        /// The process runs inside the lock holder in the given slot.
-        case inside(slot: Int, generation: UInt32)
         /// The identity of the process was verified.
         ///
-        /// If a cgroup is given, the process was moved into it.
-        case ready(pidfd: OwnedDescriptor, ChildCgroup?)
+        /// If a cgroup is given, the process was moved into it. If a token is given, the process
+        /// runs inside the holder of the same lock that has this token.
+        case ready(pidfd: OwnedDescriptor, ChildCgroup?, inside: Token? = nil)
     }
 
     /// A running helper process and the requests that wait for it.

@@ -9,7 +9,7 @@ package import HoldfastCore
 package enum ProcessAttachmentRequest: Hashable, Sendable {
     /// Attaches a process.
     ///
-    /// The response is `attached`, `inside` or `refused`.
+    /// The response is `attached` or `refused`. An `inside` report may precede it.
     case attach(ProcessAttachmentSpec)
     /// Records that the attachment now holds its lock with the given token.
     ///
@@ -35,7 +35,7 @@ package enum ProcessAttachmentReport: Hashable, Sendable {
     /// Marks the end of the list of attachments that follows a hello.
     case endOfList
     case attached(Nonce, Containment)
-    /// The process was not attached, because it runs inside a holder of the same lock.
+    /// The process that is being attached runs inside a holder of the same lock (C29).
     ///
     /// The token is that holder's.
     case inside(Nonce, Token)
@@ -148,7 +148,8 @@ package enum ProcessAttachmentEvent: Hashable, Sendable {
     /// The result of a successful `ProcessAttachmentEffect.attach`.
     case attached(slot: Int, Containment)
     case attachFailed(slot: Int, ProcessAttachmentRefusal)
-    case insideHolder(slot: Int, holder: Int)
+    /// The process that is being attached runs inside the holder with the given token.
+    case insideHolder(slot: Int, Token)
     /// The result of a successful `ProcessAttachmentEffect.grant`.
     case granted(slot: Int, Containment)
     case grantFailed(slot: Int, GuardRefusalReason)

@@ -13,6 +13,16 @@ extension GuardStateMachine {
     /// Returns the slot of an attachment, or `nil` if it is unknown.
     package func slot(of attachment: Nonce) -> Int? { self.slotsByNonce[attachment] }
 
+    /// Returns the token and the time of the grant of the lock holder in a slot.
+    ///
+    /// The result is `nil` if the slot has no holder, or if the holder is being killed.
+    package func holding(in slot: Int) -> (token: Token, since: ClockReading)? {
+        guard let run = self.run(in: slot), run.attachment?.stage == .held,
+            run.stopState != .killed
+        else { return nil }
+        return (run.name.token, run.launchedAt)
+    }
+
     mutating func receive(_ request: ProcessAttachmentRequest, at now: ClockReading)
         -> [GuardEffect]
     {
@@ -37,13 +47,9 @@ extension GuardStateMachine {
             guard let info = self.run(in: slot)?.attachment else { return [] }
             self.freeSlot(slot)
             return [.report(.attachment(.refused(info.nonce, refusal)))]
-        case .insideHolder(let slot, let holder):
-            guard let info = self.run(in: slot)?.attachment, let outer = self.run(in: holder)
-            else {
-                return []
-            }
-            self.freeSlot(slot)
-            return [.report(.attachment(.inside(info.nonce, outer.name.token)))]
+        case .insideHolder(let slot, let token):
+            guard let info = self.run(in: slot)?.attachment else { return [] }
+            return [.report(.attachment(.inside(info.nonce, token)))]
         case .granted(let slot, let containment):
             guard let info = self.run(in: slot)?.attachment, info.stage == .granting else {
                 return []

@@ -1,4 +1,5 @@
 import CHoldfastLinux
+package import HoldfastCore
 
 /// Information about one process, read from /proc.
 package struct ProcStat: Hashable, Sendable {
@@ -10,6 +11,13 @@ package struct ProcStat: Hashable, Sendable {
     package var startTicks: UInt64
     /// The real user ID of the process.
     package var userID: UInt32
+
+    /// Returns whether the process is certain to have started after `time`.
+    ///
+    /// A clock tick has 10 ms, so the result is `false` for a process that started just after it.
+    package func wasStarted(after time: ClockReading) -> Bool {
+        self.startTicks > time.bootNanoseconds / 10_000_000
+    }
 
     /// Reads the information for a process.
     ///

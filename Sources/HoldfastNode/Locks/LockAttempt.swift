@@ -10,7 +10,7 @@ import HoldfastSessions
 ///
 /// An attempt attaches its process to the guard before it joins the lock's queue. A single-process
 /// lock does both at once. The queue entry is released only after the guard has detached the
-/// process (C8).
+/// process (C8). A nested attempt has no queue entry, and shares the token of its holder (C29).
 struct LockAttempt: Equatable, Sendable {
     /// The state of a lock attempt's process at the guard.
     enum AttachmentState: Equatable, Sendable {
@@ -68,7 +68,18 @@ struct LockAttempt: Equatable, Sendable {
     /// The client request that receives updates, or `nil` if no client is connected.
     var client: LockID?
     var intent = Intent.acquire
-    var attachment = AttachmentState.absent
+    var attachment = AttachmentState.absent {
+        didSet {
+            if self.attachment == .waiting { self.grantedToken = nil }
+            if let token = self.tokenAtGuard { self.grantedToken = token }
+        }
+    }
+    /// The token under which the process may have run, which is kept after it is detached.
+    var grantedToken: Token?
+    /// The token of the holder of the same lock inside which the guard found the process (C29).
+    var enclosingToken: Token?
+    /// Whether the attempt was adopted from an earlier agent, and may therefore be nested.
+    var isAdopted = false
     var queueState = QueueState.none
     var containment = Containment.group
     /// The session under which the attempt is queued or being queued.
@@ -191,6 +202,8 @@ extension LockAttempt {
                 key: key, processID: attachment.processID, startTime: 0, hold: attachment.mode),
             deadlineNanoseconds: 0)
         self.attachment = .held(token)
+        self.grantedToken = token
+        self.isAdopted = true
         self.queueState = .recorded
         self.containment = attachment.containment
         self.guardIncarnation = hello?.incarnation

@@ -26,7 +26,7 @@ package enum LockEvent: Equatable, Sendable {
     /// The lock must be released when its first process exits.
     ///
     /// Surviving descendants continue without the lock.
-    case endsWithProcess(Nonce)
+    case endsWithProcess(Key, Nonce)
     /// An operator breaks the lock.
     ///
     /// The holder with this token is killed, on whichever host it runs.
@@ -93,7 +93,7 @@ package struct LockRequest: Hashable, Sendable {
 
 /// A status update for a lock request.
 ///
-/// `refused`, `lost` and `released` are final.
+/// `inside`, `refused`, `lost` and `released` are final.
 package enum LockUpdate: Equatable, Sendable {
     /// The request is in the lock's queue, behind `ahead` other waiters.
     case queued(ahead: Int, LockState)
@@ -101,8 +101,9 @@ package enum LockUpdate: Equatable, Sendable {
     /// The first process of the tree has exited, and the given surviving process now holds the
     /// lock.
     case heldBySurvivor(Nonce, processID: Int32)
-    /// The process runs inside a holder of the same lock, so it has nothing to release.
-    case inside(Token)
+    /// The process runs inside a holder of the same lock, and shares that holding until its own
+    /// process tree has exited (C29).
+    case inside(Nonce, Token, Containment)
     case refused(LockRefusal)
     /// The process held the lock and has lost it.
     case lost(ProcessDetachReason)

@@ -31,6 +31,15 @@ extension Locks {
         self.attempts[nonce].map { $0.token != nil && $0.intent == .acquire } ?? false
     }
 
+    /// Returns the local attempts whose processes run, or may have run, under a token (C29).
+    func attempts(under token: Token?, of key: Key) -> [(nonce: Nonce, attempt: LockAttempt)] {
+        guard let token else { return [] }
+        return self.attempts.nonces(for: key).compactMap { nonce in
+            guard self.attempts[nonce]?.grantedToken == token else { return nil }
+            return self.attempts[nonce].map { (nonce, $0) }
+        }
+    }
+
     /// Whether a local process holds a lock without a cgroup of its own.
     var hasHoldersWithoutCgroup: Bool {
         self.attempts.contains { attempt in

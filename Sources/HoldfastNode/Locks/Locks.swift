@@ -16,7 +16,7 @@ struct Locks: Sendable {
     /// Whether the guard has finished listing its attachments.
     private(set) var knowsAttachments = false
     /// The holdings that must end with their first process and that the guard has not listed yet.
-    private var endingWithProcess: Set<Nonce> = []
+    private var endingWithProcess: [Nonce: Key] = [:]
     /// The queue entries that belong to no local attempt and are being revoked (C2).
     private var revoking: [Nonce: (key: Key, session: SessionID)] = [:]
     let settings: NodeSettings
@@ -46,7 +46,8 @@ struct Locks: Sendable {
             return []
         case .releaseRequested(let id):
             return self.attempts.nonce(ofClient: id).map { self.abandon($0, view, &outbox) } ?? []
-        case .endsWithProcess(let nonce): return self.endWithProcess(nonce, view, &outbox)
+        case .endsWithProcess(let key, let nonce):
+            return self.endWithProcess(key, nonce, view, &outbox)
         case .breakRequested(let key, let token):
             self.killHolders(key, &outbox) { $0 == token }
             return []
@@ -91,6 +92,10 @@ struct Locks: Sendable {
         self.attempts[nonce] = nil
         outbox.timers.cancel(.lockAttempt(nonce))
         self.notify(attempt.client, .released, &outbox)
+        // The holder's own attempt may have ended with an earlier agent.
+        if attempt.isAdopted || attempt.enclosingToken != nil {
+            outbox.setTimer(.reconcile(attempt.request.key), within: .zero)
+        }
     }
 
     /// Reconnects the holder of a single-process lock to this agent after an agent restart.
@@ -151,25 +156,64 @@ struct Locks: Sendable {
         // A single-process lock cannot be reentrant, so it needs a queue entry whatever the guard
         // responds. The grant waits for both the attachment and the queue entry.
         guard request.hold == .processOnly, !request.requiresCgroup else { return [] }
-        return self.acquire(nonce, view, outbox.now)
+        return self.acquire(nonce, view, &outbox)
     }
 
-    /// Proposes to add a lock attempt to the lock's queue.
-    private mutating func acquire(_ nonce: Nonce, _ view: View, _ now: EventTime) -> [Output] {
+    /// Proposes to add a lock attempt to the lock's queue, unless it can share a holding.
+    private mutating func acquire(_ nonce: Nonce, _ view: View, _ outbox: inout Outbox) -> [Output]
+    {
         guard let attempt = self.attempts[nonce], let session = view.session, !attempt.isProposed,
             attempt.intent == .acquire
         else { return [] }
         self.attempts[nonce]?.session = session
+        if let outputs = self.enterEnclosingHolding(nonce, view, &outbox) { return outputs }
         self.attempts[nonce]?.queueState = .proposed(isRecorded: false)
         let request = attempt.request
         let entry = LockQueueEntry(
-            session: session, nonce: nonce, processID: request.processID, since: now.wall,
+            session: session, nonce: nonce, processID: request.processID, since: outbox.now.wall,
             owner: request.owner)
         return [
             .propose(
                 .acquire(entry, permits: request.permits, waits: request.waits), request.key,
                 nonce, .acquire)
         ]
+    }
+
+    /// Grants the lock to a nested attempt under the token of its holder (C29).
+    ///
+    /// - Returns: `nil` if the attempt is not nested, or if its holder no longer has the lock.
+    private mutating func enterEnclosingHolding(
+        _ nonce: Nonce, _ view: View, _ outbox: inout Outbox
+    ) -> [Output]? {
+        guard let attempt = self.attempts[nonce], let token = attempt.enclosingToken,
+            attempt.queueState == .none, let session = attempt.session
+        else { return nil }
+        let request = attempt.request
+        let holders = self.attempts(under: token, of: request.key).filter {
+            self.holds($0.nonce) && $0.attempt.session == session
+        }
+        guard !holders.isEmpty else { return nil }
+        // The holder's record is unknown only until it was read after an agent restart.
+        guard view.mayLaunch, let lock = view.lock(request.key) else {
+            outbox.setTimer(.lockAttempt(nonce), after: Self.retryDelay)
+            return []
+        }
+        guard lock.permits == request.permits else {
+            return self.refuse(nonce, .permitMismatch(lock), view, &outbox)
+        }
+        let same = holders.first {
+            $0.attempt.request.processID == request.processID
+                && $0.attempt.request.hold == request.hold && $0.attempt.outlivesClient
+                && $0.attempt.survivor == nil
+        }
+        if let same {
+            // The process has repeated its request, so it needs no second attachment.
+            self.notifyFinal(nonce, .inside(same.nonce, token, same.attempt.containment), &outbox)
+            return self.withdraw(nonce, view, &outbox)
+        }
+        self.attempts[nonce]?.attachment = .granting(token)
+        outbox.add(.sendToGuard(.attachment(.grant(nonce, epoch: session.epoch, token))))
+        return []
     }
 
     private mutating func didAcquire(
@@ -238,6 +282,19 @@ struct Locks: Sendable {
         guard isOver || attempt.attachment != .detached(isProven: false) else {
             outbox.setTimer(.lockAttempt(nonce), after: Self.retryDelay)
             return []
+        }
+        let key = attempt.request.key
+        let sharers = self.attempts(under: attempt.grantedToken, of: key).filter {
+            $0.nonce != nonce
+        }
+        let running = sharers.first { $0.attempt.attachment != .detached(isProven: true) }
+        // mutant c29NestedHolderKeepsLock: false
+        if let running, attempt.queueState == .recorded, !isOver {
+            self.attempts[nonce]?.survivor = running.attempt.request.processID
+            return [.reconcile(key)]
+        }
+        for sharer in sharers where sharer.attempt.isDetached {
+            outbox.setTimer(.lockAttempt(sharer.nonce), after: .zero)
         }
         guard attempt.queueState == .recorded, !isOver, let session = attempt.session else {
             self.remove(nonce, &outbox)
@@ -312,7 +369,7 @@ struct Locks: Sendable {
                 outbox.setTimer(.lockAttempt(nonce), after: Self.retryDelay)
                 return []
             }
-            return self.acquire(nonce, view, outbox.now)
+            return self.acquire(nonce, view, &outbox)
         case .held where attempt.client == nil && attempt.request.hold == .processOnly:
             // The process did not reconnect to this agent, so no client could release the lock.
             self.attempts[nonce]?.intent = .kill
@@ -333,6 +390,13 @@ struct Locks: Sendable {
         let lock = record.lock
         var outputs = self.rejectWaitersIfDrained(key, view, &outbox)
         for holder in lock?.holders ?? [] where holder.queueEntry.session == session {
+            let sharers = self.attempts(under: holder.token, of: key)
+            for sharer in sharers where sharer.attempt.owner == nil {
+                self.attempts[sharer.nonce]?.owner = holder.queueEntry.owner
+            }
+            // A nested holder from an earlier agent keeps the entry of a holder that has ended.
+            // mutant c29AdoptedHolderKeepsLock: false
+            if self.attempts[holder.queueEntry.nonce] == nil, !sharers.isEmpty { continue }
             guard self.verifyOwnership(holder.queueEntry, of: key, &outbox) else { continue }
             outputs += self.reconcile(key, holder, view, &outbox)
         }
@@ -421,14 +485,15 @@ struct Locks: Sendable {
 
     /// Makes a holding end with its first process, so that survivors continue without the lock.
     private mutating func endWithProcess(
-        _ nonce: Nonce, _ view: View, _ outbox: inout Outbox
+        _ key: Key, _ nonce: Nonce, _ view: View, _ outbox: inout Outbox
     ) -> [Output] {
         guard self.attempts[nonce] != nil || self.knowsAttachments else {
             // The holding is from an earlier agent, and the guard has not listed it yet.
             guard self.endingWithProcess.count < Limits.runCount else { return [] }
-            self.endingWithProcess.insert(nonce)
+            self.endingWithProcess[nonce] = key
             return []
         }
+        guard self.attempts[nonce]?.request.key == key else { return [] }
         self.attempts[nonce]?.endsWithProcess = true
         return self.attempts[nonce]?.survivor.map { self.handleSurvivor(nonce, $0, view, &outbox) }
             ?? []
@@ -452,7 +517,7 @@ struct Locks: Sendable {
         _ key: Key, _ holder: LockHolder, _ attempt: LockAttempt
     ) -> [Output] {
         guard let survivor = attempt.survivor, survivor != holder.queueEntry.processID,
-            attempt.token != nil,
+            attempt.grantedToken != nil, attempt.queueState != .releasing,
             !attempt.isRecordingSurvivor
         else { return [] }
         let nonce = holder.queueEntry.nonce
@@ -475,10 +540,7 @@ struct Locks: Sendable {
         case .endOfList: return self.reconcileAttachments(view, &outbox)
         case .attached(let nonce, let containment):
             return self.didAttach(nonce, containment, view, &outbox)
-        case .inside(let nonce, let token):
-            self.attempts[nonce]?.attachment = .detached(isProven: true)
-            self.notifyFinal(nonce, .inside(token), &outbox)
-            return self.withdraw(nonce, view, &outbox)
+        case .inside(let nonce, let token): self.attempts[nonce]?.enclosingToken = token
         case .refused(let nonce, let refusal):
             self.attempts[nonce]?.attachment = .detached(isProven: true)
             return self.refuse(nonce, LockRefusal(refusal), view, &outbox)
@@ -488,7 +550,11 @@ struct Locks: Sendable {
             self.attempts[nonce]?.attachment = .waiting
             if reason == .shuttingDown { return self.refuse(nonce, .shuttingDown, view, &outbox) }
             outbox.setTimer(.lockAttempt(nonce), after: Self.retryDelay)
-        case .detached(let nonce, let end): return self.didDetach(nonce, end, view, &outbox)
+        case .detached(let nonce, let end):
+            // The report is about the earlier attachment of an attempt that is attaching again.
+            let state = self.attempts[nonce]?.attachment
+            if state == .absent || state == .attaching, self.revoking[nonce] == nil { return [] }
+            return self.didDetach(nonce, end, view, &outbox)
         }
         return []
     }
@@ -506,7 +572,7 @@ struct Locks: Sendable {
         }
         let isQueued = attempt.isProposed || view.isRecorded(nonce, attempt)
         guard isQueued, attempt.session == view.session else {
-            return self.acquire(nonce, view, outbox.now)
+            return self.acquire(nonce, view, &outbox)
         }
         return [.reconcile(attempt.request.key)]
     }
@@ -518,6 +584,10 @@ struct Locks: Sendable {
         else { return }
         self.attempts[nonce]?.attachment = .held(token)
         self.attempts[nonce]?.containment = containment
+        guard attempt.enclosingToken != token else {
+            self.attempts[nonce]?.isConfirmed = true
+            return self.notifyFinal(nonce, .inside(nonce, token, containment), &outbox)
+        }
         self.notify(attempt.client, .held(nonce, token, containment), &outbox)
     }
 
@@ -600,7 +670,7 @@ struct Locks: Sendable {
         for nonce in self.attempts.nonces where !listed.contains(nonce) {
             outputs += self.handleMissingAttachment(nonce, view, &outbox)
         }
-        self.endingWithProcess = []
+        self.endingWithProcess = [:]
         return outputs
     }
 
@@ -622,8 +692,15 @@ struct Locks: Sendable {
             return []
         }
         guard let token = attachment.token else {
+            if attempt.attachment == .attaching, attempt.request.hold != .processOnly,
+                self.attempts.nonces(for: attempt.request.key).count > 1
+            {
+                // A report that the process is inside a holder may have been lost, so attach again.
+                outbox.add(.sendToGuard(.attachment(.detach(nonce, kills: false))))
+                return self.handleMissingAttachment(nonce, view, &outbox)
+            }
             self.attempts[nonce]?.attachment = .waiting
-            return attempt.attachment == .attaching ? self.acquire(nonce, view, outbox.now) : []
+            return attempt.attachment == .attaching ? self.acquire(nonce, view, &outbox) : []
         }
         guard attempt.token == nil else {
             self.attempts[nonce]?.attachment = .held(token)
@@ -646,7 +723,7 @@ struct Locks: Sendable {
         var attempt = LockAttempt(
             adopting: attachment, of: key, under: token, at: view.guardHello,
             host: self.settings.host)
-        attempt.endsWithProcess = self.endingWithProcess.contains(nonce)
+        attempt.endsWithProcess = self.endingWithProcess[nonce] == key
         self.attempts[nonce] = attempt
         if attachment.mode == .processOnly {
             outbox.setTimer(.lockAttempt(nonce), after: Self.resumeTimeout)
@@ -690,7 +767,7 @@ struct Locks: Sendable {
             else { continue }
             self.attempts[nonce]?.reportedPosition = nil
             self.attempts[nonce]?.deadlineNanoseconds = deadline
-            outputs += self.acquire(nonce, view, outbox.now)
+            outputs += self.acquire(nonce, view, &outbox)
         }
         return outputs
     }

@@ -138,7 +138,8 @@ struct LockGuardTests {
             var present = try #require(attachments?.values.first)
             if endsWithProcess {
                 cluster.deliver(
-                    .lock(.endsWithProcess(present.attachment)), to: Self.host, after: .zero)
+                    .lock(.endsWithProcess(try Key(present.key), present.attachment)),
+                    to: Self.host, after: .zero)
             }
             present.processID = 4711
             cluster.deliver(
@@ -164,7 +165,9 @@ struct LockGuardTests {
         var present = try #require(attachments?.values.first)
         cluster.crashAgent(Self.host)
         cluster.start(Self.host)
-        cluster.deliver(.lock(.endsWithProcess(present.attachment)), to: Self.host, after: .zero)
+        cluster.deliver(
+            .lock(.endsWithProcess(try Key(present.key), present.attachment)), to: Self.host,
+            after: .zero)
         present.processID = 4711
         cluster.deliver(
             .guardReported(.attachment(.live(present))), to: Self.host, after: .milliseconds(500)

@@ -593,6 +593,10 @@ package enum Mutant: UInt16, Hashable, Sendable, CaseIterable {
     case c8RevocationKills
     /// A lock is released while its holder may still execute.
     case c8HolderExitsBeforeRelease
+    /// A lock is released when its holder ends, although a nested holder still executes.
+    case c29NestedHolderKeepsLock
+    /// A restarted agent releases the lock of a holder that has ended before its nested holder.
+    case c29AdoptedHolderKeepsLock
 
     /// A lasting failure is reported again as soon as the rate limit allows.
     case c14AlertIsNotRepeated

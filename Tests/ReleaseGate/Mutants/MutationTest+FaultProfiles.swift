@@ -15,6 +15,9 @@ extension MutationTest {
         Self.randomized(
             .locks, .c8HolderExitsBeforeRelease,
             violates: [.noExecutionAfterClose, .mutualExclusion], maxSeeds: 60),
+        Self.randomized(.locks, .c29NestedHolderKeepsLock, violates: [.noExecutionAfterClose]),
+        Self.randomized(
+            .locks, .c29AdoptedHolderKeepsLock, violates: [.noExecutionAfterClose], maxSeeds: 200),
     ]
 
     /// Creates a mutation test that runs random simulations with the fault profile `profile`.

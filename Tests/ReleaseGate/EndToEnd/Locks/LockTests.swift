@@ -296,6 +296,67 @@ extension EndToEndTests {
             }
         }
 
+        @Test(
+            "C29: A nested command keeps the lock after --leave, and its own daemon does not",
+            .timeLimit(.minutes(3)), arguments: [[], ["-n", "2"]])
+        func nestedCommandKeepsLock(permits: [String]) throws {
+            try Cluster.runFormed { cluster in
+                let path = cluster.scratch.path
+                let nested = ([TestPrograms.command, "lock", "n", "--leave"] + permits)
+                    .joined(separator: " ")
+                let outer = try LockProcess(
+                    ["n", "--leave"] + permits + [
+                        "--", "sh", "-c",
+                        """
+                        \(nested) -- sh -c 'sleep 60 & echo $! >\(path)/daemon
+                            for i in $(seq 600); do [ -e \(path)/end ] || sleep 0.1; done' &
+                        for i in $(seq 200); do [ -s \(path)/daemon ] || sleep 0.1; done
+                        """,
+                    ], at: cluster.hosts[0], cluster)
+                #expect(try outer.waitForExit() == 0)
+                let daemon = try #require(Int32(TestFile.read(path + "/daemon").dropLast()))
+                defer { kill(daemon, SIGKILL) }
+                func isHeld() throws -> Bool {
+                    try cluster.hosts[1].api.send(.listKeys).keys.contains { $0.key == "n" }
+                }
+                #expect(try isHeld())
+                cluster.hosts[0].killAgent()
+                try cluster.hosts[0].startAgent()
+                try cluster.waitUntilServing()
+                MonotonicClock.sleep(1)
+                #expect(try isHeld())
+                try TestFile.write("", to: path + "/end")
+                try MonotonicClock.wait(20, until: "the release") { try !isHeld() }
+                #expect(kill(daemon, 0) == 0)
+            }
+        }
+
+        @Test(
+            "C29: Only a later child enters the lock of --pid, and only with the same permits",
+            .timeLimit(.minutes(3)))
+        func earlierChildWaits() throws {
+            try Cluster.runFormed(Cluster.Options(size: 1)) { cluster in
+                let (output, lock) = (
+                    cluster.scratch.path + "/out", TestPrograms.command + " lock p"
+                )
+                let script = """
+                    (for i in $(seq 200); do [ -e \(output).held ] || sleep 0.1; done
+                     \(lock) --wait 0 -- true 2>/dev/null; echo earlier $?) &
+                    \(lock) --pid $$ >/dev/null
+                    touch \(output).held
+                    wait
+                    \(lock) --wait 0 -- true; echo later $?
+                    \(lock) --wait 0 --pid $$ >/dev/null; echo again $?
+                    \(lock) -n 2 -- true 2>/dev/null; echo permits $?
+                    """
+                let shell = try ChildProcess(
+                    ["/bin/sh", "-c", script], output: output,
+                    environment: ["HOLDFAST_SOCKET=\(cluster.hosts[0].socket)"])
+                #expect(shell.waitForExit(60) == .exited(0))
+                #expect(TestFile.read(output) == "earlier 75\nlater 0\nagain 0\npermits 65\n")
+            }
+        }
+
         @Test("With --pid, a running shell holds the lock until it exits", .timeLimit(.minutes(3)))
         func runningProcess() throws {
             try Cluster.runFormed { cluster in

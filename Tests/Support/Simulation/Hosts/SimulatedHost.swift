@@ -65,6 +65,8 @@ struct SimulatedHost: Sendable {
     var attachedPIDs: [Int: Int32] = [:]
     /// The lock request nonces of attached lock holders, by slot.
     var attachedNonces: [Int: Nonce] = [:]
+    /// The token of the holder inside which each slot's attached process runs.
+    var enclosingTokens: [Int: Token] = [:]
     /// The newest record of each session that this host's acceptor has accepted, even if it is not
     /// durable yet.
     var acceptedSessions: [RegisterID: Accepted] = [:]

@@ -9,6 +9,17 @@ extension InvariantChecker {
         Simulation.lockKeys.firstIndex { $0.text == key }.map { Int(Simulation.permits[$0]) } ?? 1
     }
 
+    /// Returns a name of its own for a nested process, which shares its holder's token (C29).
+    static func name(ofProcess processID: Int32, inside holding: RunID) -> RunID {
+        RunID(key: "\(holding.key)>\(processID)", token: holding.token)
+    }
+
+    /// Returns the holding that a process executes under, which may be nested.
+    static func holding(of name: RunID) -> RunID {
+        guard let end = name.key.utf8.firstIndex(of: UInt8(ascii: ">")) else { return name }
+        return RunID(key: String(name.key[..<end]), token: name.token)
+    }
+
     /// Checks the change of a lock's state between two consecutive chosen records.
     mutating func checkChosen(lock key: String, _ record: KeyRecord, after before: KeyRecord) {
         let (old, new) = (before.lock, record.lock)
@@ -20,14 +31,16 @@ extension InvariantChecker {
         if Set(numbers).count < numbers.count || (numbers.max() ?? 0) > self.permits(of: key) {
             self.fail(.mutualExclusion, "the holders of \(key) have the numbers \(numbers)")
         }
-        for holder in new?.holders ?? [] where old?.holder(holder.queueEntry.nonce) != holder {
+        for holder in new?.holders ?? []
+        where old?.holder(holder.queueEntry.nonce)?.token != holder.token {
             if holder.token <= before.token || holder.token > record.token {
                 self.fail(.tokensIncrease, "\(key) was granted under token \(holder.token)")
             }
             self.recordClaim(RunID(key: key, token: holder.token), holder.queueEntry.session)
             self.checkFIFOOrder(of: holder, key, old, new)
         }
-        for holder in old?.holders ?? [] where new?.holder(holder.queueEntry.nonce) != holder {
+        for holder in old?.holders ?? []
+        where new?.holder(holder.queueEntry.nonce)?.token != holder.token {
             self.endHolding(RunID(key: key, token: holder.token))
         }
     }

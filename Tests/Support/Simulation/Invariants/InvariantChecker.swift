@@ -125,7 +125,7 @@ struct InvariantChecker: Sendable {
                     + "\(execution.epoch) is chosen closed")
         }
         if name.token <= self.highestEndedToken[name.key] ?? 0
-            || self.endedLockHoldings.contains(name)
+            || self.endedLockHoldings.contains(Self.holding(of: name))
         {
             self.fail(
                 .noExecutionAfterClose, "\(name) executes after the end of its holding was chosen")
@@ -160,6 +160,7 @@ struct InvariantChecker: Sendable {
 
     mutating func recordExecutionEnd(_ name: RunID, on host: Int) {
         self.executing[name.key]?.removeAll { $0.name == name && $0.host == host }
+        if self.executing[name.key]?.isEmpty == true { self.executing[name.key] = nil }
         if !self.staleExecutions.isEmpty {
             self.staleExecutions.removeAll {
                 $0.execution.name == name && $0.execution.host == host
@@ -276,9 +277,8 @@ struct InvariantChecker: Sendable {
     /// (I6).
     mutating func endHolding(_ name: RunID) {
         self.endedLockHoldings.insert(name)
-        guard let active = self.executing[name.key]?.first(where: { $0.name == name }) else {
-            return
-        }
+        let executions = self.executing.values.joined().filter { Self.holding(of: $0.name) == name }
+        guard let active = executions.first else { return }
         self.fail(
             .noExecutionAfterClose,
             "\(name) executes on \(self.names[active.host]) although its holding has ended")

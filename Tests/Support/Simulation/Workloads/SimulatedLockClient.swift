@@ -12,6 +12,8 @@ struct SimulatedLockClient: Sendable {
     /// The incarnation of the agent that received the request.
     var agentIncarnation: UInt64
     var request: LockRequest
+    /// The lock holder that started the client's process, if the request is nested.
+    let parentID: Int32?
     /// The number of failed attempts to reach a restarted agent.
     var failedReconnects = 0
     /// The nonce of the holding that was granted to the client, if any.

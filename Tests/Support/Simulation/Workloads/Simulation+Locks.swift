@@ -35,7 +35,8 @@ extension Simulation {
     /// - Returns: The ID of the request, or `nil` if the host's agent is not running.
     @discardableResult
     package mutating func requestLock(
-        _ index: Int, on host: Int, hold: ProcessAttachmentMode, waits: Bool = true
+        _ index: Int, on host: Int, hold: ProcessAttachmentMode, waits: Bool = true,
+        inside parentID: Int32? = nil
     ) -> LockID? {
         guard self.hosts[host].node != nil, !self.hosts[host].isStopped else { return nil }
         self.lastLockID += 1
@@ -53,7 +54,7 @@ extension Simulation {
         request.requiresConfirmation = hold == .treeAfterGrant
         self.lockClients[id] = SimulatedLockClient(
             id: id, host: host, agentIncarnation: self.hosts[host].agentIncarnation,
-            request: request)
+            request: request, parentID: parentID)
         self.statistics.lockRequests += 1
         self.log(host, "client", "wants \(request.key) for process \(request.processID)")
         self.lockHistory.recordRequest(request, on: self.names[host], at: self.now - .zero)
@@ -87,12 +88,21 @@ extension Simulation {
                 self.deliverToAgent(host, .lock(leaves ? .abandoned(id) : .confirmed(id)))
                 if leaves { self.removeLockClient(id) }
             }
-            guard client.request.hold == .processOnly else { return }
+            guard client.request.hold == .processOnly else {
+                // Some holders start a nested request, which may outlive them (C29).
+                guard id.isMultiple(of: 2), !self.haveFaultsEnded else { return }
+                return self.queue.add(
+                    .lockClientActs(host, id),
+                    at: self.now + self.random.duration(upTo: .milliseconds(200)))
+            }
             let duration = self.random.duration(
                 upTo: self.haveFaultsEnded ? .milliseconds(200) : .seconds(3))
             self.queue.add(.lockClientActs(host, id), at: self.now + duration)
         case .inside:
-            self.checker.fail(.defect, "an unexpected nested hold of \(client.request.key)")
+            if client.parentID == nil {
+                self.checker.fail(.defect, "an unexpected nested hold of \(client.request.key)")
+            }
+            self.lockClients[id] = nil
         case .refused(let refusal):
             if case .busy = refusal, client.request.waits {
                 self.checker.fail(.defect, "a waiting request was rejected as busy")
@@ -139,7 +149,7 @@ extension Simulation {
         case .queued(let ahead, _): "\(ahead) ahead"
         case .held(_, let token, _): "held under \(token)"
         case .heldBySurvivor(_, let processID): "still held by process \(processID)"
-        case .inside(let token): "inside \(token)"
+        case .inside(_, let token, _): "inside \(token)"
         case .refused(let refusal): "refused, \(refusal)"
         case .lost(let end): "lost, \(end)"
         case .released: "released"
@@ -148,11 +158,17 @@ extension Simulation {
 
     /// Performs a client's next action.
     ///
-    /// A waiter times out, and a single-process holder releases the lock, disconnects or dies.
+    /// A waiter times out, a process tree starts a nested request, and a single-process holder
+    /// releases the lock, disconnects or dies.
     mutating func stepLockClient(_ host: Int, _ id: LockID) {
         guard let client = self.lockClients[id], client.host == host else { return }
         guard client.holding != nil else { return self.endLockClient(id) }
-        guard client.request.hold == .processOnly else { return }
+        guard client.request.hold == .processOnly else {
+            guard let index = Self.lockKeys.firstIndex(of: client.request.key) else { return }
+            self.requestLock(
+                index, on: host, hold: .treeImmediately, inside: client.request.processID)
+            return
+        }
         switch self.random.below(3) {
         case 0:
             if let nonce = client.holding {
@@ -257,8 +273,16 @@ extension Simulation {
     mutating func execute(_ effect: ProcessAttachmentEffect, _ host: Int) {
         switch effect {
         case .attach(let spec, let slot):
-            let isAlive = self.lockClients.values.contains {
+            let client = self.lockClients.values.first {
                 $0.host == host && $0.request.processID == spec.processID
+            }
+            let isAlive = client != nil
+            let parentSlot = self.hosts[host].attachedPIDs.filter { $0.value == client?.parentID }
+                .keys.min()
+            let enclosing = parentSlot.flatMap { self.hosts[host].guardProcess?.holding(in: $0) }
+            self.hosts[host].enclosingTokens[slot] = enclosing?.token
+            if let enclosing {
+                self.step(host, .attachment(.insideHolder(slot: slot, enclosing.token)))
             }
             if isAlive {
                 self.hosts[host].attachedPIDs[slot] = spec.processID
@@ -283,7 +307,11 @@ extension Simulation {
             // The process has exited, and the guard has not handled that yet.
             return self.step(host, .attachment(.granted(slot: slot, .cgroup)))
         }
-        let name = live.run.name
+        let isNested = self.hosts[host].enclosingTokens[slot] == live.run.name.token
+        let name =
+            isNested
+            ? InvariantChecker.name(ofProcess: live.run.processID, inside: live.run.name)
+            : live.run.name
         self.hosts[host].slots[slot] = name
         let epoch = self.hosts[host].launchDeadline?.epoch ?? 0
         let lifetime =
@@ -301,7 +329,7 @@ extension Simulation {
         if self.hasUndetectedPause(host) {
             self.resumeStale(execution)
         } else {
-            self.checker.recordExecutionStart(execution, isLaunch: true)
+            self.checker.recordExecutionStart(execution, isLaunch: !isNested)
         }
         self.scheduleExit(host, name)
         self.step(host, .attachment(.granted(slot: slot, .cgroup)))
