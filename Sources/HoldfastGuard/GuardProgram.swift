@@ -116,7 +116,7 @@ package enum GuardProgram {
         while !groups.kill(of: nil), !Clocks.read().hasReached(limit) {
             CurrentProcess.sleep(milliseconds: 5)
         }
-        groups.releaseAll { _ in true }
+        groups.releaseAll { _, isIdle in !isIdle }
         groups.removeEmpty(of: nil)
     }
 

@@ -153,6 +153,9 @@ package enum CurrentProcess {
         getpgid(processID) == processID
     }
 
+    /// Returns the process group of a process, or -1 if the process is gone.
+    package static func processGroup(of processID: Int32) -> Int32 { getpgid(processID) }
+
     /// Sleeps for `seconds`, or until a signal terminates the process.
     package static func sleep(seconds: UInt32) {
         Glibc.sleep(seconds)

@@ -64,7 +64,7 @@ struct LockHolderTests: GuardSuite {
             // A guard that still polled the agent's socket would never sleep.
             #expect(waitUntil { Processes.state(harness.processID) == "S" })
             kill(receiver, SIGCONT)
-            try agent.wait { $0 == .attachment(.granted(spec.attachment, .group)) }
+            try agent.wait { if case .attachment(.granted) = $0 { true } else { false } }
 
             kill(receiver, SIGKILL)
             #expect(agent.isClosed())

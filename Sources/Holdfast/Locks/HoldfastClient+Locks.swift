@@ -27,7 +27,10 @@ extension HoldfastClient {
     /// incomplete. Pass the fencing token to every resource that you write to, so that safety does
     /// not depend on clocks or the kernel.
     ///
-    /// If the process exits or is killed, the lock is released immediately.
+    /// **Child processes.** The processes that this process starts after the request are killed
+    /// with it: at the lease deadline, when the lock is broken, and if it exits before `body` has
+    /// returned. The lock passes on only after that. They keep running after an ordinary release.
+    /// On a host without cgroups, a process is not found once its parent has exited.
     ///
     /// - Parameters:
     ///   - key: The name of the lock, 1 to 255 bytes without control characters. It must not be the

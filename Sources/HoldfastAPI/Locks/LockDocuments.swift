@@ -14,6 +14,9 @@ public struct AcquireLockRequest: Codable, Hashable, Sendable {
         case process
         /// The lock is held until the process exits, the connection closes, or the client releases
         /// it.
+        ///
+        /// The descendants that the process starts after its request are killed with it, but keep
+        /// running after a release.
         case connection
     }
 
@@ -22,6 +25,8 @@ public struct AcquireLockRequest: Codable, Hashable, Sendable {
         /// Kills the holder.
         case kill
         /// Freezes the holder, and resumes it if the lock is still held when the quorum returns.
+        ///
+        /// It is an error with the scope `connection`.
         case freeze
         /// Sends `signal` to the holder before the deadline, and kills it at the deadline.
         case signal

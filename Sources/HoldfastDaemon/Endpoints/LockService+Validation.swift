@@ -43,6 +43,21 @@ extension LockService {
                 summary, why: "invalid value for 'contain'",
                 next: "set 'contain' to 'cgroup', or omit it")
         }
+        guard input.onLost != .freeze || input.scope != .connection else {
+            throw .badRequest(
+                summary, why: "a lock with the scope 'connection' cannot be frozen",
+                next: "set 'on_lost' to 'kill' or 'signal', or use the scope 'process'")
+        }
+        guard input.signal == nil || input.onLost == .signal else {
+            throw .badRequest(
+                summary, why: "'signal' is sent only if 'on_lost' is 'signal'",
+                next: "set 'on_lost' to 'signal', or omit 'signal'")
+        }
+        guard input.earlier == nil || input.scope == .connection else {
+            throw .badRequest(
+                summary, why: "'earlier' applies only to the scope 'connection'",
+                next: "omit 'earlier'; a repeated request finds the holder by its process")
+        }
         let resumes = input.id.flatMap { Identifier128($0) }
         guard (input.id == nil) == (resumes == nil) else {
             throw .badRequest(summary, why: "'id' is not a valid lock id", next: "omit 'id'")
@@ -107,7 +122,7 @@ extension LockService {
     private static func action(_ input: AcquireLockRequest) -> LeaseDeadlinePolicy {
         switch input.onLost ?? .kill {
         case .kill: .kill
-        case .freeze: input.scope == .connection ? .kill : .freeze
+        case .freeze: .freeze
         case .signal: .stop
         }
     }

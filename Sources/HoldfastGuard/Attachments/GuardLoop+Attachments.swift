@@ -26,6 +26,8 @@ extension GuardLoop {
             if let enclosingToken {
                 let event = ProcessAttachmentEvent.insideHolder(slot: slot, enclosingToken)
                 self.perform(self.machine.receive(.attachment(event), at: Clocks.read()))
+            } else if cgroup == nil, spec.mode != .processOnly {
+                self.excludeGroup(of: spec)
             }
         }
         do throws(SystemCallFailure) {
@@ -36,8 +38,9 @@ extension GuardLoop {
                 processID: spec.processID, pidfd: pidfd, stopSignal: spec.stopSignal,
                 attachment: SupervisedProcessTree.Attachment(
                     nonce: spec.attachment, mode: spec.mode))
-            child.isGroupLeader = CurrentProcess.isProcessGroupLeader(spec.processID)
-            if cgroup == nil, spec.mode != .processOnly { try self.attachedTrees.prepare() }
+            child.isGroupLeader =
+                spec.mode != .processOnly && CurrentProcess.isProcessGroupLeader(spec.processID)
+            if cgroup == nil { try self.attachedTrees.prepare() }
             while self.children.count <= slot { self.children.append(nil) }
             self.children[slot] = child
             do {
@@ -51,6 +54,20 @@ extension GuardLoop {
             return .attached(slot: slot, self.containment(of: child))
         } catch {
             return .attachFailed(slot: slot, .notPermitted)
+        }
+    }
+
+    /// Stops counting the process group of a waiter as a part of a holder of the same lock.
+    ///
+    /// A holder without a cgroup covers the group that it leads, including its earlier children. Such
+    /// a child may not enter the lock, and would otherwise keep the lock that it waits for (C29).
+    private func excludeGroup(of spec: ProcessAttachmentSpec) {
+        let group = CurrentProcess.processGroup(of: spec.processID)
+        for slot in self.children.indices where self.children[slot]?.processID == group {
+            guard let holder = self.children[slot], holder.attachment?.mode == .treeAfterGrant,
+                ByteEqualString(holder.name.key) == ByteEqualString(spec.key)
+            else { continue }
+            self.children[slot]?.isGroupLeader = false
         }
     }
 
@@ -68,6 +85,11 @@ extension GuardLoop {
         guard var child = self.child(slot), let attachment = child.attachment else {
             return .grantFailed(slot: slot, .staleToken)
         }
+        let isShared = attachment.mode == .processOnly && child.cgroup.group != nil
+        defer {
+            let isDenied = self.child(slot)?.attachment?.isHeld == false
+            if isShared, isDenied { self.releaseLockCgroup(child.cgroup) }
+        }
         do throws(SystemCallFailure) {
             if attachment.mode == .treeAfterGrant, child.cgroup.group == nil {
                 if case .ready(_, let cgroup?, _) = self.preparations.popResult() {
@@ -78,6 +100,7 @@ extension GuardLoop {
                     try self.attachedTrees.prepare()
                 }
             }
+            if isShared { try self.lockCgroups.markHeld(child.cgroup.name) }
             try self.registerWithSentinel(child)
         } catch {
             GuardLog.write(
@@ -102,6 +125,7 @@ extension GuardLoop {
     func handleAttachmentExit(_ slot: Int) {
         guard let child = self.child(slot), ProcStat.hasExited(child.pidfd) else { return }
         if let fd = child.pidfd.rawValue { self.poller.remove(fd) }
+        self.forgetVerified(child.processID)
         self.children[slot]?.hasExited = true
         self.children[slot]?.changedAt = Clocks.read()
         self.strategy.invalidateScan()

@@ -48,9 +48,9 @@ extension GuardLoop {
             return
         }
         if case .attach(let spec) = request, spec.mode == .processOnly,
-            let pidfd = self.verifiedProcesses.open(spec)
+            let result = self.prepareVerified(spec)
         {
-            return self.dispatch(request, .ready(pidfd: pidfd, nil))
+            return self.dispatch(request, result)
         }
         do {
             try self.startPreparation(request, of: key)
@@ -124,7 +124,7 @@ extension GuardLoop {
             if self.helpers.contains(pending.helper.processID) { pending.helper.kill() }
             self.finishPreparation(of: processID, nil)
         }
-        self.verifiedProcesses.removeUnused()
+        self.forgetUnusedVerified()
         if !self.preparations.pending.isEmpty || !self.verifiedProcesses.isEmpty {
             self.scheduleTimeoutCheck()
         }
@@ -148,9 +148,9 @@ extension GuardLoop {
             self.releaseLockCgroup(named: LockCgroups.name(self.tag, number: pending.number))
         }
         if case .attach(let spec)? = pending.request, spec.mode == .processOnly,
-            case .ready(let pidfd, _, _)? = result
+            case .ready(let pidfd, let cgroup, _)? = result
         {
-            self.verifiedProcesses.insert(spec, pidfd: pidfd)
+            self.verifiedProcesses.insert(spec, pidfd: pidfd, cgroup: cgroup)
         }
         let connectionID = self.connectionID
         if let request = pending.request {
@@ -194,6 +194,10 @@ extension GuardLoop {
         _ request: ProcessAttachmentRequest, _ result: PendingProcessAttachments.Result?
     ) {
         self.preparations.result = result
+        if case .detach(let nonce, kills: false) = request, self.isExiting(nonce) {
+            // The exit closed the connection, so this is not a release by a program (G26).
+            return self.dispatch(.attachment(.detach(nonce, kills: true)))
+        }
         self.dispatch(.attachment(request))
         // The result is still unconsumed if the state machine rejected the request.
         if case .ready(_, let cgroup?, _) = self.preparations.popResult() {
@@ -201,10 +205,30 @@ extension GuardLoop {
         }
     }
 
+    /// Returns whether the holder of a single-process lock is exiting.
+    private func isExiting(_ nonce: Nonce) -> Bool {
+        guard let child = self.attachedChild(nonce), child.attachment?.mode == .processOnly,
+            child.cgroup.group != nil
+        else { return false }
+        // A process loses its memory before its descriptors close.
+        return !ProcStat.hasMemory(child.processID) || ProcStat.hasExited(child.pidfd)
+    }
+
     /// Moves the processes of an attachment back to their original cgroup, where they keep running
     /// without the lock.
+    ///
+    /// A cgroup that is kept for other locks of the same process becomes idle instead (G26).
     func releaseLockCgroup(_ cgroup: ChildCgroup) {
-        if cgroup.group != nil { self.releaseLockCgroup(named: cgroup.name) }
+        guard cgroup.group != nil else { return }
+        let slots = self.attachments(in: cgroup)
+        let isKept = self.verifiedProcesses.entries.values.contains {
+            $0.cgroup?.launchNumber == cgroup.launchNumber
+        }
+        if slots.isEmpty, !isKept {
+            self.releaseLockCgroup(named: cgroup.name)
+        } else if !slots.contains(where: { self.children[$0]?.attachment?.isHeld == true }) {
+            self.lockCgroups.markIdle(cgroup.name)
+        }
     }
 
     private func releaseLockCgroup(named name: String) {
@@ -227,7 +251,7 @@ extension GuardLoop {
         let (groups, tag, count) = (self.lockCgroups, self.tag, self.launchCount)
         self.runInHelper {
             let live = Set(self.children.compactMap { $0?.cgroup.name })
-            groups.releaseAll { name in
+            groups.releaseAll { name, _ in
                 guard let number = name.split(separator: ".").last.flatMap({ UInt32($0) }) else {
                     return true
                 }
@@ -251,6 +275,7 @@ extension GuardLoop {
         for processID in self.preparations.pending.keys {
             self.finishPreparation(of: processID, nil)
         }
+        for processID in self.verifiedProcesses.entries.keys { self.forgetVerified(processID) }
         self.removeReleasedCgroups()
         let limit = Clocks.read().advanced(by: .seconds(1))
         while !self.helpers.isEmpty, !Clocks.read().hasReached(limit) {
@@ -271,7 +296,7 @@ extension GuardLoop {
             socket.send([kind.rawValue] + "\(enclosingToken) \(text)".utf8, attached: attached)
                 == .sent
         }
-        var shouldMove = true
+        var (shouldMove, isShared) = (true, false)
         if case .attach(let spec) = request {
             // The pidfd was opened before this check. If it has not exited, it refers to the
             // requested process.
@@ -279,7 +304,8 @@ extension GuardLoop {
                 !ProcStat.hasExited(pidfd)
             else { return _ = reply(.processGone) }
             if spec.mode != .processOnly { enclosingToken = self.enclosingToken(of: spec) ?? 0 }
-            shouldMove = spec.mode == .treeImmediately && self.strategy.containment == .cgroup
+            isShared = spec.mode == .processOnly
+            shouldMove = spec.mode != .treeAfterGrant && self.strategy.containment == .cgroup
         }
         guard shouldMove, !ProcStat.hasExited(pidfd) else { return _ = reply(.notMoved) }
         let groups = self.lockCgroups
@@ -288,7 +314,10 @@ extension GuardLoop {
             if agent != nil {
                 try Capabilities.setEffective(only: GuardProgram.requiredCapabilities + [CAP_CHOWN])
             }
-            let (group, path) = try groups.contain(processID, name: groupName, agent: agent)
+            // The new cgroup must not be nested in the one that it replaces.
+            if isShared { self.releasedCgroups.forEach(groups.release) }
+            let (group, path) = try groups.contain(
+                processID, name: groupName, agent: agent, isIdle: isShared)
             defer { withExtendedLifetime(group) {} }
             // The move used the PID, which identified this process only if the process is still
             // alive.

@@ -36,7 +36,7 @@ final class AttachedProcessTrees {
     }
 
     func signal(_ child: SupervisedProcessTree, _ signalNumber: Int32) {
-        guard child.attachment?.mode != .processOnly, let table = self.scanIfOutdated() else {
+        guard let table = self.scanIfOutdated() else {
             if !child.hasExited { ChildReaper.signal(child.pidfd, signalNumber) }
             return
         }
@@ -65,8 +65,10 @@ final class AttachedProcessTrees {
     /// Returns the state of the child's process tree, or `nil` if no complete, recent scan is
     /// available.
     func state(_ child: SupervisedProcessTree) -> Cgroup.State? {
-        // The descendants of a process do not matter while it waits for its lock.
-        guard let attachment = child.attachment, attachment.isHeld, attachment.mode != .processOnly
+        // The descendants of a process do not matter while it waits for its lock. Those of a
+        // single-process lock matter only once they are being killed.
+        guard let attachment = child.attachment, attachment.isHeld,
+            attachment.mode != .processOnly || child.isKilled
         else {
             guard !child.hasExited else { return [] }
             return ProcStat.isQuiescent(child.processID) ? [.populated, .frozen] : .populated

@@ -42,7 +42,7 @@ extension GuardLoop {
     {
         // A holder in a cgroup is registered too, because it may leave the cgroup.
         guard let fd = child.pidfd.rawValue else { return }
-        let isTree = child.isAttachedWithoutCgroup && child.attachment?.mode != .processOnly
+        let isTree = child.isAttachedWithoutCgroup
         try self.sendToSentinel { timeout throws(SystemCallFailure) in
             try sentinel.register(
                 fd, child.generation,

@@ -93,7 +93,7 @@ struct SupervisedProcessTree {
 
 /// The containment unit of one launch or attachment, usually a cgroup.
 ///
-/// It is never reused.
+/// It is never reused, except by the single-process locks of one process (G26).
 struct ChildCgroup {
     /// The directory name `<hash of the key>.<epoch>.<number>` of a run, or the name of an
     /// attachment's entry in `LockCgroups`.
@@ -101,7 +101,7 @@ struct ChildCgroup {
     /// The sequence number of the launch within this guard.
     let launchNumber: Int32
     /// The open cgroup, or `nil` if the child is not contained by a cgroup.
-    let group: Cgroup?
+    var group: Cgroup?
     /// The directory of `group` for an attachment, and `nil` for a run.
     var path: String?
 

@@ -60,7 +60,10 @@ package enum ProcessAttachmentMode: UInt8, Hashable, Sendable, CaseIterable {
     ///
     /// While it waits, the process stays in its original cgroup.
     case treeAfterGrant = 2
-    /// Covers only the process itself, which stays in its original cgroup.
+    /// Covers the process and the descendants that it starts from now on, but only the process
+    /// keeps the lock (G26).
+    ///
+    /// If the process exits while it holds the lock, those descendants are killed.
     case processOnly = 3
 }
 

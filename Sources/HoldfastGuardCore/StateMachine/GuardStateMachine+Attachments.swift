@@ -65,9 +65,12 @@ extension GuardStateMachine {
             return [.report(.attachment(.denied(info.nonce, reason)))]
                 + self.completeTransitions(at: now)
         case .mainExited(let slot, let isEmpty):
-            guard self.run(in: slot)?.attachment != nil else { return [] }
+            guard let info = self.run(in: slot)?.attachment else { return [] }
             self.runs[slot]?.attachment?.hasExited = true
-            return isEmpty ? self.handleEmptied(slot, at: now) : []
+            if isEmpty { return self.handleEmptied(slot, at: now) }
+            guard info.mode == .processOnly else { return [] }
+            return info.stage.isWaiting
+                ? self.handleEmptied(slot, at: now) : self.kill(slot, .natural)
         case .survivorFound(let slot, let processID):
             guard let run = self.run(in: slot), var live = Self.liveAttachment(run),
                 live.token != nil

@@ -133,6 +133,14 @@ package final class Cgroup: Sendable {
         ProcFile.processIDs(in: "/proc/self/fd/\(self.directory)/cgroup.procs", upTo: limit) ?? []
     }
 
+    /// Returns whether the cgroup contains the given process, no other process and no other cgroup.
+    package func containsOnly(_ processID: Int32) -> Bool {
+        var status = stat()
+        // A directory without subdirectories has two links.
+        return self.processes(upTo: 2) == [processID] && fstat(self.directory, &status) == 0
+            && status.st_nlink == 2
+    }
+
     /// The user ID that owns the cgroup's directory, or `nil` if it cannot be read.
     var owner: UInt32? {
         var status = stat()

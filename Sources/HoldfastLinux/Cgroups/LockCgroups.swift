@@ -6,16 +6,18 @@ import Glibc
 /// A holder's cgroup is a child of the cgroup that the holder was in. The registry is the directory
 /// `<guard socket>.locks`. It contains a symbolic link to each cgroup, which is created before the
 /// cgroup and removed after it. The link is renamed to `<name>.released` when the processes no
-/// longer hold the lock.
+/// longer hold the lock. It is named `<name>.idle` while a cgroup is kept for a process that holds
+/// no lock at the moment (G26).
 ///
 /// A cgroup has the name of its link, unless the client created it (`holdfast_fork_for_lock`).
 ///
 /// Users can hold the kernel locks of the directories that contain these cgroups. The guard's
-/// thread therefore calls only `name` and `markReleased`.
+/// thread therefore calls only `name` and the methods that rename a link.
 package struct LockCgroups: Sendable {
     private static let prefix = "holdfast-lock."
     private static let clientPrefix = HOLDFAST_CLIENT_CGROUP_PREFIX
     private static let releasedSuffix = ".released"
+    private static let idleSuffix = ".idle"
     /// The maximum length of a parent cgroup's path, in bytes.
     private static let pathLimit = 2048
     /// The maximum number of passes when moving processes, which may fork or be moved concurrently.
@@ -68,12 +70,14 @@ package struct LockCgroups: Sendable {
     ///   - processID: The process. No other caller may be moving it at the same time.
     ///   - name: The name of the registry entry, from `name(_:number:)`.
     ///   - agent: A user who is permitted to kill the cgroup. Setting it requires `CAP_CHOWN`.
+    ///   - isIdle: Whether the cgroup is idle until `markHeld` is called.
     /// - Returns: The cgroup and its directory.
     /// - Throws: `SystemCallFailure` if the cgroup cannot be created or the process cannot be
     ///   moved. The process then stays in its current cgroup.
     package func contain(
-        _ processID: Int32, name: String, agent: UInt32?
+        _ processID: Int32, name: String, agent: UInt32?, isIdle: Bool = false
     ) throws(SystemCallFailure) -> (group: Cgroup, path: String) {
+        let entry = isIdle ? name + Self.idleSuffix : name
         for _ in 0..<Self.moveRounds {
             // A path that is not valid UTF-8 would decode to the path of another cgroup.
             guard let path = CgroupPath.directory(processID: processID),
@@ -90,10 +94,10 @@ package struct LockCgroups: Sendable {
             defer { withExtendedLifetime(lock) {} }
             guard let parent, CgroupPath.directory(processID: processID) == path else { continue }
             if lock != nil, self.isClaimable(parent, at: path, for: processID) {
-                try self.claim(parent, at: path, as: name, agent: agent)
+                try self.claim(parent, at: path, as: entry, agent: agent)
                 return (parent, path)
             }
-            try self.register(path + "/" + name, as: name)
+            try self.register(path + "/" + name, as: entry)
             do throws(SystemCallFailure) {
                 try parent.createChild(name)
                 // The owner of a delegated parent could have replaced the cgroup with its own.
@@ -104,7 +108,7 @@ package struct LockCgroups: Sendable {
                 return (group, path + "/" + name)
             } catch {
                 rmdir(path + "/" + name)
-                unlink(self.link(name))
+                unlink(self.link(entry))
                 throw error
             }
         }
@@ -115,12 +119,9 @@ package struct LockCgroups: Sendable {
     ///
     /// The owner of a cgroup can thaw it, so it must belong to the guard's user.
     private func isClaimable(_ group: Cgroup, at path: String, for processID: Int32) -> Bool {
-        var status = stat()
-        return Self.lastComponent(path).hasPrefix(Self.clientPrefix)
+        Self.lastComponent(path).hasPrefix(Self.clientPrefix)
             && holdfast_is_unclaimed_cgroup(group.directory, ".", self.owner)
-            && group.processes(upTo: 2) == [processID]
-            // A directory without subdirectories has two links.
-            && fstat(group.directory, &status) == 0 && status.st_nlink == 2
+            && group.containsOnly(processID)
     }
 
     private func claim(
@@ -143,7 +144,27 @@ package struct LockCgroups: Sendable {
     /// Records that the processes of a cgroup no longer hold a lock, so that they are not killed
     /// when the guard dies.
     package func markReleased(_ name: String) {
-        rename(self.link(name), self.link(name + Self.releasedSuffix))
+        let released = self.link(name + Self.releasedSuffix)
+        if rename(self.link(name), released) != 0 {
+            rename(self.link(name + Self.idleSuffix), released)
+        }
+    }
+
+    /// Records that the processes of a cgroup hold no lock at the moment, but stay in the cgroup.
+    package func markIdle(_ name: String) {
+        rename(self.link(name), self.link(name + Self.idleSuffix))
+    }
+
+    /// Records that the processes of an idle cgroup hold a lock, so that they are killed when the
+    /// guard dies.
+    ///
+    /// - Throws: `SystemCallFailure` if the cgroup is registered neither as idle nor as held.
+    package func markHeld(_ name: String) throws(SystemCallFailure) {
+        var status = stat()
+        guard
+            rename(self.link(name + Self.idleSuffix), self.link(name)) == 0
+                || lstat(self.link(name), &status) == 0
+        else { throw SystemCallFailure(call: "rename", errorNumber: errno) }
     }
 
     /// Moves the processes of a released cgroup to its parent, and removes the cgroup.
@@ -174,14 +195,14 @@ package struct LockCgroups: Sendable {
     /// Releases the lock cgroups of all guards, except those for which `isKept` returns `true`.
     ///
     /// Cgroups that are marked as released are never kept.
-    package func releaseAll(except isKept: (_ name: String) -> Bool) {
+    package func releaseAll(except isKept: (_ name: String, _ isIdle: Bool) -> Bool) {
         for entry in self.entries(of: nil) ?? [] {
-            if entry.hasSuffix(Self.releasedSuffix) {
-                self.release(String(entry.dropLast(Self.releasedSuffix.count)))
-            } else if !isKept(entry) {
-                self.markReleased(entry)
-                self.release(entry)
+            let name = Self.name(ofEntry: entry)
+            if !entry.hasSuffix(Self.releasedSuffix) {
+                guard !isKept(name, entry.hasSuffix(Self.idleSuffix)) else { continue }
+                self.markReleased(name)
             }
+            self.release(name)
         }
     }
 
@@ -195,7 +216,7 @@ package struct LockCgroups: Sendable {
     package func kill(of tag: RunEnvironmentTag?) -> Bool {
         guard let entries = self.entries(of: tag) else { return false }
         var isEmpty = true
-        for entry in entries where !entry.hasSuffix(Self.releasedSuffix) {
+        for entry in entries where Self.name(ofEntry: entry) == entry {
             guard let path = self.target(of: entry) else { continue }
             do throws(SystemCallFailure) {
                 let group = try self.open(path)
@@ -224,6 +245,12 @@ package struct LockCgroups: Sendable {
     // MARK: - The registry
 
     private func link(_ entry: String) -> String { self.directory + "/" + entry }
+
+    /// Returns the name of an entry without the suffix that shows its state.
+    private static func name(ofEntry entry: String) -> String {
+        let suffix = [Self.releasedSuffix, Self.idleSuffix].first { entry.hasSuffix($0) }
+        return String(entry.dropLast(suffix?.count ?? 0))
+    }
 
     private func register(_ path: String, as name: String) throws(SystemCallFailure) {
         guard symlink(path, self.link(name)) == 0 else {
@@ -268,8 +295,7 @@ package struct LockCgroups: Sendable {
         guard fstat(link, &status) == 0, status.st_uid == self.owner else { return nil }
         var bytes = [CChar](repeating: 0, count: Int(PATH_MAX))
         let count = readlinkat(link, "", &bytes, bytes.count)
-        let name = entry.utf8.dropLast(
-            entry.hasSuffix(Self.releasedSuffix) ? Self.releasedSuffix.utf8.count : 0)
+        let name = Self.name(ofEntry: entry).utf8
         guard let path = String(validating: bytes.prefix(max(0, count)), as: UTF8.self),
             entry.hasPrefix(Self.prefix), path.utf8.first == UInt8(ascii: "/"),
             path.utf8.last != UInt8(ascii: "/"), case let last = Self.lastComponent(path),

@@ -51,6 +51,14 @@ package struct ProcStat: Hashable, Sendable {
         return holdfast_read_state(processID, &process) != 0 || process.is_dying
     }
 
+    /// Returns whether a process still has an address space, which it loses early in its exit.
+    ///
+    /// It never blocks.
+    package static func hasMemory(_ processID: Int32) -> Bool {
+        var process = holdfast_process()
+        return holdfast_read_state(processID, &process) == 0 && process.has_memory
+    }
+
     /// Opens a pidfd for the process that currently has this PID.
     ///
     /// It never blocks.

@@ -142,7 +142,7 @@ struct LockAttempt: Equatable, Sendable {
     /// Whether the holder has no cgroup of its own.
     ///
     /// Only a cgroup can be verified to be empty.
-    var lacksCgroup: Bool { self.request.hold == .processOnly || self.containment != .cgroup }
+    var lacksCgroup: Bool { self.containment != .cgroup }
 
     /// Returns whether the client should be notified that `ahead` waiters precede it.
     ///

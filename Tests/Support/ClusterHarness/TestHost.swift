@@ -209,7 +209,7 @@ final class TestHost {
         try? MonotonicClock.wait(10, until: "the lock holders of \(self.name) to end") {
             holders.kill(of: nil)
         }
-        holders.releaseAll { _ in true }
+        holders.releaseAll { _, _ in true }
         holders.removeEmpty(of: nil)
         let patterns = ["HOLDFAST_GUARD_RUN=\(self.guardName)/", self.directory + "/"]
         // Repeat the search, because a killed process takes a moment to exit and may have forked.

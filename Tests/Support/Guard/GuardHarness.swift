@@ -193,7 +193,7 @@ package final class GuardHarness: Sendable {
         }
         let holders = LockCgroups(socketPath: self.socketPath)
         _ = waitUntil(within: .seconds(2)) { holders.kill(of: nil) }
-        holders.releaseAll { _ in true }
+        holders.releaseAll { _, _ in true }
         holders.removeEmpty(of: nil)
         Self.removeCgroup(self.name)
         self.killTaggedProcesses()

@@ -117,6 +117,109 @@ extension EndToEndTests {
             }
         }
 
+        enum Ending: CaseIterable { case deadline, broken, crash, release }
+
+        @Test(
+            "G26: A child that is started under the lock stops with the holder, unless it releases",
+            .timeLimit(.minutes(3)), .enabled(if: getuid() == 0), arguments: Ending.allCases)
+        func childStopsWithHolder(ending: Ending) throws {
+            try Cluster.runFormed { cluster in
+                let (host, path) = (cluster.hosts[0], cluster.scratch.path)
+                let program = try ChildProcess(
+                    [
+                        "/bin/sh", "-c",
+                        """
+                        mkfifo \(path)/start; exec 3<>\(path)/start
+                        while read name <&3; do (setsid sleep 100 & echo $! >\(path)/$name); done
+                        """,
+                    ], output: "/dev/null")
+                func startDaemon(_ name: String) throws -> Int32 {
+                    try MonotonicClock.wait(10, until: "the pipe") {
+                        access(path + "/start", F_OK) == 0
+                    }
+                    try TestFile.write(name + "\n", to: path + "/start")
+                    return try MonotonicClock.wait(10, every: 0.01, for: "the daemon") {
+                        Int32(TestFile.read(path + "/" + name).dropLast())
+                    }
+                }
+                func isRunning(_ process: Int32) -> Bool {
+                    TestFile.read("/proc/\(process)/status").contains("VmSize")
+                }
+                let first = try LockConnection("tree", Self.lockRequest(program), at: host)
+                try first.wait(for: .held)
+                let earlier = try startDaemon("earlier")
+                defer { kill(earlier, SIGKILL) }
+                first.disconnect()
+                try Self.waitUntilFree("tree", cluster)
+
+                let second = try LockConnection("tree", Self.lockRequest(program), at: host)
+                let held = try second.wait(for: .held)
+                #expect(held.containment == "cgroup")
+                let child = try startDaemon("child")
+                defer { if isRunning(child) { kill(child, SIGKILL) } }
+                let rival = try Self.startHolderProcess()
+                let next = try LockConnection("tree", Self.lockRequest(rival), at: cluster.hosts[1])
+                try next.wait(for: .queued)
+                switch ending {
+                case .deadline: host.killAgent()
+                case .broken:
+                    _ = try host.api.send(
+                        EndpointRequest(.breakLock, "tree").with(.holderToken, held.token))
+                case .crash: program.kill()
+                case .release: second.disconnect()
+                }
+                try next.wait(for: .held)
+                #expect(isRunning(child) == (ending == .release))
+                #expect(isRunning(earlier))
+            }
+        }
+
+        @Test(
+            "G26: The connection that a crash closes does not count as a release",
+            .timeLimit(.minutes(3)), .enabled(if: getuid() == 0))
+        func crashIsNoRelease() throws {
+            try Cluster.runFormed(Cluster.Options(size: 1)) { cluster in
+                let holder = """
+                    import json, os, socket, subprocess
+                    agent = socket.socket(socket.AF_UNIX)
+                    agent.connect(os.environ["HOLDFAST_SOCKET"])
+                    body = json.dumps({"pid": os.getpid(), "scope": "connection"}).encode()
+                    head = b"POST /v1/locks/k HTTP/1.1\\r\\nHost: h\\r\\nContent-Length: %d\\r\\n\\r\\n"
+                    agent.sendall(head % len(body) + body)
+                    next(line for line in agent.makefile() if '"held"' in line)
+                    print(subprocess.Popen(["sleep", "20"], stdout=subprocess.DEVNULL).pid, flush=True)
+                    os.kill(os.getpid(), 9)
+                    """
+                try TestFile.write(holder, to: cluster.scratch.path + "/holder.py")
+                // The end of the connection races with the exit, so one attempt proves little.
+                try cluster.expectCommand(
+                    """
+                    for i in $(seq 20); do
+                        child=$(python3 holder.py); [ -n "$child" ] || exit 1
+                        holdfast lock k -- sh -c "! grep -s VmSize /proc/$child/status" || exit 2
+                    done
+                    """)
+            }
+        }
+
+        @Test("An option that the scope cannot honor is an error", .timeLimit(.minutes(3)))
+        func unsupportedOptions() throws {
+            try Cluster.runFormed(Cluster.Options(size: 1)) { cluster in
+                let program = try Self.startHolderProcess()
+                for request in [
+                    AcquireLockRequest(pid: program.processID, scope: .connection, onLost: .freeze),
+                    AcquireLockRequest(pid: program.processID, scope: .connection, signal: SIGINT),
+                ] {
+                    let connection = try LockConnection("option", request, at: cluster.hosts[0])
+                    let failure = try MonotonicClock.wait(15, every: 0.002, for: "the refusal") {
+                        connection.readUpdates()
+                        return connection.failure
+                    }
+                    #expect(failure.exit == 65)
+                }
+            }
+        }
+
         @Test(
             "S6: Without a quorum, the holder is killed at the deadline and reported as status 74",
             .timeLimit(.minutes(3)))

@@ -277,6 +277,9 @@ extension Simulation {
                 $0.host == host && $0.request.processID == spec.processID
             }
             let isAlive = client != nil
+            // The single-process holders stand for all holders that get no cgroup.
+            let containment: Containment = spec.mode == .processOnly ? .group : .cgroup
+            self.hosts[host].attachedContainments[slot] = containment
             let parentSlot = self.hosts[host].attachedPIDs.filter { $0.value == client?.parentID }
                 .keys.min()
             let enclosing = parentSlot.flatMap { self.hosts[host].guardProcess?.holding(in: $0) }
@@ -292,7 +295,8 @@ extension Simulation {
                 host,
                 .attachment(
                     isAlive
-                        ? .attached(slot: slot, .cgroup) : .attachFailed(slot: slot, .processGone)))
+                        ? .attached(slot: slot, containment)
+                        : .attachFailed(slot: slot, .processGone)))
         case .grant(let slot, let deadline): self.grant(host, slot, deadline)
         }
     }
@@ -303,9 +307,10 @@ extension Simulation {
             // mutant g5RecheckedBeforeExec: true
             !now.hasReached(deadline)
         else { return self.step(host, .attachment(.grantFailed(slot: slot, .fenced))) }
+        let containment = self.hosts[host].attachedContainments[slot] ?? .cgroup
         guard self.hosts[host].attachedPIDs[slot] != nil else {
             // The process has exited, and the guard has not handled that yet.
-            return self.step(host, .attachment(.granted(slot: slot, .cgroup)))
+            return self.step(host, .attachment(.granted(slot: slot, containment)))
         }
         let isNested = self.hosts[host].enclosingTokens[slot] == live.run.name.token
         let name =
@@ -332,7 +337,7 @@ extension Simulation {
             self.checker.recordExecutionStart(execution, isLaunch: !isNested)
         }
         self.scheduleExit(host, name)
-        self.step(host, .attachment(.granted(slot: slot, .cgroup)))
+        self.step(host, .attachment(.granted(slot: slot, containment)))
     }
 
     /// Frees an attachment's slot.
