@@ -224,11 +224,13 @@ struct ClientLockTests {
             await isHeld.wait()
             // A restarted agent does not know any holders until its guard has reported them.
             server.loseQuorum(for: .acquireLock)
+            server.loseQuorum(for: .releaseLock)
             try server.restart()
             mayFinish.signal()
             try await Task.sleep(for: .milliseconds(300))
             #expect(try server.participants().count == 1)
-            server.restore(.acquireLock)
+            // The release needs no reconnection.
+            server.restore(.releaseLock)
             try await task.value
             try #expect(server.participants().isEmpty)
         }

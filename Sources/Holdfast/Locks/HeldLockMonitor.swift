@@ -202,10 +202,9 @@ struct HeldLockMonitor: Sendable {
                 case .transport(.timedOut, _, _): return nil
                 case .transport(.connectFailed, _, _), .client: break
                 case .transport: mayBeReleased = true
-                // On 404, retry: the monitor task will either resume the lock at the new agent or
-                // report its loss. After any other response, closing the monitor's connection
-                // releases the lock.
-                case .response(let failure): if failure.status != 404 { return nil }
+                // Retry until a new agent is ready, or the monitor task has reported the loss of
+                // the lock. After any other response, closing the monitor's connection releases it.
+                case .response(let failure): if ![404, 503].contains(failure.status) { return nil }
                 }
             }
             switch state.outcome.withLock({ $0 }) {

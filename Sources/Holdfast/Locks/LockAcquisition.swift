@@ -76,6 +76,7 @@ package struct LockAcquisition: Sendable {
         var acceptTimeout = self.client.timeout.clampedTimeout
         if self.request.waits == false { acceptTimeout = min(acceptTimeout, Self.tryLockTimeout) }
         var state = RetryState()
+        defer { if state.unreachableSince != nil { self.releaseUnreportedGrants(state.nonces) } }
         while true {
             try Task.checkCancellation()
             var timeout = acceptTimeout
@@ -103,6 +104,27 @@ package struct LockAcquisition: Sendable {
             guard failure.isAgentDown, state.wasSent, .now < since + Self.reconnectTimeout
             else { throw failure }
             try await Task.sleep(for: Self.retryDelay)
+        }
+    }
+
+    /// Releases, in the background, any lock that an agent granted just before it exited.
+    ///
+    /// This process would otherwise hold that lock until its own exit, without knowing it.
+    private func releaseUnreportedGrants(_ nonces: [String]) {
+        let deadline = ContinuousClock.now + Self.requeueTimeout
+        for nonce in nonces {
+            Task {
+                let request = EndpointRequest(.releaseLock, self.key).with(.lockID, nonce)
+                while .now < deadline {
+                    do throws(HoldfastError) {
+                        _ = try await self.client.call(request, timeout: LockGrant.responseTimeout)
+                        return
+                    } catch {
+                        guard error.isAgentDown || error.code == .unavailable else { return }
+                    }
+                    try? await Task.sleep(for: .seconds(1))
+                }
+            }
         }
     }
 

@@ -204,14 +204,7 @@ final class LockService {
         _ completion: @escaping ReplyHandler<LockDocument>
     ) {
         guard let (subscription, held) = self.subscription(holding: key, id: id) else {
-            completion(
-                .failure(
-                    APIFailure(
-                        status: 404, summary: "cannot release the lock '\(key)'",
-                        why: "no connection to this agent holds the lock with this id",
-                        next: "run 'holdfast whereis \(key)' to find the holder", exit: .unknownKey)
-                ))
-            return
+            return self.unlockWithoutConnection(key, id: id, by: caller, completion)
         }
         self.authorize("release", key, id: id, caller) { result in
             if case .failure(let failure) = result { return completion(.failure(failure)) }
@@ -229,6 +222,37 @@ final class LockService {
             }
             self.subscriptions[subscription]?.onReleased.append(completion)
             self.node.send(.lock(.releaseRequested(subscription)))
+        }
+    }
+
+    /// Releases a lock that an earlier agent granted to a connection.
+    private func unlockWithoutConnection(
+        _ key: Key, id: String, by caller: LockClientIdentity,
+        _ completion: @escaping ReplyHandler<LockDocument>
+    ) {
+        let notHeld = APIFailure(
+            status: 404, summary: "cannot release the lock '\(key)'",
+            why: "no lock with the scope 'connection' is held on this host with this id",
+            next: "run 'holdfast whereis \(key)' to find the holder", exit: .unknownKey)
+        guard Identifier128(id) != nil else { return completion(.failure(notHeld)) }
+        self.authorize("release", key, id: id, caller) { result in
+            switch result {
+            case .failure(let failure): completion(.failure(failure))
+            case .success(nil): completion(.failure(notHeld))
+            case .success(let nonce?):
+                // The holder may have reconnected in the meantime.
+                guard self.subscription(holding: key, id: id) == nil else {
+                    return self.unlock(key, id: id, by: caller, completion)
+                }
+                self.lastLockID += 1
+                self.subscriptions[self.lastLockID] = Subscription(
+                    key: key, hold: .processOnly, owner: .root, processID: 0, ancestors: [],
+                    subscriber: { event in
+                        guard case .ended(let failure?) = event else { return }
+                        completion(.failure(failure.status == 404 ? notHeld : failure))
+                    }, onReleased: [completion])
+                self.node.send(.lock(.releaseRequestedByID(self.lastLockID, key, nonce)))
+            }
         }
     }
 

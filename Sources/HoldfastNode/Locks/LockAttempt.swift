@@ -46,8 +46,6 @@ struct LockAttempt: Equatable, Sendable {
         case acquire
         /// Releases the lock, or stops waiting for it.
         case release
-        /// Kills the process, because no client is left to release its lock.
-        case kill
     }
 
     /// The next step after a proposal to join the lock's queue has completed.
@@ -170,13 +168,8 @@ struct LockAttempt: Equatable, Sendable {
     ///
     /// A process that released the lock itself has declared that it is finished.
     func mayOutliveGuard(_ next: GuardHello?) -> Bool {
-        let held =
-            switch self.intent {
-            case .acquire: self.token != nil
-            case .release: false
-            case .kill: true
-            }
-        return held && self.lacksCgroup && self.guardIncarnation != next?.incarnation
+        self.intent == .acquire && self.token != nil && self.lacksCgroup
+            && self.guardIncarnation != next?.incarnation
     }
 
     /// Records that a chosen lock record contains this attempt.

@@ -23,6 +23,10 @@ package enum LockEvent: Equatable, Sendable {
     ///
     /// Unlike with `abandoned`, the client receives `released` once the release is chosen.
     case releaseRequested(LockID)
+    /// A client releases a single-process lock whose connection ended with an earlier agent.
+    ///
+    /// It receives `released` or `refused`.
+    case releaseRequestedByID(LockID, Key, Nonce)
     /// The lock must be released when its first process exits.
     ///
     /// Surviving descendants continue without the lock.

@@ -125,3 +125,16 @@ extension LockRefusal {
             }
     }
 }
+
+extension ProcessDetachReason {
+    /// Why a lock holder ended, as a clause for an event.
+    var reason: String {
+        switch self {
+        case .exited: "it exited"
+        case .requested: "the lock was broken or has passed on"
+        case .fenced: "the lease of its host expired"
+        case .guardShutdown: "the guard shut down"
+        case .unknown: "the guard died"
+        }
+    }
+}

@@ -80,16 +80,20 @@ struct LockGuardTests {
 
     @Test(
         "S10: After a guard dies, a lock held without a cgroup moves only when the session ends",
-        arguments: [ProcessAttachmentMode.treeImmediately, .processOnly])
-    func uncontainedHolderWaitsForExpiry(hold: ProcessAttachmentMode) throws {
+        arguments: [ProcessAttachmentMode.treeImmediately, .processOnly],
+        [Containment.cgroup, .group])
+    func uncontainedHolderWaitsForExpiry(hold: ProcessAttachmentMode, containment: Containment)
+        throws
+    {
         var cluster = try TestCluster.serving()
+        cluster.hosts[Self.host]?.guardProcess?.containment = containment
         Self.requestLock(&cluster, 1, at: Self.host, hold: hold)
         Self.requestLock(&cluster, 2, at: Self.other, hold: .treeImmediately)
         cluster.replaceGuard(Self.host)
         cluster.run(for: .seconds(2))
         #expect(Self.updates(1, cluster).contains(.lost(.unknown)))
         // A holder in a cgroup is known to be dead, because the next guard has emptied the cgroup.
-        #expect(Self.holds(2, cluster) == (hold == .treeImmediately))
+        #expect(Self.holds(2, cluster) == (containment == .cgroup))
         cluster.run(for: .seconds(12))
         #expect(Self.holds(2, cluster))
         #expect(cluster.hosts[Self.host]?.node?.locks.attempts.count == 0)
@@ -283,11 +287,15 @@ struct LockGuardTests {
             request.earlierNonces = isRetry ? [Self.nonce] : []
             cluster.deliver(.lock(.requested(2, request)), to: Self.host, after: .zero)
             cluster.run(for: .seconds(14))
-            #expect(Self.holds(2, cluster))
-            // Unless the request names its earlier nonce, no client can release that holding, so it
-            // is killed.
-            let killed = cluster.hosts[Self.host]?.guardProcess?.killed
-            #expect(killed == (isRetry ? [] : [Self.nonce]))
+            // Unless the request names its earlier nonce, it waits for the release of that holding.
+            #expect(Self.holds(2, cluster) == isRetry)
+            #expect(cluster.hosts[Self.host]?.guardProcess?.killed == [])
+            if !isRetry {
+                let release = LockEvent.releaseRequestedByID(3, Self.lock, Self.nonce)
+                cluster.deliver(.lock(release), to: Self.host, after: .zero)
+                cluster.run(for: .seconds(1))
+                #expect(Self.holds(2, cluster))
+            }
             cluster.deliver(.lock(.releaseRequested(2)), to: Self.host, after: .zero)
             cluster.run(for: .seconds(1))
             #expect(Self.updates(2, cluster).last == .released)

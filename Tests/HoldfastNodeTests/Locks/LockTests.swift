@@ -260,25 +260,26 @@ struct LockTests {
         "S10: After a guard dies, the session is not released if a holder had no cgroup"
     )
     func uncontainedHolderDelaysSessionRelease() throws {
-        for hold in [ProcessAttachmentMode.treeImmediately, .processOnly] {
+        for containment in [Containment.cgroup, .group] {
             var cluster = try TestCluster.serving()
-            Self.requestLock(&cluster, 1, at: 0, hold: hold)
+            let host = TestCluster.names[0]
+            cluster.hosts[host]?.guardProcess?.containment = containment
+            Self.requestLock(&cluster, 1, at: 0, hold: .processOnly)
             cluster.run(for: .milliseconds(50))
             #expect(Self.wasGranted(1, cluster))
-            let host = TestCluster.names[0]
             cluster.replaceGuard(host)
             cluster.run(for: .seconds(2))
             // The next guard proves that a holder in a cgroup is dead by emptying the cgroup.
             // Otherwise the host waits for T.
-            #expect(cluster.isServing(host) == (hold == .treeImmediately))
+            #expect(cluster.isServing(host) == (containment == .cgroup))
             cluster.run(for: .seconds(12))
             #expect(cluster.isServing(host))
             #expect(cluster.lockUpdates.contains { $0.id == 1 && $0.update == .lost(.unknown) })
         }
     }
 
-    @Test("A single-process holder must reconnect to the next agent, or it is killed")
-    func processHolderResumesOrIsKilled() throws {
+    @Test("A single-process holder survives its agent, and can release with or without resuming")
+    func processHolderSurvivesAgent() throws {
         for comesBack in [true, false] {
             var cluster = try TestCluster.serving()
             Self.requestLock(&cluster, 1, at: 0, hold: .processOnly)
@@ -295,8 +296,13 @@ struct LockTests {
             }
             cluster.run(for: .seconds(12))
             #expect(Self.wasGranted(7, cluster) == comesBack)
-            let isHeld = cluster.hosts[host]?.guardProcess?.attachments[nonce] != nil
-            #expect(isHeld == comesBack)
+            #expect(cluster.hosts[host]?.guardProcess?.attachments[nonce] != nil)
+            let release: LockEvent =
+                comesBack ? .releaseRequested(7) : .releaseRequestedByID(7, Self.key, nonce)
+            cluster.deliver(.lock(release), to: host, after: .zero)
+            cluster.run(for: .seconds(1))
+            #expect(cluster.lockUpdates.contains { $0.id == 7 && $0.update == .released })
+            #expect(cluster.hosts[host]?.guardProcess?.attachments[nonce] == nil)
         }
     }
 

@@ -117,6 +117,25 @@ extension EndToEndTests {
             }
         }
 
+        @Test(
+            "A holder that does not reconnect survives an agent restart, and releases by its ID",
+            .timeLimit(.minutes(3)))
+        func releaseAfterAgentRestart() throws {
+            try Cluster.runFormed { cluster in
+                let (host, program) = (cluster.hosts[0], try Self.startHolderProcess())
+                let first = try LockConnection("back", Self.lockRequest(program), at: host)
+                let held = try first.wait(for: .held)
+                host.killAgent()
+                try host.startAgent()
+                try cluster.waitUntilServing()
+                #expect(try cluster.whereis("back", at: host).token == held.token)
+                let release = EndpointRequest(.releaseLock, "back").with(.lockID, text: held.id)
+                #expect(try host.api.send(release).state == .released)
+                try Self.waitUntilFree("back", cluster)
+                #expect(program.isAlive)
+            }
+        }
+
         enum Ending: CaseIterable { case deadline, broken, crash, release }
 
         @Test(
@@ -164,13 +183,17 @@ extension EndToEndTests {
                 case .deadline: host.killAgent()
                 case .broken:
                     _ = try host.api.send(
-                        EndpointRequest(.breakLock, "tree").with(.holderToken, held.token))
+                        EndpointRequest(.breakLock, "tree").with(.holderToken, held.token ?? 0))
                 case .crash: program.kill()
                 case .release: second.disconnect()
                 }
                 try next.wait(for: .held)
                 #expect(isRunning(child) == (ending == .release))
                 #expect(isRunning(earlier))
+                guard ending == .broken else { return }
+                let events = try CompletedCommand.run(
+                    ["events", "tree"], socket: host.socket, cluster.scratch)
+                #expect(events.output.contains("was stopped because the lock was broken"))
             }
         }
 
