@@ -155,9 +155,15 @@ package struct ContainerProgram {
         guard status == 0, let container = pid_t(Files.read(directory + "/container.pid")),
             let monitor = pid_t(Files.read(directory + "/conmon.pid"))
         else {
+            // C30: the runtime writes the file before Podman can tell it to start the command.
+            let isRejected =
+                (125...127).contains(status) && access(directory + "/container.pid", F_OK) != 0
+                && errno == ENOENT
             throw ContainerError(
-                "'podman run' exited with status \(status); 'holdfast logs' shows its message",
-                mayHaveRun: status == 0)
+                "'podman run' exited with status \(status); "
+                    + (isRejected
+                        ? "'holdfast logs' shows its message" : "the command may have run"),
+                mayHaveRun: !isRejected)
         }
         return (container, monitor)
     }

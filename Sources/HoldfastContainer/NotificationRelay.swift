@@ -38,7 +38,10 @@ struct NotificationRelay {
         for _ in 0..<1000 {
             let count = recv(self.receiver, &buffer, buffer.count, Int32(MSG_DONTWAIT))
             guard count >= 0 else { break }
-            let lines = String(decoding: buffer[..<count], as: UTF8.self).split(separator: "\n")
+            // The runner splits bytes. Splitting characters would miss the end of a line in CR LF.
+            let lines = buffer[..<count].split(separator: UInt8(ascii: "\n")).map {
+                String(decoding: $0, as: UTF8.self)
+            }
             if lines.contains("READY=1") { isReady = true }
             let passed = lines.filter { line in
                 ["STATUS=", "WATCHDOG", "EXTEND_TIMEOUT_USEC="].contains { line.hasPrefix($0) }

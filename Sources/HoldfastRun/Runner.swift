@@ -228,9 +228,10 @@ final class Runner {
     }
 
     private func receiveNotifications() {
-        guard self.command != nil, let socket = self.run.notifySocket else { return }
+        guard let command = self.command, let socket = self.run.notifySocket else { return }
         self.confirmExec()
-        for notification in socket.receive(self.run, self.membership) {
+        for notification in socket.receive(self.run, self.membership, commandID: command.processID)
+        {
             self.handle(.notified(notification))
         }
     }

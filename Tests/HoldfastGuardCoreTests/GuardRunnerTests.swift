@@ -78,7 +78,7 @@ struct GuardRunnerTests {
         for cause in [RunExit.Cause.natural, .stopped, .fenced, .outOfMemory, .guardShutdown] {
             var simulated = Self.launched()
             simulated.runner(.failed(cause, RunDetails()))
-            #expect(try simulated.finish(.exited(code: 0)).cause == .setupFailed)
+            #expect(try simulated.finish(.exited(code: 0)).cause == .unhealthy)
         }
     }
 

@@ -21,8 +21,9 @@ extension GuardStateMachine {
             guard run.stopState == .notRequested else { return [] }
             self.runs[slot]?.details.message = details.message
             self.runs[slot]?.details.lastLine = details.lastLine
-            // A runner must not disguise a failure as a stop or a fence.
-            return self.startStopSequence(slot, cause.isJobFailure ? cause : .setupFailed, at: now)
+            // A runner must not disguise a failure as a stop or a fence. An invalid report is no
+            // evidence that the command did not run (C30).
+            return self.startStopSequence(slot, cause.isJobFailure ? cause : .unhealthy, at: now)
         case .controlled(let request, let result):
             guard let index = run.runner?.pending.firstIndex(where: { $0.request == request })
             else { return [] }

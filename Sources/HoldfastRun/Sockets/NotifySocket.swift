@@ -23,7 +23,11 @@ struct NotifySocket {
     }
 
     /// Returns the waiting messages that processes of the run have sent, up to a bound.
-    func receive(_ run: PreparedRun, _ membership: RunOwnershipCheck) -> [SdNotifyMessage] {
+    ///
+    /// Only the process `commandID` can report that it has not started its container (C30).
+    func receive(
+        _ run: PreparedRun, _ membership: RunOwnershipCheck, commandID: Int32
+    ) -> [SdNotifyMessage] {
         var notifications: [SdNotifyMessage] = []
         for _ in 0..<64 {
             var sender = holdfast_run_sender()
@@ -46,6 +50,7 @@ struct NotifySocket {
             if let named = notification.mainProcessID, membership.contains(named) != true {
                 notification.mainProcessID = nil
             }
+            if sender.process != commandID { notification.containerError = nil }
             notification.status = notification.status.map {
                 run.environment.masked(Array($0.utf8)) ?? ""
             }

@@ -126,7 +126,9 @@ extension RunStateMachine {
             self.readiness.deadline = max(self.readiness.deadline, deadline)
             self.health.watchdogDeadline = self.health.watchdogDeadline.map { max($0, deadline) }
         }
-        if let reason = notification.containerError, self.phase == .starting {
+        // mutant c30JobCannotDenyItsStart: true
+        let isFromLauncher = self.plan.isContainer
+        if let reason = notification.containerError, isFromLauncher, self.phase == .starting {
             self.fail(.setupFailed, RunStepFailure("cannot start the container", lastLine: reason))
         }
         if notification.triggersWatchdog {

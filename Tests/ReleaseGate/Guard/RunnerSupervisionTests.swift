@@ -70,6 +70,17 @@ struct RunnerSupervisionTests: GuardSuite {
         }
     }
 
+    @Test("C30: A job cannot report that it was not started")
+    func deniedStart() throws {
+        try self.withRunner { bench in
+            let script = "notify X_CONTAINER_ERROR=no; sleep 0.5; exit 3"
+            let name = try bench.launch("k", Self.notify + script) { plan, _ in
+                plan.job.ready = ReadinessCheck(waitsForNotification: true)
+            }
+            #expect(try !bench.outcome(name).hasPrefix("setupFailed"))
+        }
+    }
+
     @Test("Only the run's own messages count")
     func notifications() throws {
         try self.withRunner { bench in

@@ -624,6 +624,8 @@ package enum Mutant: UInt16, Hashable, Sendable, CaseIterable {
     case c15OtherHostsAreTried
     /// A run is recorded as ready as soon as its runner is launched.
     case c16ReadyIsReported
+    /// A job that has no container can report that its container was not started.
+    case c30JobCannotDenyItsStart
     /// A job starts regardless of its dependencies.
     case c17StartWaits
     /// The success of an earlier definition satisfies a dependency.

@@ -118,6 +118,43 @@ extension EndToEndTests {
             }
         }
 
+        @Test("C30: A task whose Podman fails after starting the container does not run again")
+        func podmanFailsLate() throws {
+            try Self.run { cluster in
+                let wrapper = """
+                    #!/bin/sh
+                    /usr/bin/podman "$@" || exit
+                    case "$*" in *" run --detach "*) sleep 2; sh /srv/shared/end $$; exit 125;; esac
+                    """
+                try TestFile.write(wrapper + "\n", to: cluster.scratch.path + "/shared/podman")
+                for host in cluster.hosts {
+                    try cluster.expectCommand(
+                        "mount -t tmpfs -o mode=755 none /usr/local/sbin "
+                            + "&& install /srv/shared/podman /usr/local/sbin", at: host)
+                }
+                let queue = """
+                    version: 1
+                    queues:
+                      pay:
+                        user: root
+                        delivery: at most once
+                        container: {image: localhost/hello, volumes: ["/srv/shared:/out"]}
+                    """
+                try TestFile.write(queue, to: cluster.scratch.path + "/shared/queue.yaml")
+                try cluster.expectCommand("holdfast apply /srv/shared/queue.yaml")
+                for (task, end) in [("killed", "kill -KILL $1"), ("failed", "true")] {
+                    try cluster.expectCommand(
+                        """
+                        echo '\(end)' > /srv/shared/end
+                        holdfast queue add pay --key \(task) --directory / -- \
+                            /bin/sh -c 'echo paid >> /out/\(task)'
+                        holdfast queue wait pay \(task) --timeout 50s
+                        echo runs $(wc -l < /srv/shared/\(task))
+                        """, prints: "runs 1")
+                }
+            }
+        }
+
         @Test("G25: A container configures no process on the host, and reaches no socket of a run")
         func isolation() throws {
             try Self.run { cluster in

@@ -185,6 +185,11 @@ extension Simulation {
 
     private mutating func startMain(_ runner: SimulatedRunner, _ host: Int, _ name: RunID) {
         self[runner: host, name]?.hasMain = true
+        self.checker.supervision.executedRuns.insert(name)
+        if runner.defect == .neverReady {
+            let denial = SdNotifyMessage(Array("X_CONTAINER_ERROR=not started".utf8))
+            self.schedule(.deliver(.notified(denial)), host, name, after: .milliseconds(1))
+        }
         if !self.haveFaultsEnded, self.random.chance(self.plan.spontaneousExits) {
             let lifetime = self.random.duration(upTo: self.plan.maximumLifetime)
             self.hosts[host].children[name]?.remainingLifetime = lifetime

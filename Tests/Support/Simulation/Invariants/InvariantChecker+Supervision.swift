@@ -11,6 +11,8 @@ struct SupervisionCheckerState: Sendable {
     var dependencyAgeLimit: Duration?
     /// The runs whose job has really become ready.
     var readyRuns: Set<RunID> = []
+    /// The runs whose runner has started the job's command.
+    var executedRuns: Set<RunID> = []
     /// The host of each run that has an executing hook or probe.
     var taskHosts: [RunID: Int] = [:]
     /// The command of each launch, which is unique for each job definition.
@@ -46,6 +48,12 @@ extension InvariantChecker {
         let name = RunID(key: key, token: record.token)
         if record.holder?.isReady == true, !self.supervision.readyRuns.contains(name) {
             self.fail(.truthfulSupervision, "\(name) is recorded as ready, but never was")
+        }
+        if let last = record.lastOutcome,
+            last.failedBeforeCommand || last.termination == .neverStarted,
+            self.supervision.executedRuns.contains(RunID(key: key, token: last.token))
+        {
+            self.fail(.truthfulSupervision, "\(key)#\(last.token) ran, but counts as not started")
         }
         // The commands tell the definitions apart without the record's own counters.
         func isCurrent(_ token: Token) -> Bool {
