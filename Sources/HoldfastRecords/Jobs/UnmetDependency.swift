@@ -7,6 +7,8 @@ package struct UnmetDependency: Hashable, Sendable {
         case notReady
         /// The dependency has yet to succeed under its present definition.
         case notFinished
+        /// The dependency has a schedule, is not running, and has yet to succeed.
+        case awaitsTick
         /// The dependency starts on demand, and nothing has started it.
         case notStarted
         case stopped
@@ -26,6 +28,7 @@ package struct UnmetDependency: Hashable, Sendable {
         switch self.reason {
         case .notReady, .notStarted: "waiting for \(self.key)"
         case .notFinished: "waiting for \(self.key) to finish (set 'ready' if it is a service)"
+        case .awaitsTick: "waiting for a scheduled run of \(self.key) to succeed"
         case .stopped: "waiting for \(self.key), which is stopped"
         case .failed: "waiting for \(self.key), which has failed"
         case .missing: "waiting for \(self.key), which does not exist"
@@ -44,11 +47,12 @@ extension JobSpec {
 }
 
 extension KeyRecord {
-    /// Whether the job's last run had the present definition and succeeded.
+    /// Whether any run of the job's present definition has succeeded.
     private var hasSucceeded: Bool {
-        guard let last = self.lastOutcome, last.status == .succeeded else { return false }
-        // mutant c17PresentDefinition: true
-        return last.token > self.definitionToken
+        // mutant c17PresentDefinition: self.totals?.lastSuccessAt != nil
+        let hasSucceeded = self.totals?.definitionRuns.hasSucceeded == true
+        // mutant c17SuccessIsKept: if self.lastOutcome?.status != .succeeded { return false }
+        return hasSucceeded
     }
 
     /// Returns the dependencies that keep this job from starting, in the order of their keys.
@@ -71,16 +75,16 @@ extension KeyRecord {
     private func reasonToWait(_ isClosed: (SessionID) -> Bool) -> UnmetDependency.Reason? {
         guard let job = self.job else { return .missing }
         if self.hasSucceeded {
-            if self.isScheduled || job.spec.restart.condition != .always && !self.shouldRun,
-                self.idleReason == .finished || !job.spec.isService
-            {
-                return nil
-            }
+            guard job.spec.isService else { return nil }
+            // A service satisfies its dependents without running only if it has finished its work.
+            if self.idleReason == .finished, self.lastOutcome?.status == .succeeded { return nil }
         }
         guard job.isWanted else { return job.canStartOnDemand ? .notStarted : .stopped }
         guard self.idleReason == .none else { return .failed }
         guard job.spec.hasOwnProcess else { return nil }
-        guard job.spec.isService else { return .notFinished }
+        guard job.spec.isService else {
+            return self.isScheduled && self.holder == nil ? .awaitsTick : .notFinished
+        }
         guard let holder = self.holder, holder.generation == job.generation,
             !isClosed(holder.session),
             self.destination ?? holder.session.host == holder.session.host

@@ -630,6 +630,8 @@ package enum Mutant: UInt16, Hashable, Sendable, CaseIterable {
     case c17StartWaits
     /// The success of an earlier definition satisfies a dependency.
     case c17PresentDefinition
+    /// A dependency that has succeeded is unmet again after a run that does not succeed.
+    case c17SuccessIsKept
     /// A dependent starts only at the next periodic reconciliation.
     case c17DependentsAreWoken
     /// A drain stops a service before its dependents.

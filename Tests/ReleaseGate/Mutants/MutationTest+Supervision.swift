@@ -39,6 +39,16 @@ extension MutationTest {
             let migration = $0.simulation.key(1)
             $0.declare(2, on: 0) { $0.dependencies = [migration] }
         },
+        Self.supervised(.c17SuccessIsKept, "a second run of a migration is stopped", .liveness) {
+            let (migration, client) = ($0.simulation.key(1), $0.simulation.key(2))
+            $0.declare(1, on: 0, .init(exitCode: 0)) { $0.restart.condition = .never }
+            $0.simulation.request(.change(migration, .start), on: 0)
+            $0.require("the migration runs again") { $0.holder(of: migration) != nil }
+            $0.simulation.request(.change(migration, .stop), on: 0)
+            $0.simulation.run(for: .seconds(2))
+            $0.declare(2, on: 0) { $0.dependencies = [migration] }
+            $0.require("the dependent starts") { $0.holder(of: client) != nil }
+        },
         Self.supervised(.c17DependentsAreWoken, "a dependency becomes ready", .liveness) {
             let (database, client) = ($0.simulation.key(1), $0.simulation.key(2))
             $0.declare(2, on: 0) { $0.dependencies = [database] }

@@ -53,6 +53,22 @@ extension EndToEndTests {
             }
         }
 
+        @Test("C17: A dependency that has succeeded stays satisfied after a failed run")
+        func successIsKept() throws {
+            try Cluster.runFormed(Cluster.Options(size: 1)) { cluster in
+                try cluster.apply(
+                    """
+                      nightly: {shell: 'test ! -e \(cluster.scratch.path)/bad', schedule: {every: 30d}}
+                      web: {command: [sleep, '1000'], depends_on: nightly}
+                    """)
+                try cluster.expectCommand("holdfast ps web", prints: "a scheduled run of nightly")
+                try cluster.expectCommand(
+                    "holdfast run-now nightly --wait && holdfast whereis web --wait 20s")
+                try cluster.expectCommand("touch bad; holdfast run-now nightly --wait", status: 1)
+                try cluster.expectCommand("holdfast restart web --wait 20s")
+            }
+        }
+
         @Test("Jobs start in the order of depends_on, and drain and stop reverse it (C17, C18)")
         func dependencies() throws {
             try Cluster.runFormed { cluster in

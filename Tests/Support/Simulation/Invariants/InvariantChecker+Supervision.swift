@@ -17,7 +17,9 @@ struct SupervisionCheckerState: Sendable {
     var taskHosts: [RunID: Int] = [:]
     /// The command of each launch, which is unique for each job definition.
     var commands: [RunID: [String]] = [:]
-    /// The keys whose newest chosen record is ready or has succeeded.
+    /// The token of the newest run of each key that has succeeded.
+    var succeededTokens: [String: Token] = [:]
+    /// The keys whose newest chosen record is ready, or whose definition has succeeded.
     var metKeys: Set<String> = []
     /// When each key was last removed from `metKeys`.
     var metUntil: [String: VirtualTime] = [:]
@@ -62,8 +64,13 @@ extension InvariantChecker {
             }
                 ?? false
         }
-        let hasSucceeded = record.lastOutcome.map { $0.status == .succeeded && isCurrent($0.token) }
-        if record.holder?.isReady == true && isCurrent(record.token) || hasSucceeded == true {
+        if let last = record.lastOutcome, last.status == .succeeded {
+            self.supervision.succeededTokens[key] = last.token
+        }
+        let mayHaveFinished = record.job?.spec.isService == false || record.idleReason == .finished
+        let hasSucceeded =
+            mayHaveFinished && self.supervision.succeededTokens[key].map(isCurrent) == true
+        if record.holder?.isReady == true && isCurrent(record.token) || hasSucceeded {
             self.supervision.metKeys.insert(key)
         } else if self.supervision.metKeys.remove(key) != nil {
             self.supervision.metUntil[key] = self.now
