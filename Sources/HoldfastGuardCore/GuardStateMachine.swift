@@ -189,7 +189,10 @@ package struct GuardStateMachine: Hashable, Sendable {
             retiredThrough: self.retiredThrough,
             runs: live.map { LiveRun(name: $0.name, processID: $0.jobID, isReady: $0.isReady) })
         var effects: [GuardEffect] = [.report(.hello(hello))]
-        for run in live { effects += run.reports }
+        for run in live {
+            effects += run.reports
+            if run.stopState != .notRequested { effects.append(.report(.stopping(run.name))) }
+        }
         for exit in self.exits.entries {
             effects.append(.report(.exited(exit.name, exit.exit)))
         }

@@ -56,7 +56,7 @@ enum GuardSamples {
         .stop(name, immediately: true),
         .revoke(name),
         .acknowledge(name),
-        .retire(epoch: .max),
+        .retire(epoch: .max), .setDependencies(name, [1, .max]),
         .attachment(.attach(attachSpec())),
         .attachment(.attach(attachSpec(hold: .processOnly, onDeadline: .kill))),
         .attachment(.grant(nonce, epoch: 7, .max)),
@@ -113,7 +113,7 @@ enum GuardSamples {
                     attachment: nonce, key: "ü", token: 9, processID: .max, mode: .processOnly,
                     containment: .cgroup))),
         .attachment(.endOfList), .attachment(.attached(nonce, .cgroup)),
-        .attachment(.inside(nonce, 3)),
+        .attachment(.inside(nonce, 3)), .stopping(name),
         .attachment(.refused(nonce, .notPermitted)), .attachment(.granted(nonce, .group)),
         .attachment(.denied(nonce, .fenced)), .attachment(.detached(nonce, .unknown)),
     ]

@@ -253,7 +253,7 @@ struct GuardStateMachineTests {
         _ = simulated.popReports()
         simulated.receive(
             .mainExited(slot: 0, .exited(code: 4), isEmpty: false))
-        #expect(simulated.popReports() == [])
+        #expect(simulated.popReports() == [.stopping(GuardSamples.name)])
         #expect(simulated.children[0]?.signalCount == 1)
         simulated.advance(by: .seconds(2))
         simulated.renew()
@@ -285,7 +285,10 @@ struct GuardStateMachineTests {
         let runExit = RunExit(
             status: .exited(code: 0), cause: .natural, duration: .zero,
             details: .init(orphanCount: 3))
-        #expect(simulated.popReports() == [.exited(GuardSamples.name, runExit)])
+        #expect(
+            simulated.popReports() == [
+                .stopping(GuardSamples.name), .exited(GuardSamples.name, runExit),
+            ])
     }
 
     @Test(
@@ -373,7 +376,7 @@ struct GuardStateMachineTests {
         simulated.receive(.emptied(slot: 0))
         simulated.receive(
             .mainExited(slot: 0, .exited(code: 0), isEmpty: false))
-        #expect(simulated.popReports() == [])
+        #expect(simulated.popReports() == [.stopping(GuardSamples.name)])
         #expect(simulated.children[0]?.signalCount == 1)
     }
 

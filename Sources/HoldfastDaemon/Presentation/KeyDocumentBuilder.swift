@@ -93,7 +93,7 @@ struct KeyDocumentBuilder {
             document.session = "\(holder.session)"
             document.since = Timestamp.format(holder.since)
             if case .running(let processID) = holder.phase, !state.isWaiting {
-                (document.pid, document.ready) = (processID, holder.isReady)
+                (document.pid, document.ready) = (processID, holder.isReady && !holder.isStopping)
             }
             if holder.session.host == self.host,
                 case .serving(_, let left) = self.status.session
@@ -268,7 +268,7 @@ struct KeyDocumentBuilder {
             return quorumLoss
         }
         let isOutdated = holder.generation != record.job?.generation
-        if !record.shouldRun || isOutdated { return (.stopping, nil) }
+        if !record.shouldRun || isOutdated || holder.isStopping { return (.stopping, nil) }
         guard !holder.isReady else { return (.running, nil) }
         return (.starting, record.job?.spec.readinessText)
     }

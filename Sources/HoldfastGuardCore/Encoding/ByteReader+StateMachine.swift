@@ -74,6 +74,7 @@ extension ByteReader {
         run.mustStayInForeground = try self.bool()
         if try self.bool() { run.runner = try self.runnerState() }
         run.waitingRevocations = try self.revocations()
+        run.dependencies = try self.dependencies()
         if try self.bool() { run.attachment = try self.attachmentInfo() }
         return run
     }

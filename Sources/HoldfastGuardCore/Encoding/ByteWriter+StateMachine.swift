@@ -81,6 +81,7 @@ extension ByteWriter {
         if let runner = run.runner { try self.runnerState(runner) }
         self.write(UInt8(run.waitingRevocations.count))
         for token in run.waitingRevocations { self.write(token) }
+        self.write(list: run.dependencies) { $0.write($1) }
         self.write(run.attachment != nil)
         guard let attachment = run.attachment else { return }
         self.write(attachment.nonce)

@@ -21,6 +21,7 @@ enum GuardReportOpcode: UInt8 {
     case stuck = 20
     case status = 21
     case controlled = 22
+    case stopping = 23
 }
 
 extension GuardFrame {
@@ -62,6 +63,7 @@ extension GuardFrame {
             var writer = Self.makeWriter(GuardReportOpcode.attachment.rawValue)
             try writer.attachment(report)
             return [try writer.finished()]
+        case .stopping(let name): return [try Self.frame(.stopping, name) { _ in }]
         case .stuck(let names):
             guard names.count <= GuardReport.stuckLimit else { throw .tooLong(.runs) }
             var writer = Self.makeWriter(GuardReportOpcode.stuck.rawValue)

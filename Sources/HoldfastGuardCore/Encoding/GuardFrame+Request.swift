@@ -14,6 +14,7 @@ extension GuardFrame {
         case retire = 7
         case attachment = 8
         case control = 9
+        case setDependencies = 10
     }
 
     /// Encodes a request as one frame.
@@ -56,6 +57,11 @@ extension GuardFrame {
             var writer = Self.makeWriter(RequestOpcode.retire.rawValue)
             writer.write(epoch)
             return try writer.finished()
+        case .setDependencies(let name, let hashes):
+            var writer = Self.makeWriter(RequestOpcode.setDependencies.rawValue)
+            try writer.runName(name)
+            writer.write(list: hashes) { $0.write($1) }
+            return try writer.finished()
         case .attachment(let request):
             var writer = Self.makeWriter(RequestOpcode.attachment.rawValue)
             try writer.attachment(request)
@@ -85,12 +91,21 @@ extension GuardFrame {
             case .revoke: .revoke(try reader.runName())
             case .acknowledge: .acknowledge(try reader.runName())
             case .retire: .retire(epoch: try reader.integer())
+            case .setDependencies: .setDependencies(try reader.runName(), try reader.dependencies())
             case .attachment: .attachment(try reader.attachmentRequest())
             case .control:
                 .control(
                     try reader.runName(), request: try reader.integer(),
                     try ByteCodec.control.read(&reader))
             }
+        }
+    }
+}
+
+extension ByteReader {
+    mutating func dependencies() throws(WireFormatError) -> [UInt64] {
+        try self.list(limit: Limits.runCount) { (r) throws(WireFormatError) in
+            try r.integer()
         }
     }
 }

@@ -50,6 +50,7 @@ package struct GuardReportDecoder: Equatable, Sendable {
         case .fenced: report = .fenced(epoch: try reader.integer())
         case .shuttingDown: report = .shuttingDown
         case .attachment: report = .attachment(try reader.attachmentReport())
+        case .stopping: report = .stopping(try reader.runName())
         case .stuck:
             let count = try reader.byte()
             guard count <= GuardReport.stuckLimit else { throw GuardFrameError.tooLong(.runs) }

@@ -37,6 +37,10 @@ package enum GuardRequest: Hashable, Sendable {
     ///
     /// The response is `controlled`, with the same request number.
     case control(RunID, request: UInt64, RunControl)
+    /// Sets the jobs that a shutdown stops only after this run, as hashes of their keys (G27).
+    ///
+    /// There is no response.
+    case setDependencies(RunID, [UInt64])
 }
 
 /// A message from the guard to the agent.
@@ -81,6 +85,10 @@ package enum GuardReport: Hashable, Sendable {
     ///
     /// The list replaces the previous one on this connection, and has at most `stuckLimit` names.
     case stuck([RunID])
+    /// The guard has begun to stop a run because of the run's own failure or exit (C16).
+    ///
+    /// On a new connection, it is sent for every run that is being stopped.
+    case stopping(RunID)
     /// The latest state that the runner of a launch with a plan has reported.
     ///
     /// The report follows `launched`, and is repeated on every new connection.

@@ -66,6 +66,8 @@ struct GuardRun: Hashable, Sendable {
     var runner: RunnerState?
     /// The tokens whose revocation is confirmed when this run is gone, in ascending order (C8).
     var waitingRevocations: [Token] = []
+    /// The hashes of the keys of the runs that a shutdown stops only after this one (G27).
+    var dependencies: [UInt64] = []
     /// The state of an attachment, or `nil` for a run that the guard launched.
     var attachment: ProcessAttachmentState?
 

@@ -138,13 +138,34 @@ extension GuardStateMachine {
         guard self.shutdownState == .notRequested else { return [] }
         self.shutdownState = .stopping
         var effects: [GuardEffect] = [.report(.shuttingDown)]
-        for slot in self.runs.indices {
-            effects +=
-                self.runs[slot]?.isWaitingAttachment == true
-                ? self.removeAttachment(slot, .guardShutdown)
-                : self.startStopSequence(slot, .guardShutdown, at: now)
+        for slot in self.runs.indices where self.runs[slot]?.isWaitingAttachment == true {
+            effects += self.removeAttachment(slot, .guardShutdown)
         }
         return effects + self.completeTransitions(at: now)
+    }
+
+    /// Stops the runs of a guard that shuts down, unless a live run depends on them (G27).
+    private mutating func stopRunsWithoutDependents(at now: ClockReading) -> [GuardEffect] {
+        guard self.shutdownState == .stopping else { return [] }
+        let remaining = self.runs.indices.filter { self.runs[$0]?.stopState == .notRequested }
+        guard !remaining.isEmpty else { return [] }
+        let dependents = self.runs.indices.filter {
+            self.runs[$0]?.dependencies.isEmpty == false && self.runs[$0]?.stopState != .killed
+        }
+        // mutant g27DependentsStopFirst: Set<UInt64>()
+        let needed = Set(dependents.lazy.flatMap { [runs] in runs[$0]?.dependencies ?? [] })
+        var effects: [GuardEffect] = []
+        for slot in remaining {
+            let hash = self.runs[slot].map { StableHash.of($0.name.key) } ?? 0
+            guard !needed.contains(hash) else { continue }
+            effects += self.startStopSequence(slot, .guardShutdown, at: now)
+        }
+        // If no dependent is stopping, the remaining ones form a cycle.
+        guard dependents.allSatisfy({ self.runs[$0]?.stopState == .notRequested }) else {
+            let wasKilled = dependents.contains { self.runs[$0]?.stopState == .killed }
+            return effects + (wasKilled ? self.stopRunsWithoutDependents(at: now) : [])
+        }
+        return effects + remaining.flatMap { self.startStopSequence($0, .guardShutdown, at: now) }
     }
 
     /// Expires the lease, because the clocks have missed an unknown amount of time (S8).
@@ -176,7 +197,8 @@ extension GuardStateMachine {
     /// Performs the transitions that depend on the state of all runs: completing a fence, a
     /// retirement or the shutdown.
     mutating func completeTransitions(at now: ClockReading) -> [GuardEffect] {
-        self.completeFence(at: now) + self.completeRetirement() + self.completeShutdown(at: now)
+        self.stopRunsWithoutDependents(at: now) + self.completeFence(at: now)
+            + self.completeRetirement() + self.completeShutdown(at: now)
     }
 
     /// Disarms the kernel timer, and completes a pending fence, once all runs are verified to be

@@ -13,6 +13,7 @@ extension GuardStateMachine {
         case .acknowledge(let name): self.acknowledge(name, at: now)
         case .retire(let epoch): self.retire(through: epoch, at: now)
         case .attachment(let request): self.receive(request, at: now)
+        case .setDependencies(let name, let hashes): self.setDependencies(of: name, hashes)
         case .control(let name, let request, let control):
             self.control(name, request, control, at: now)
         }
@@ -180,6 +181,13 @@ extension GuardStateMachine {
             ? self.kill(slot, .stopped) : self.startStopSequence(slot, .stopped, at: now)
     }
 
+    private mutating func setDependencies(of name: RunID, _ hashes: [UInt64]) -> [GuardEffect] {
+        if let slot = self.slotsByKey[ByteEqualString(name.key)], self.run(in: slot)?.name == name {
+            self.runs[slot]?.dependencies = hashes
+        }
+        return []
+    }
+
     /// Sends the stop signal, and schedules a kill for the end of the grace period.
     ///
     /// A frozen run cannot handle a signal, so it is killed immediately.
@@ -193,9 +201,12 @@ extension GuardStateMachine {
         guard run.freezeState == .running else { return self.kill(slot, cause) }
         self.runs[slot]?.recordCause(cause)
         self.runs[slot]?.stopState = .grace(until: now.advanced(by: run.stopGrace))
-        guard run.hasRunner else { return [.signal(slot: slot)] }
+        // The agent knows of the stops that it has requested, and of a shutdown.
+        let isUnexpected = run.isReady && (cause == .natural || cause.isJobFailure)
+        let reports: [GuardEffect] = isUnexpected ? [.report(.stopping(run.name))] : []
+        guard run.hasRunner else { return [.signal(slot: slot)] + reports }
         // mutant g19NoCommandWhenFenced: return [.runner(slot: slot, .stop(isFenced: false))]
-        return [.runner(slot: slot, .stop(isFenced: !self.mayStartProcess(at: now)))]
+        return [.runner(slot: slot, .stop(isFenced: !self.mayStartProcess(at: now)))] + reports
     }
 
     /// Returns whether the lease is valid and its soft deadline has not passed.

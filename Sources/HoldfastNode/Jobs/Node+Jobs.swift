@@ -372,7 +372,29 @@ extension Node {
         }
         let outputs = self.runs.reconcile(key, record, holder, &self.outbox)
         self.handOverIfNeeded(key, record)
+        self.recordStopping(of: key, holder, in: record)
         self.route(outputs)
+    }
+
+    /// Records that a ready service is being stopped, unless its record shows that already (C16).
+    private mutating func recordStopping(of key: Key, _ holder: Holder, in record: KeyRecord) {
+        guard let run = self.runs[key], run.token == record.token, let status = run.status,
+            status.isReady, !holder.isStopping
+        else { return }
+        // A shutdown stops all jobs at once, so it spends a ballot only where one may matter.
+        let isShutDown =
+            self.session.guardLink?.isShuttingDown == true
+            && (!self.isVoter || self.learner.dependencies.dependentsByKey[key] != nil)
+        guard run.isStopping || run.stopReason != .notRequested || isShutDown,
+            let job = record.job, job.spec.isService, job.generation == holder.generation,
+            record.shouldRun, record.destination == nil,
+            !self.proposals.isQueued(.started(key), at: .key(key))
+        else { return }
+        let change = KeyRecordChange.started(
+            nonce: holder.nonce, processID: status.processID, at: self.wall, text: status.text,
+            isStopping: true)
+        self.submitAfterTicks(
+            .init(change: change, origin: .started(key), timeout: .seconds(5)), of: key)
     }
 
     /// Proposes the status of a local run, which differs from the one in its record (C16).

@@ -36,6 +36,10 @@ package struct Run: Hashable, Sendable {
     /// The latest status that the guard reported, if the run has a runner.
     var reportedStatus: RunStatus?
     var stopReason = StopReason.notRequested
+    /// Whether the guard has reported that it is stopping the run.
+    var isStopping = false
+    /// The dependencies that the guard was last told of, or `nil` for a run that was adopted.
+    var dependencies: [Key]? = []
     /// Whether the change that frees the key is in flight.
     package internal(set) var isFreeing = false
 

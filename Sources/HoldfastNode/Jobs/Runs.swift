@@ -28,6 +28,8 @@ package struct Runs: Hashable, Sendable {
     private var revocations: [RunID: PendingTokenRevocation] = [:]
     /// The statuses that the guard reported after its hello, before its runs were adopted.
     private var earlyStatuses: [RunID: RunStatus] = [:]
+    /// The runs that the guard reported as stopping during the same time.
+    private var earlyStops: Set<RunID> = []
 
     package init() {}
 
@@ -100,7 +102,7 @@ package struct Runs: Hashable, Sendable {
     mutating func removeAll() {
         self.runs = [:]
         self.revocations = [:]
-        self.earlyStatuses = [:]
+        (self.earlyStatuses, self.earlyStops) = ([:], [])
         self.claims = [:]
     }
 
@@ -111,10 +113,11 @@ package struct Runs: Hashable, Sendable {
             guard let key = try? Key(run.name.key), self.runs[key] == nil else { continue }
             self.runs[key] = Run(
                 token: run.name.token, nonce: nil, phase: .running(processID: run.processID),
-                isReadyAtLaunch: run.isReady, reportedStatus: self.earlyStatuses[run.name])
+                isReadyAtLaunch: run.isReady, reportedStatus: self.earlyStatuses[run.name],
+                isStopping: self.earlyStops.contains(run.name), dependencies: nil)
             outputs.append(.adopted(key))
         }
-        self.earlyStatuses = [:]
+        (self.earlyStatuses, self.earlyStops) = ([:], [])
         return outputs
     }
 
@@ -135,6 +138,16 @@ package struct Runs: Hashable, Sendable {
             return []
         }
         self.runs[key]?.reportedStatus = status
+        return [.reconcile(key)]
+    }
+
+    mutating func didStartStopping(_ name: RunID) -> [Output] {
+        guard let key = try? Key(name.key) else { return [] }
+        guard self.runs[key]?.token == name.token else {
+            self.earlyStops.insert(name)
+            return []
+        }
+        self.runs[key]?.isStopping = true
         return [.reconcile(key)]
     }
 
@@ -162,6 +175,13 @@ package struct Runs: Hashable, Sendable {
             return []
         case .running:
             let job = record.job?.generation == holder.generation ? record.job : nil
+            // A change of `depends_on` restarts nothing, so it is not part of the launch (G27).
+            if let keys = job?.spec.dependencies, keys != run.dependencies {
+                self.runs[key]?.dependencies = keys
+                let name = RunID(key: key.text, token: run.token)
+                outbox.add(
+                    .sendToGuard(.setDependencies(name, keys.map { StableHash.of($0.text) })))
+            }
             if job == nil || !record.shouldRun {
                 self.stop(key, job?.canStartOnDemand == true ? .idle : .requested, &outbox)
             }

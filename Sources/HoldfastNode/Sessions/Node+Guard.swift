@@ -38,6 +38,11 @@ extension Node {
             self.session.guardWillExit(&self.outbox)
             self.releaseDeferredWrites()
             self.freeEndedTasks()
+            // C16: the dependents must not start elsewhere because these runs are still ready.
+            self.startScan(of: .keysOf(self.settings.host), .keys)
+        case .stopping(let name):
+            let outputs = self.runs.didStartStopping(name)
+            self.route(outputs)
         case .attachment(let report): self.receive(report)
         // Only `status` uses this report.
         case .stuck: break

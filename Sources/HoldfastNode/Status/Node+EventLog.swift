@@ -117,8 +117,7 @@ extension Node {
                 "not started: the guard has a newer or still active run of this job"
             case .neverStarted: "assigned to a host but never started"
             }
-        let isUnexplained = last.cause == .fenced && last.termination == .neverStarted
-        let cause = (isUnexplained ? nil : last.explanation).map { ", \($0)" } ?? ""
+        let cause = last.explanation.map { ", \($0)" } ?? ""
         let restart =
             record.holder == nil && record.shouldRun && record.delay > .zero
                 && record.canStart(at: last.endedAt)

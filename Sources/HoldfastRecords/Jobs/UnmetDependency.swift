@@ -89,7 +89,9 @@ extension KeyRecord {
             !isClosed(holder.session),
             self.destination ?? holder.session.host == holder.session.host
         else { return .notReady }
-        return holder.isReady ? nil : .notReady
+        // mutant c16StoppingIsNotReady: false
+        let isStopping = holder.isStopping
+        return holder.isReady && !isStopping ? nil : .notReady
     }
 }
 

@@ -82,6 +82,7 @@ extension ByteWriter {
         self.write(holder.generation)
         self.write(holder.since.milliseconds)
         self.write(holder.isAwaitingReadiness)
+        self.write(holder.isStopping)
         self.write(holder.statusText) { $0.write($1) }
     }
 
@@ -140,6 +141,7 @@ extension ByteReader {
             session: session, nonce: nonce, phase: phase, generation: try self.counter(),
             since: try self.wallTime())
         holder.isAwaitingReadiness = try self.bool()
+        holder.isStopping = try self.bool()
         holder.statusText = try self.runMessage()
         return holder
     }

@@ -124,6 +124,8 @@ package struct Holder: Hashable, Sendable {
     package var since: WallTime
     /// Whether the run has been launched and has yet to become ready.
     package var isAwaitingReadiness = false
+    /// Whether the host has begun to stop the run, although the record may not ask for that (C16).
+    package var isStopping = false
     /// The latest `RunStatus.text`.
     package var statusText: String?
 

@@ -25,12 +25,13 @@ extension ByteWriter {
             self.writeHeader(16, nonce)
             self.write(session)
             self.write(now)
-        case .started(let nonce, let processID, let now, let isReady, let text):
+        case .started(let nonce, let processID, let now, let isReady, let text, let isStopping):
             self.writeHeader(8, nonce)
             self.write(processID)
             self.write(now.milliseconds)
             self.write(isReady)
             self.write(text) { $0.write($1) }
+            self.write(isStopping)
         case .free(let nonce, let report):
             self.writeHeader(9, nonce)
             self.write(report.termination)
@@ -98,7 +99,7 @@ extension ByteReader {
         case 8:
             return .started(
                 nonce: nonce, processID: try self.integer(), at: try self.wallTime(),
-                isReady: try self.bool(), text: try self.runMessage())
+                isReady: try self.bool(), text: try self.runMessage(), isStopping: try self.bool())
         case 9:
             let termination = try self.termination()
             let (cause, details) = (try self.tag(RunOutcome.Cause.self), try self.runDetails())

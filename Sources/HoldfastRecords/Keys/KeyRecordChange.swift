@@ -38,7 +38,8 @@ package enum KeyRecordChange: Hashable, Sendable {
     case claimWithoutDelay(session: SessionID, nonce: Nonce, at: WallTime)
     /// Records that the holder has launched the process, or that the run's status has changed (C16).
     case started(
-        nonce: Nonce, processID: Int32, at: WallTime, isReady: Bool = true, text: String? = nil)
+        nonce: Nonce, processID: Int32, at: WallTime, isReady: Bool = true, text: String? = nil,
+        isStopping: Bool = false)
     /// Frees the key after all processes of the holding have ended and its token is revoked (C8).
     case free(nonce: Nonce, ExitReport)
     /// Ends a holding whose session is closed, without claiming the key for a new run.
@@ -219,7 +220,7 @@ package enum KeyRecordChange: Hashable, Sendable {
             // mutant c20DelayIsObeyed: true
             guard next.isClaimableWithoutDelay else { return .keep(.notWanted) }
             return Self.claim(session, nonce, now, &next, counter, isClosed)
-        case .started(let nonce, let processID, let now, let isReady, let text):
+        case .started(let nonce, let processID, let now, let isReady, let text, let isStopping):
             guard var holder = next.holder,
                 // mutant p9ReleaseByNonce: true
                 holder.nonce == nonce
@@ -232,6 +233,7 @@ package enum KeyRecordChange: Hashable, Sendable {
             }
             holder.phase = .running(processID: processID)
             (holder.isAwaitingReadiness, holder.statusText) = (!isReady, text)
+            if isStopping { holder.isStopping = true }
             guard holder != next.holder else { return .keep(.already) }
             next.holder = holder
             return .write(next)
@@ -301,8 +303,9 @@ package enum KeyRecordChange: Hashable, Sendable {
         case .update(_, let request, _): return record.lastRequest == request
         case .claim(_, let nonce, _), .claimWithoutDelay(_, let nonce, _):
             return record.holder?.nonce == nonce
-        case .started(let nonce, let processID, _, let isReady, let text):
+        case .started(let nonce, let processID, _, let isReady, let text, let isStopping):
             return record.holder?.nonce == nonce
+                && (!isStopping || record.holder?.isStopping == true)
                 && record.holder?.status
                     == RunStatus(processID: processID, isReady: isReady, text: text)
         case .lock(.acquire(let entry, _, _)):

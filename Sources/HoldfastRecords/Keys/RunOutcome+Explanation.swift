@@ -21,7 +21,7 @@ extension RunOutcome.Cause {
         let name: String
         switch self {
         case .spontaneous: return nil
-        case .fenced where termination == .lost: return nil
+        case .fenced where termination == .lost || termination == .neverStarted: return nil
         case .fenced: name = "host lost quorum"
         case .stopped: name = "stopped on request"
         case .moved: name = "moved to another host"

@@ -96,6 +96,7 @@ struct FakeGuard {
         case .acknowledge(let name):
             self.unacknowledgedExits[name] = nil
             return []
+        case .setDependencies: return []
         case .retire(let epoch): return self.retire(epoch)
         case .control(let name, let request, _):
             return [.controlled(name, request: request, .done)]

@@ -624,6 +624,10 @@ package enum Mutant: UInt16, Hashable, Sendable, CaseIterable {
     case c15OtherHostsAreTried
     /// A run is recorded as ready as soon as its runner is launched.
     case c16ReadyIsReported
+    /// A service that is being stopped satisfies its dependents.
+    case c16StoppingIsNotReady
+    /// A shutdown stops a service at the same time as its dependents.
+    case g27DependentsStopFirst
     /// A job that has no container can report that its container was not started.
     case c30JobCannotDenyItsStart
     /// A job starts regardless of its dependencies.

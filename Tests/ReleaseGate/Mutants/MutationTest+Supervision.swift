@@ -43,11 +43,13 @@ extension MutationTest {
             let (migration, client) = ($0.simulation.key(1), $0.simulation.key(2))
             $0.declare(1, on: 0, .init(exitCode: 0)) { $0.restart.condition = .never }
             $0.simulation.request(.change(migration, .start), on: 0)
-            $0.require("the migration runs again") { $0.holder(of: migration) != nil }
+            $0.require("the migration runs again", within: .seconds(1)) {
+                $0.holder(of: migration) != nil
+            }
             $0.simulation.request(.change(migration, .stop), on: 0)
             $0.simulation.run(for: .seconds(2))
             $0.declare(2, on: 0) { $0.dependencies = [migration] }
-            $0.require("the dependent starts") { $0.holder(of: client) != nil }
+            $0.require("the dependent starts", within: .seconds(1)) { $0.holder(of: client) != nil }
         },
         Self.supervised(.c17DependentsAreWoken, "a dependency becomes ready", .liveness) {
             let (database, client) = ($0.simulation.key(1), $0.simulation.key(2))
@@ -66,6 +68,9 @@ extension MutationTest {
             }
             $0.require("the job stays stopped") { $0.holder(of: key) == nil }
         },
+        Self.supervised(
+            .c16StoppingIsNotReady, "a host shuts down", .dependenciesAreMet, Self.shutDown),
+        Self.supervised(.g27DependentsStopFirst, "a host shuts down", .liveness, Self.shutDown),
         Self.supervised(.c18DependentsGoFirst, "a host is drained", .liveness, Self.drain),
         Self.supervised(.c18NextMoveWaits, "a host is drained", .liveness, Self.drain),
     ]
@@ -77,6 +82,19 @@ extension MutationTest {
         Self.scenario(
             mutant, name, violates: [rule],
             configure: { ($0.keyCount, $0.hasSupervision, $0.isCalm) = (3, true, true) }, script)
+    }
+
+    /// Shuts down the host of a database and its client, which both take 2 s to stop.
+    @Sendable private static func shutDown(_ scenario: inout MutationScenario) {
+        let (database, client) = (scenario.simulation.key(1), scenario.simulation.key(2))
+        scenario.simulation.plan.ignoredStopSignals = 1
+        scenario.declare(1, on: 0) { $0.stop.grace = .seconds(2) }
+        scenario.declare(2, on: 0) { ($0.stop.grace, $0.dependencies) = (.seconds(2), [database]) }
+        scenario.simulation.terminateGuard(0)
+        scenario.simulation.run(for: .seconds(3))
+        scenario.require("only the database runs", within: .milliseconds(100)) {
+            $0.holder(of: database) == 0 && $0.holder(of: client) == nil
+        }
     }
 
     @Sendable private static func drain(_ scenario: inout MutationScenario) {

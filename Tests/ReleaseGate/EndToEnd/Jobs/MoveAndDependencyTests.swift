@@ -1,3 +1,4 @@
+import Glibc
 import HoldfastAPI
 import Testing
 
@@ -66,6 +67,36 @@ extension EndToEndTests {
                     "holdfast run-now nightly --wait && holdfast whereis web --wait 20s")
                 try cluster.expectCommand("touch bad; holdfast run-now nightly --wait", status: 1)
                 try cluster.expectCommand("holdfast restart web --wait 20s")
+            }
+        }
+
+        @Test("G27: A shutdown stops dependents first, and they wait for the next ready run (C16)")
+        func shutdownOrder() throws {
+            try Cluster.runFormed { cluster in
+                let folder = cluster.scratch.path
+                func service(_ name: String, stopsIn seconds: Double) -> String {
+                    "shell: 'trap \"echo stop-\(name) >> \(folder)/order; sleep \(seconds); "
+                        + "echo -\(name) >> \(folder)/order; exit\" TERM; "
+                        + "echo +\(name) >> \(folder)/order; sleep 1000 & wait', "
+                        + "hosts: {prefer: {host: h2}}, ready: {after: 500ms}"
+                }
+                try cluster.expectCommand(": > order; chmod 666 order")
+                try cluster.apply("  db: {\(service("db", stopsIn: 2))}")
+                // The dependency is added while both jobs run.
+                for dependencies in ["[]", "[db]"] {
+                    try cluster.apply(
+                        """
+                          app: {\(service("app", stopsIn: 0.5)), depends_on: \(dependencies)}
+                        """)
+                    for key in ["db", "app"] {
+                        _ = try cluster.waitUntilRunning(key, preferring: "h2")
+                    }
+                }
+                try cluster.expectCommand("sleep 0.5; : > order")
+                cluster.hosts[1].guardProcess?.signal(SIGTERM)
+                try cluster.retryUntilSuccess("grep +app order", within: 30)
+                try cluster.expectCommand(
+                    "xargs < order", prints: "stop-app -app stop-db -db +db +app")
             }
         }
 

@@ -71,7 +71,7 @@ extension ClaimModelHost {
                 self.phase = .retired
                 self.runs.discardClaims()
             }
-        case .adopted, .renewed, .fenced, .shuttingDown, .attachment, .stuck, .status,
+        case .adopted, .renewed, .fenced, .shuttingDown, .attachment, .stuck, .stopping, .status,
             .controlled:
             break
         }

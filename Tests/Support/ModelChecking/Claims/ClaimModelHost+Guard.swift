@@ -122,7 +122,7 @@ extension ClaimModelHost {
     /// Queues a report for the agent, unless the agent makes no decision based on it.
     private mutating func report(_ report: GuardReport) {
         switch report {
-        case .adopted, .renewed, .fenced, .shuttingDown, .attachment, .stuck, .status,
+        case .adopted, .renewed, .fenced, .shuttingDown, .attachment, .stuck, .stopping, .status,
             .controlled:
             break
         case .hello, .launched, .refused, .launchFailed, .exited, .revoked, .retired:

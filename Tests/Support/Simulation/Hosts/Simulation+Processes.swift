@@ -249,6 +249,7 @@ extension GuardRequest {
         case .acknowledge(let name): "acknowledge \(name)"
         case .retire(let epoch): "retire \(epoch)"
         case .control(let name, _, let control): "control \(name): \(control)"
+        case .setDependencies(let name, let hashes): "\(name) has \(hashes.count) dependencies"
         case .attachment(let request): "\(request)"
         }
     }
@@ -271,6 +272,7 @@ extension GuardReport {
         case .retired(let epoch): "retired \(epoch)"
         case .fenced(let epoch): "fenced \(epoch)"
         case .shuttingDown: "ending"
+        case .stopping(let name): "stopping \(name)"
         case .stuck(let names): "stuck \(names)"
         case .status(let name, let status): "\(name) is \(status.isReady ? "ready" : "starting")"
         case .controlled(let name, _, let result): "controlled \(name): \(result)"

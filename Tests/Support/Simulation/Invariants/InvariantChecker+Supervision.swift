@@ -70,7 +70,8 @@ extension InvariantChecker {
         let mayHaveFinished = record.job?.spec.isService == false || record.idleReason == .finished
         let hasSucceeded =
             mayHaveFinished && self.supervision.succeededTokens[key].map(isCurrent) == true
-        if record.holder?.isReady == true && isCurrent(record.token) || hasSucceeded {
+        let isReady = record.holder.map { $0.isReady && !$0.isStopping } == true
+        if isReady && isCurrent(record.token) || hasSucceeded {
             self.supervision.metKeys.insert(key)
         } else if self.supervision.metKeys.remove(key) != nil {
             self.supervision.metUntil[key] = self.now
