@@ -17,7 +17,7 @@ extension AnyEndpoint {
 
     package static let listKeys = Endpoint(
         .get, "/v1/keys", permission: .read, summary: "List jobs and locks, sorted by key.",
-        parameters: [.prefix, .after, .limit, .keyStates, .omitDefinitions],
+        parameters: [.prefix, .after, .limit, .keyStates, .omitDefinitions, .onlyDependents],
         response: .pages(KeyList.self))
 
     package static let getKey = Endpoint(
@@ -129,6 +129,7 @@ extension AnyParameter {
     package static let keyStates: Parameter<Set<KeyDocument.State>> = states(
         "Only keys in one of these states.",
         renamed: ["waiting": "'scheduled', 'pending' or 'backoff'", "paused": "'frozen'"])
+    package static let onlyDependents = flag("dependents", "List only jobs that have `depends_on`.")
     package static let omitDefinitions = flag("brief", "Omit the job definitions.")
     package static let start = flag("start", "Start the job first if it is an on-demand job.")
     package static let signalName = text("signal", "The signal, such as `HUP`, `SIGHUP` or `1`.")

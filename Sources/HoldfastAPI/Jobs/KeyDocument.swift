@@ -165,6 +165,8 @@ public struct KeyDocument: Codable, Sendable {
     public var statusText: String?
     /// The jobs in `depends_on` that keep this job from starting.
     public var waitingFor: [String]?
+    /// The jobs in `depends_on` that would keep this running job from starting again.
+    public var blockedBy: [String]?
     /// Set while the job stops or starts, or waits for a dependency that does so without failures.
     ///
     /// A client that waits for the job can extend its timeout meanwhile.
@@ -175,7 +177,8 @@ public struct KeyDocument: Codable, Sendable {
     public var tasks: QueueDocument?
     /// A condition that deserves attention but is not a failure.
     ///
-    /// It is present if the last run was killed after its grace period.
+    /// It is present if the job could not start again, or if the last run was killed after its
+    /// grace period.
     public var warning: String?
     /// The holders and waiters, if the key is a lock.
     public var lock: LockStateDocument?
@@ -245,6 +248,7 @@ public struct KeyDocument: Codable, Sendable {
         case readyTimeoutSeconds = "ready_timeout_seconds"
         case statusText = "status_text"
         case waitingFor = "waiting_for"
+        case blockedBy = "blocked_by"
         case inProgress = "in_progress"
         case untriedHosts = "untried_hosts"
         case warning

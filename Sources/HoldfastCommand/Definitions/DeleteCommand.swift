@@ -58,12 +58,14 @@ struct DeleteCommand: ParsableCommand {
         } else {
             Output.line(Self.summary(result))
         }
+        client.warnOfDependents(of: matches)
         try self.checkResult(result)
     }
 
     private func deleteOne(_ key: Key, _ client: HoldfastClient) throws {
         let document = try client.send(EndpointRequest(.deleteJob, key.text))
         if self.json { try Output.json(document) }
+        client.warnOfDependents(of: [key.text])
         if document.tasks != nil {
             let name = TerminalSanitizer.shellQuote(key.text)
             Output.error(

@@ -84,14 +84,20 @@ struct DrillCommand: ParsableCommand {
         let plan = try DrillPlan(
             document, hosts: client.send(.listHosts).hosts,
             freezeTime: self.freezeTime ?? .seconds(3))
-        for key in plan.spec.dependencies {
-            try plan.checkDependency(client.send(EndpointRequest(.getKey, key.text)))
+        func checkDependencies() throws {
+            guard !plan.spec.dependencies.isEmpty else { return }
+            try client.forEachDependent(prefix: self.key.text) {
+                if $0.key == self.key.text { try DrillPlan.checkDependencies(of: $0) }
+            }
         }
+        try checkDependencies()
         for line in plan.lines + prerequisites.missing.map({ "warning: \($0.text)" }) {
             Output.error(TerminalSanitizer.sanitize(line))
         }
         try self.confirm()
         CommandDeadline.restart()
+        // The user may have taken a long time to confirm.
+        try checkDependencies()
 
         TerminationSignalRecorder.install()
         var table = plan.table

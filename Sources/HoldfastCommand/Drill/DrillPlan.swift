@@ -91,19 +91,13 @@ struct DrillPlan {
         }
     }
 
-    /// Checks that a dependency will not keep the job from starting again.
-    func checkDependency(_ document: KeyDocument) throws(CommandFailure) {
-        switch document.phase {
-        case .running, .scheduled: return
-        case .finished where !document.hasFailed: return
-        case .stopped where (try? document.job?.spec())?.start == .onDemand: return
-        default: break
-        }
+    /// Checks that the dependencies of a job will not keep it from starting again.
+    static func checkDependencies(of document: KeyDocument) throws(CommandFailure) {
+        guard let dependency = document.blockedBy?.first else { return }
         throw CommandFailure(
-            summary: "cannot rehearse the failover of '\(self.key)'",
-            why: "it could not start again, because its dependency '\(document.key)' is "
-                + (document.hasFailed ? "failing" : document.state.rawValue),
-            next: "see 'holdfast show \(TerminalSanitizer.shellQuote(document.key))'",
+            summary: "cannot rehearse the failover of '\(document.key)'",
+            why: "it \(document.warning ?? "could not start again")",
+            next: "see 'holdfast show \(TerminalSanitizer.shellQuote(dependency))'",
             exitStatus: .notRunning)
     }
 

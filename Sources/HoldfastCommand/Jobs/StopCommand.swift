@@ -54,6 +54,7 @@ struct StopCommand: ParsableCommand {
                 try self.stop(key, client, before: Array(groups[(index + 1)...].joined()))
             }
         }
+        client.warnOfDependents(of: self.keys.map(\.text))
     }
 
     /// Groups the named jobs so that each comes before the jobs that it depends on, even

@@ -14,7 +14,7 @@ extension ClusterCache {
     package func alert(of key: Key, _ record: KeyRecord, at time: WallTime) -> KeyAlert? {
         guard record.job?.spec.queue != nil else {
             var alert = record.alert(at: time)
-            if alert?.kind == .waiting, let dependency = self.unmetDependency(of: record) {
+            if alert?.kind == .waiting, let dependency = self.unmetDependency(of: key, record) {
                 alert?.text = dependency.text
             }
             return alert
@@ -24,21 +24,6 @@ extension ClusterCache {
         else { return nil }
         return self.entries[name.entry]?.record.task?.alert(
             nil, others: index.failedCount + index.heldCount - 1)
-    }
-
-    /// Returns the dependencies for which a job without a run waits, most serious first (C17).
-    ///
-    /// An incomplete cache omits the dependencies that it does not have.
-    package func unmetDependencies(of record: KeyRecord) -> [UnmetDependency] {
-        guard record.holder == nil else { return [] }
-        let unmet = record.unmetDependencies(
-            record: { self.keys[$0]?.record }, isClosed: self.isClosed
-        ).filter { self.isComplete || self.keys[$0.key] != nil }
-        return unmet.filter(\.needsOperator) + unmet.filter { !$0.needsOperator }
-    }
-
-    package func unmetDependency(of record: KeyRecord) -> UnmetDependency? {
-        self.unmetDependencies(of: record).first
     }
 
     /// Returns an alert that the job's record alone does not show, such as a job that fits no host.
@@ -65,7 +50,7 @@ extension ClusterCache {
                 .overdue, token: 0, host: nil,
                 "not started for more than \(DurationFormat.format(duration))")
         }
-        if let dependency = self.unmetDependency(of: record),
+        if let dependency = self.unmetDependency(of: key, record),
             record.shouldRun ? dependency.needsOperator : self.hasWaitingTick(key, record, at: now)
         {
             return KeyAlert(.waiting, token: record.token, host: nil, dependency.text)
@@ -105,7 +90,7 @@ extension ClusterCache {
         else { return false }
         var oldest = tick
         if let last = state.outcomes.last, last.kind == .missed(.dependency),
-            self.unmetDependency(of: record) != nil
+            self.unmetDependency(of: key, record) != nil
         {
             oldest = last.first
         }

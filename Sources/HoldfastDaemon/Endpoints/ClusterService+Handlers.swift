@@ -18,7 +18,7 @@ extension ClusterService {
         router.handle(.status) { request in
             let showsSecrets =
                 request.anonymousVisibility == nil && request.access.maySeeSecrets(request.peer)
-            self.status(showsSecrets: showsSecrets) { result in
+            self.status(showsSecrets: showsSecrets, checksJobs: request[.checkJobs]) { result in
                 guard request[.checkJobs], case .success(var status) = result, status.quorum.ok
                 else { return request.reply(result) }
                 request.withRedactionPolicy { redaction in

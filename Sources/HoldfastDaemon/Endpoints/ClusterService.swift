@@ -93,10 +93,21 @@ final class ClusterService {
     /// Reports the status.
     ///
     /// With `showsSecrets`, it may quote the host configuration.
-    func status(showsSecrets: Bool = false, _ completion: @escaping ReplyHandler<StatusDocument>) {
-        self.node.refresh(.warnings) {
-            completion(.success(self.statusDocument(showsSecrets: showsSecrets)))
+    /// With `checksJobs`, a non-voter first reads the dependencies of its jobs.
+    func status(
+        showsSecrets: Bool = false, checksJobs: Bool = false,
+        _ completion: @escaping ReplyHandler<StatusDocument>
+    ) {
+        // Any later refresh would drop the warnings.
+        func reply() {
+            self.node.refresh(.warnings) {
+                completion(.success(self.statusDocument(showsSecrets: showsSecrets)))
+            }
         }
+        guard checksJobs, !self.node.isCacheComplete,
+            self.node.cache.health.status.quorum.isAvailable
+        else { return reply() }
+        self.context.refreshAll { _ in reply() }
     }
 
     /// Returns the status as of the last refresh, without valid job counts.
@@ -161,7 +172,7 @@ final class ClusterService {
             session: Self.session(status),
             containment: status.containment?.description ?? "no guard", users: self.hostInfo.users,
             warnings: self.warnings(status) + diagnosis.warnings + self.loopLagWarnings(now)
-                + Self.warnings(about: failures),
+                + Self.warnings(about: failures) + Self.dependencyWarnings(cache),
             jobs: jobs,
             loop: StatusDocument.LeaseLoop(longestWaitSeconds: self.node.loopLag.longest.inSeconds),
             summary: StatusFormatter.summary(
@@ -183,6 +194,18 @@ final class ClusterService {
     private static func hasNotableCause(_ run: RunOutcome) -> Bool {
         run.cause.isSupervisionFailure || run.cause == .outOfMemory
             || run.cause != .spontaneous && run.details.wasKilledAfterGrace
+    }
+
+    /// Returns warnings about the running jobs that could not start again.
+    private static func dependencyWarnings(_ cache: ClusterCache) -> [String] {
+        let blocked = cache.keys.compactMap { key, cached in
+            cache.restartObstacles(ofRunning: key, cached.record).first.map { (key, $0) }
+        }.sorted { $0.0 < $1.0 }
+        let shown = blocked.prefix(Self.maxFailureWarnings)
+        let rest = MembershipFormatter.count(blocked.count - shown.count, "more job")
+        return shown.map { "job '\($0)' \($1.obstacleText)" }
+            + (blocked.count > shown.count
+                ? ["\(rest) could not start again; run 'holdfast ps'"] : [])
     }
 
     private static func warnings(about failures: [(Key, RunOutcome)]) -> [String] {

@@ -51,7 +51,8 @@ extension JobService {
                 request.paginate { range, reply in
                     self.list(
                         range, states: request[.keyStates],
-                        includesDefinitions: !request[.omitDefinitions]
+                        includesDefinitions: !request[.omitDefinitions],
+                        onlyDependents: request[.onlyDependents]
                     ) { page in
                         request.charged {
                             let present = self.presenter(for: redaction)

@@ -63,12 +63,12 @@ extension JobService {
         if let failure = Self.immovableError(key, record) { throw failure }
         let (cache, now) = (self.node.cache, NodeDriver.now())
         let current = record.holder?.session.host
-        // The job is about to have no run, so its dependencies and its last host matter.
+        // The job is about to have no run, so its last host matters.
         (record.holder, record.destination) = (nil, nil)
-        if host == nil || host != current, let dependency = cache.unmetDependency(of: record) {
-            throw Self.moveError(
-                key, why: "it could not start again, because it would be \(dependency.text)",
-                next: "check 'holdfast whereis \(Self.quoted(dependency.key))'")
+        if host == nil || host != current, let spec = record.job?.spec,
+            let obstacle = cache.restartObstacles(of: key, spec).first
+        {
+            throw APIFailure("cannot move '\(key)'", obstacle)
         }
         let available = cache.candidates(at: now).filter {
             $0.host == self.node.host || cache.configuration?.voter(self.node.host) == nil

@@ -154,7 +154,7 @@ final class JobService {
     /// but a page examines a bounded number of keys, so it can be empty and still have a next page.
     func list(
         _ range: KeyPageBounds, states: Set<KeyDocument.State> = [],
-        includesDefinitions: Bool = true,
+        includesDefinitions: Bool = true, onlyDependents: Bool = false,
         _ completion: @escaping ReplyHandler<KeyList>
     ) {
         self.context.requireCompleteCache(
@@ -170,7 +170,8 @@ final class JobService {
                 // `get` and `apply --prune` find the cluster alerts in this list.
                 guard let record = builder.cache.keys[key]?.record,
                     record.isListed(key)
-                        || record.isInUse && (listsDeliveries || key == ClusterAlerts.key)
+                        || record.isInUse && (listsDeliveries || key == ClusterAlerts.key),
+                    !onlyDependents || record.job?.spec.dependencies.isEmpty == false
                 else {
                     continue
                 }
@@ -405,8 +406,30 @@ final class JobService {
         _ key: Key, wait: Duration?, auditor: Auditor = .disabled,
         _ completion: @escaping ReplyHandler<KeyDocument>
     ) -> Cancellation {
-        self.change(
-            key, .restart, "restart", wait: wait, until: Self.hasStarted, auditor, completion)
+        func restart() -> Cancellation {
+            self.change(
+                key, .restart, "restart", wait: wait, until: Self.hasStarted, auditor, completion)
+        }
+        let cached = self.node.cache.keys[key]?.record.job?.spec
+        guard !self.node.isCacheComplete || cached?.dependencies.isEmpty == false else {
+            return restart()
+        }
+        var (isCancelled, cancel) = (false, Cancellation?.none)
+        // A non-voter may not have cached the job or its dependencies.
+        self.context.refreshAll { _ in
+            guard !isCancelled else { return }
+            let cache = self.node.cache
+            if let record = cache.keys[key]?.record, record.holder != nil, let job = record.job,
+                let obstacle = cache.restartObstacles(of: key, job.spec).first
+            {
+                return completion(.failure(APIFailure("cannot restart '\(key)'", obstacle)))
+            }
+            cancel = restart()
+        }
+        return {
+            isCancelled = true
+            cancel?()
+        }
     }
 
     private func change(

@@ -66,7 +66,9 @@ struct KeyDocumentBuilder {
         document.failure = self.failure(key, record).map {
             KeyDocument.Failure(self.cache.explain($0, of: key, record))
         }
-        document.warning = self.warning(record)
+        let obstacles = self.cache.restartObstacles(ofRunning: key, record)
+        document.blockedBy = obstacles.isEmpty ? nil : obstacles.map(\.key.text)
+        document.warning = obstacles.first?.obstacleText ?? self.warning(record)
         // `last` already describes a failure that consists of the last run.
         let isNewToReader =
             document.tasks != nil || [.overdue, .notStarted].contains(document.failure?.kind)
@@ -78,10 +80,10 @@ struct KeyDocumentBuilder {
             document.reason = problem + (isRedundant ? "" : reason.map { "; " + $0 } ?? "")
         }
         if state == .pending || self.cache.hasWaitingTick(key, record, at: self.now) {
-            let dependencies = self.cache.unmetDependencies(of: record).map(\.key.text)
+            let dependencies = self.cache.unmetDependencies(of: key, record).map(\.key.text)
             document.waitingFor = dependencies.isEmpty ? nil : dependencies
         }
-        self.describeProgress(record, in: &document)
+        self.describeProgress(key, record, in: &document)
         document.description = record.job?.spec.summary
         document.readyTimeoutSeconds = record.job?.spec.readinessLimit?.inSeconds
         document.timeZone = record.job?.spec.schedule?.zone
@@ -113,10 +115,10 @@ struct KeyDocumentBuilder {
     }
 
     /// Adds the fields that tell a waiting client whether the job is still expected to start.
-    private func describeProgress(_ record: KeyRecord, in document: inout KeyDocument) {
+    private func describeProgress(_ key: Key, _ record: KeyRecord, in document: inout KeyDocument) {
         if document.phase == .stopping
             || document.phase == .starting && record.job?.spec.needsRunner == true
-            || document.waitingFor != nil && self.isDependencyInProgress(of: record)
+            || document.waitingFor != nil && self.isDependencyInProgress(of: key, record)
         {
             document.inProgress = true
         }
@@ -132,14 +134,14 @@ struct KeyDocumentBuilder {
     }
 
     /// Returns whether a chain of unmet dependencies ends at a run that follows no failure.
-    private func isDependencyInProgress(of record: KeyRecord) -> Bool {
-        var record = record
+    private func isDependencyInProgress(of key: Key, _ record: KeyRecord) -> Bool {
+        var (key, record) = (key, record)
         for _ in 0..<Self.maxDependencyDepth {
-            guard let unmet = self.cache.unmetDependency(of: record), !unmet.needsOperator,
+            guard let unmet = self.cache.unmetDependency(of: key, record), !unmet.needsOperator,
                 let dependency = self.cache.keys[unmet.key]?.record, dependency.restarts == 0
             else { return false }
             if dependency.holder != nil { return true }
-            record = dependency
+            (key, record) = (unmet.key, dependency)
         }
         return false
     }
@@ -311,7 +313,7 @@ struct KeyDocumentBuilder {
             return (.backoff, self.prefixingFailure(key, record, KeyDocument.backoffReason))
         }
         if self.waitsForTick(record) {
-            if let dependency = self.cache.unmetDependency(of: record),
+            if let dependency = self.cache.unmetDependency(of: key, record),
                 self.cache.hasWaitingTick(key, record, at: self.now)
             {
                 return (.scheduled, dependency.text)
@@ -326,7 +328,7 @@ struct KeyDocumentBuilder {
             }
             return (.scheduled, timer?.statusNote ?? reason ?? "the schedule has no more ticks")
         }
-        if let dependency = self.cache.unmetDependency(of: record) {
+        if let dependency = self.cache.unmetDependency(of: key, record) {
             return (.pending, dependency.text)
         }
         let eligibleHosts = PlacementOrder.order(

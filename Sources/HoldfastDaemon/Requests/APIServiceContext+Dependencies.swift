@@ -1,4 +1,5 @@
 import HoldfastAPI
+import HoldfastControllers
 import HoldfastCore
 import HoldfastNode
 import HoldfastRecords
@@ -11,7 +12,7 @@ extension APIServiceContext {
     /// Calls `body` if the dependencies of `jobs` exist and form no cycle, and otherwise `onFailure`.
     ///
     /// The other jobs that they reach are read from a quorum, because the cache may be incomplete.
-    /// If there are none, the callback runs before this method returns.
+    /// It also fails if it would stop a run that could not start again.
     ///
     /// - Returns: A function that cancels the check, or the work that `body` has started.
     func checkDependencies(
@@ -26,8 +27,11 @@ extension APIServiceContext {
             let keys = Array(graph.unresolvedKeys.prefix(Self.dependencyReadConcurrency))
             guard !keys.isEmpty else {
                 if let problem = graph.problems.first { return onFailure(APIFailure(problem)) }
-                cancelBody = body()
-                return
+                return self.refreshAll { _ in
+                    guard !isCancelled else { return }
+                    if let failure = self.interruptionFailure(jobs) { return onFailure(failure) }
+                    cancelBody = body()
+                }
             }
             var (remaining, unreadKey) = (keys.count, Key?.none)
             for key in keys {
@@ -50,9 +54,62 @@ extension APIServiceContext {
             cancelBody?()
         }
     }
+
+    /// Returns an error if applying `jobs` would stop a run that could not start again.
+    ///
+    /// A dependency that is on its way, or that the same request starts again, does not count.
+    private func interruptionFailure(_ jobs: [(Key, JobSpec)]) -> APIFailure? {
+        let (cache, now) = (self.node.cache, NodeDriver.now())
+        let changed = jobs.filter {
+            cache.keys[$0]?.record.job?.spec.isRunEquivalent(to: $1) != true
+        }
+        let newSpecs = Dictionary(changed) { $1 }
+        let candidates = cache.candidates(at: now)
+        func isLasting(_ obstacle: UnmetDependency) -> Bool {
+            // A new definition runs at once, unless a user has stopped the job.
+            guard newSpecs[obstacle.key] == nil else { return obstacle.reason == .stopped }
+            let record = cache.keys[obstacle.key]?.record ?? KeyRecord()
+            return obstacle.needsOperator || obstacle.reason == .awaitsTick
+                || cache.failure(of: obstacle.key, record, candidates, at: now) != nil
+        }
+        for (key, spec) in changed
+        where cache.keys[key]?.record.holder != nil && spec.schedule == nil {
+            let summary = "cannot apply job '\(key)'"
+            if let other = spec.dependencies.first(where: { newSpecs[$0]?.schedule != nil }) {
+                let name = TerminalSanitizer.shellQuote(other.text)
+                return APIFailure(
+                    status: 409, summary: summary,
+                    why: "it \(UnmetDependency(key: other, reason: .awaitsTick).obstacleText)",
+                    next:
+                        "apply \(name) by itself first, and run 'holdfast run-now \(name) --wait'; "
+                        + "nothing was changed", exit: .badData)
+            }
+            let obstacles = cache.restartObstacles(of: key, spec, findsCycles: false)
+            if let obstacle = obstacles.first(where: isLasting) {
+                return APIFailure(summary, obstacle)
+            }
+        }
+        return nil
+    }
 }
 
 extension APIFailure {
+    /// Creates the error for a request that would stop a job that could not start again.
+    init(_ summary: String, _ obstacle: UnmetDependency) {
+        let key = TerminalSanitizer.shellQuote(obstacle.key.text)
+        let next =
+            switch obstacle.reason {
+            case .cycle: "remove one of these dependencies"
+            case .stopped: "run 'holdfast start \(key)' first"
+            case .awaitsTick: "run 'holdfast run-now \(key) --wait' first"
+            case .missing: "define \(key), or remove it from 'depends_on'"
+            case .notReady, .notFinished, .notStarted, .failed: "see 'holdfast show \(key)'"
+            }
+        self.init(
+            status: 409, summary: summary, why: "it \(obstacle.obstacleText)",
+            next: next + "; nothing was changed", exit: .badData)
+    }
+
     fileprivate init(_ problem: DependencyGraph.Problem) {
         self.init(
             status: 409, summary: "cannot apply job '\(problem.key)'", why: problem.reason,

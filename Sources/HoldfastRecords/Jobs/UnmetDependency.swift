@@ -15,13 +15,22 @@ package struct UnmetDependency: Hashable, Sendable {
         /// The dependency has failed and is not restarted.
         case failed
         case missing
+        /// The dependency depends on the job in turn. The keys begin and end with the job.
+        case cycle([Key])
     }
 
     package var key: Key
     package var reason: Reason
 
     /// Whether the dependency stays unmet until a user acts.
-    package var needsOperator: Bool { [.stopped, .failed, .missing].contains(self.reason) }
+    package var needsOperator: Bool {
+        switch self.reason {
+        case .stopped, .failed, .missing, .cycle: true
+        case .notReady, .notFinished, .awaitsTick, .notStarted: false
+        }
+    }
+
+    package init(key: Key, reason: Reason) { (self.key, self.reason) = (key, reason) }
 
     /// The description for users, such as "waiting for db".
     package var text: String {
@@ -32,6 +41,9 @@ package struct UnmetDependency: Hashable, Sendable {
         case .stopped: "waiting for \(self.key), which is stopped"
         case .failed: "waiting for \(self.key), which has failed"
         case .missing: "waiting for \(self.key), which does not exist"
+        case .cycle(let keys):
+            "waiting for \(self.key) in a dependency cycle: "
+                + keys.prefix(20).map(\.text).joined(separator: " -> ")
         }
     }
 }
@@ -72,7 +84,7 @@ extension KeyRecord {
     }
 
     /// Returns why the dependents of this job must wait, or `nil` if they may start.
-    private func reasonToWait(_ isClosed: (SessionID) -> Bool) -> UnmetDependency.Reason? {
+    package func reasonToWait(_ isClosed: (SessionID) -> Bool) -> UnmetDependency.Reason? {
         guard let job = self.job else { return .missing }
         if self.hasSucceeded {
             guard job.spec.isService else { return nil }

@@ -112,6 +112,33 @@ struct JobFailureTests {
         }
     }
 
+    @Test("A cycle, or a blocked job behind an on-demand one, would keep a job from starting again")
+    func restartObstacles() throws {
+        var fixture = try Fixture()
+        let dependencies = ["a": ["b"], "b": ["a"], "web": ["cache"], "cache": ["db"], "db": []]
+        for (name, names) in dependencies {
+            var spec = JobSpec(command: ["/a"])
+            spec.dependencies = try names.map { try Key($0) }
+            if name == "cache" { spec.start = .onDemand }
+            try fixture.change(name) {
+                $0.job = JobDefinition(
+                    spec: spec, generation: 1, isWanted: true, isTransient: false)
+                if name == "cache" { $0.job?.desiredState = .idle }
+            }
+            if name != "cache" { try fixture.start(name) }
+        }
+        func document(_ name: String) throws -> KeyDocument {
+            let key = try Key(name)
+            return fixture.builder.describe(key, fixture.cache.keys[key]?.record, basis: .cached)
+        }
+        #expect(try document("a").warning?.hasSuffix("cycle: a -> b -> a") == true)
+        for name in ["a", "b"] { try fixture.end(name, code: nil) }
+        #expect(try document("b").reason?.contains("cycle: b -> a -> b") == true)
+        #expect(try document("web").blockedBy == nil)
+        try fixture.end("db", code: 1)
+        #expect(try document("web").blockedBy == ["db"])
+    }
+
     @Test(
         "A service recovers from one failure at once, but a crash loop stays failed while it runs")
     func crashLoop() throws {

@@ -67,6 +67,11 @@ extension EndToEndTests {
                     "holdfast run-now nightly --wait && holdfast whereis web --wait 20s")
                 try cluster.expectCommand("touch bad; holdfast run-now nightly --wait", status: 1)
                 try cluster.expectCommand("holdfast restart web --wait 20s")
+                let release =
+                    "{version: 1, jobs: {nightly: {shell: id, schedule: {every: 30d}}, "
+                    + "web: {command: [sleep, 9], depends_on: nightly}}}"
+                try cluster.expectCommand(
+                    "echo '\(release)' | holdfast apply -", status: 65, prints: "by itself first")
             }
         }
 
@@ -97,6 +102,34 @@ extension EndToEndTests {
                 try cluster.retryUntilSuccess("grep +app order", within: 30)
                 try cluster.expectCommand(
                     "xargs < order", prints: "stop-app -app stop-db -db +db +app")
+            }
+        }
+
+        @Test("A running job that could not start again is reported, and no command interrupts it")
+        func blockedRestart() throws {
+            try Cluster.runFormed(Cluster.Options(size: 4)) { cluster in
+                try cluster.apply(
+                    """
+                      db: {command: [sleep, '1000']}
+                      app: {command: [sleep, '1000'], depends_on: db}
+                    """)
+                let token = try cluster.waitUntilRunning("app").token
+                let nonVoter = cluster.hosts[3]
+                try cluster.expectCommand(
+                    "holdfast stop db", at: nonVoter, prints: "app depends on db")
+                let reason = "could not start again, because it would be waiting for db"
+                let changed = "{version: 1, jobs: {app: {command: [sleep, 9], depends_on: db}}}"
+                let commands: [(String, Int32)] = [
+                    ("holdfast status", 0), ("holdfast restart app", 65), ("holdfast move app", 65),
+                    ("holdfast drill app --yes", 3), ("echo '\(changed)' | holdfast apply -", 65),
+                ]
+                for host in [cluster.hosts[0], nonVoter] {
+                    for (command, status) in commands {
+                        try cluster.expectCommand(command, at: host, status: status, prints: reason)
+                    }
+                }
+                try cluster.expectCommand("holdfast delete db", prints: "app depends on db")
+                #expect(try cluster.waitUntilRunning("app").token == token)
             }
         }
 
