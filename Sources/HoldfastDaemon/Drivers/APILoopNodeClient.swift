@@ -271,18 +271,9 @@ package final class APILoopNodeClient {
                 && !cache.health.amnesicHosts.contains(host)
                 && (host == self.host || cache.isReachable(host, at: now))
         }
-        let (unavailable, status) = (self.diagnosis.unavailableVoters, cache.health.status)
-        // 'holdfast voters' keeps a voter that does not respond but still sends messages (M13).
-        let isReplaceable = unavailable.contains { host in
-            let silence = status.peers.first { $0.host == host }?.sinceLastMessage
-            return host == self.host || cache.health.amnesicHosts.contains(host)
-                || cache.sessions[host]?.record.isOpen != true
-                || voters.contains(self.host)
-                    && silence.map { $0 >= status.livenessTimeout } != false
-        }
         return FaultToleranceCheck.warning(
-            hostCount: hosts.count, voters: voters, unavailable: unavailable,
-            nonVoter: isReplaceable ? nonVoter : nil, delay: cache.configuration?.replacementDelay)
+            hostCount: hosts.count, voters: voters, unavailable: self.diagnosis.unavailableVoters,
+            nonVoter: nonVoter, delay: cache.configuration?.replacementDelay)
     }
 
     /// Returns all cached keys in sorted order.

@@ -128,6 +128,12 @@ enum MembershipFormatter {
                     + "\(hosts == 1 ? "is" : "are") up",
                 next: "add hosts, or start the hosts that are down",
                 .temporary)
+        case .notResponding(let voter, let host):
+            return refused(
+                "\(voter) would remain a voter, but does not respond: its messages reach \(host), "
+                    + "but those from \(host) to \(voter) get no response",
+                next: "check the firewall and the route from \(host) to \(voter), or add a host "
+                    + "that can take its place", .temporary)
         case .tooManyHosts:
             return refused(
                 "\(cluster) already has the maximum of \(Limits.hostCount) hosts",

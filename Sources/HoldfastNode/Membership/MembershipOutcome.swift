@@ -67,6 +67,8 @@ package enum MembershipRefusal: Hashable, Sendable {
     /// The last host of a cluster cannot be removed.
     case lastHost(HostName)
     case tooFewHosts(voters: Int, hosts: Int)
+    /// A host that would remain a voter sends messages to this host, but does not respond to it.
+    case notResponding(HostName, to: HostName)
     /// The cluster already has `Limits.hostCount` members.
     case tooManyHosts
     /// A concurrent reconfiguration was chosen first.

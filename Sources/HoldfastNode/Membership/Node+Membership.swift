@@ -306,6 +306,11 @@ extension Node {
             return self.refuse(
                 id, .tooFewHosts(voters: count, hosts: candidates.count(where: \.isUp)))
         }
+        if let voter = voters.first(where: {
+            self.isReachable($0.host) && self.hasStoppedResponding($0.host)
+        }) {
+            return self.refuse(id, .notResponding(voter.host, to: self.settings.host))
+        }
         guard voters != configuration.voters || count != configuration.desiredVoterCount else {
             return self.outbox.add(.respond(id, .membership(.done(configuration))))
         }

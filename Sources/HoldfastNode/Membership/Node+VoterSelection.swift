@@ -50,10 +50,15 @@ extension Node {
     /// count it as down. Time without a quorum does not count, because no host can open a session
     /// then.
     private mutating func observeDownVoters() {
+        self.voterChange.observe(self.responseTerm, at: self.now.clocks)
         let down = (self.configuration?.voters ?? []).filter { self.hasNoSession($0.host) }
         self.voterChange.observe(
             down: down, at: self.now.clocks,
             limit: self.quorumHistory.isAvailable ? Self.voterCheckInterval * 2 : .zero)
+    }
+
+    var responseTerm: VoterChangeTracker.Term {
+        .init(epoch: self.localSessionID?.epoch, version: self.configuration?.version)
     }
 
     private func hasNoSession(_ host: HostName) -> Bool {
@@ -130,12 +135,24 @@ extension Node {
         self.admissions.hasBeenMember(for: self.livenessTimeout, at: self.now.clocks)
     }
 
-    /// Returns whether a host has an open session and is reachable.
+    /// Returns whether a host has an open session, is reachable and responds.
     func isUp(_ host: HostName) -> Bool {
         if host == self.settings.host { return self.localSessionID != nil }
         guard self.learner.sessions[host]?.record.isOpen == true else { return false }
         // A non-voter receives messages only from voters, so it relies on the session record alone.
-        return !self.isVoter || self.isReachable(host)
+        return (!self.isVoter || self.isReachable(host)) && !self.hasStoppedResponding(host)
+    }
+
+    /// Returns whether a voter has not responded within the liveness timeout, even if it still sends.
+    func hasStoppedResponding(_ host: HostName) -> Bool {
+        // A host that replaces a voter under the same name does not respond for that voter.
+        guard host != self.settings.host,
+            self.configuration?.voter(host).map(self.isMember) == true,
+            let response = self.lastResponse(of: host)
+        else {
+            return false
+        }
+        return self.now.clocks.holderElapsed(since: response) >= self.livenessTimeout
     }
 
     /// Returns whether a message from `host` has arrived within the liveness timeout.

@@ -38,7 +38,23 @@ struct VoterChangeTracker: Sendable {
     /// (M14).
     private var testWrites: [HostName: (attempt: UInt64, number: UInt64)] = [:]
 
+    /// The local session and the configuration, each of which starts without any responses.
+    struct Term: Equatable, Sendable {
+        let epoch: Epoch?
+        let version: UInt64?
+    }
+
+    /// The latest term that was observed, and when it was first observed.
+    private var term: (value: Term, start: ClockReading)?
+
     // MARK: Voters that are down (M13)
+
+    mutating func observe(_ term: Term, at now: ClockReading) {
+        if term != self.term?.value { self.term = (term, now) }
+    }
+
+    /// Returns when a term was first observed, or `nil` if it has not been observed yet.
+    func start(of term: Term) -> ClockReading? { term == self.term?.value ? self.term?.start : nil }
 
     /// Adds the time since the last call, at most `limit`, to the downtime of `voters`.
     ///

@@ -182,18 +182,13 @@ extension Node {
     }
 
     private func peers(at now: EventTime) -> [NodeStatus.Peer] {
-        var lease: LeaseholderState?
-        if case .serving(let serving) = self.session.phase { lease = serving }
-        return self.hosts.filter { $0 != self.settings.host }.map { host in
+        self.hosts.filter { $0 != self.settings.host }.map { host in
             NodeStatus.Peer(
                 host: host,
                 sinceLastMessage: self.peerLiveness.lastMessage(from: host).map {
                     now.clocks.holderElapsed(since: $0)
                 },
-                // Only voters receive heartbeats and probes.
-                sinceLastResponse: (self.configuration?.voter(host)).flatMap { _ in
-                    self.lastResponse(of: host, lease)
-                }.map {
+                sinceLastResponse: self.lastResponse(of: host).map {
                     now.clocks.holderElapsed(since: $0)
                 },
                 sinceLastHeartbeat: self.sessionVoter.lastHeard(host).map {
@@ -205,11 +200,14 @@ extension Node {
 
     /// Returns when a host last responded to a probe or a heartbeat.
     ///
-    /// For a heartbeat, this is the time at which it was sent.
-    private func lastResponse(of host: HostName, _ lease: LeaseholderState?) -> ClockReading? {
-        guard let lease else { return nil }
+    /// For a heartbeat, this is the time at which it was sent. For a voter that never responded, it
+    /// is the time since which a response was expected. Only voters receive heartbeats and probes.
+    func lastResponse(of host: HostName) -> ClockReading? {
+        guard self.configuration?.voter(host) != nil, case .serving(let lease) = self.session.phase
+        else { return nil }
         let responses = [
             lease.lastAcknowledged(by: host), self.peerLiveness.lastProbeResponse(from: host),
+            self.voterChange.start(of: self.responseTerm),
         ]
         return responses.compactMap(\.self).max { $0.bootNanoseconds < $1.bootNanoseconds }
     }

@@ -48,6 +48,18 @@ struct VoterReplacementTests {
         #expect(cluster.value(of: "x", at: self.d) == "1")
     }
 
+    @Test("A voter that sends but does not respond counts as down", arguments: ["abc", "abcd"])
+    func oneWayLink(hosts: String) throws {
+        var cluster = try self.cluster(hosts)
+        cluster.run(for: .seconds(7))
+        cluster.shouldDeliver = { $1 != name("a") || $2 != name("c") }
+        cluster.run(for: .seconds(15))
+        let response = cluster.perform(.setVoters(3, []), at: self.a)
+        let refusal = NodeResponse.membership(.refused(.notResponding(self.c, to: self.a)))
+        #expect((response == refusal) == (hosts == "abc"))
+        #expect(cluster.voterNames(at: self.a) == (hosts == "abc" ? "abc" : "abd"))
+    }
+
     @Test("The downtime is reset when a voter returns within the delay")
     func downtimeResetsOnReturn() throws {
         var cluster = try self.cluster("abcd")
