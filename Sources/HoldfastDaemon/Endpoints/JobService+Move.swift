@@ -71,8 +71,7 @@ extension JobService {
             throw APIFailure("cannot move '\(key)'", obstacle)
         }
         let available = cache.candidates(at: now).filter {
-            $0.host == self.node.host || cache.configuration?.voter(self.node.host) == nil
-                || !cache.isUnreachable($0.host, at: now)
+            $0.host == self.node.host || !cache.isUnreachable($0.host, at: now)
         }
         let order = record.placementOrder(available, for: key)
         guard let host else {

@@ -35,6 +35,9 @@ package struct NodeStatus: Hashable, Sendable {
         package var host: HostName
         /// The time since the peer's last message, or `nil` if none has arrived since this agent
         /// started.
+        ///
+        /// Non-voters send each other nothing while they are idle. Between two of them, it is zero
+        /// while the peer has a session, and otherwise an estimate from the end of that session.
         package var sinceLastMessage: Duration?
         /// The time since the peer last responded to a heartbeat or probe.
         ///
@@ -182,20 +185,33 @@ extension Node {
     }
 
     private func peers(at now: EventTime) -> [NodeStatus.Peer] {
-        self.hosts.filter { $0 != self.settings.host }.map { host in
+        // Without a quorum, the session records may be out of date.
+        let judgesBySession = !self.isVoter && self.quorum.isAvailable
+        return self.hosts.filter { $0 != self.settings.host }.map { host in
             NodeStatus.Peer(
                 host: host,
-                sinceLastMessage: self.peerLiveness.lastMessage(from: host).map {
-                    now.clocks.holderElapsed(since: $0)
-                },
+                sinceLastMessage: self.silence(of: host, bySession: judgesBySession, at: now),
                 sinceLastResponse: self.lastResponse(of: host).map {
                     now.clocks.holderElapsed(since: $0)
                 },
-                sinceLastHeartbeat: self.sessionVoter.lastHeard(host).map {
+                sinceLastHeartbeat: (self.isVoter ? self.sessionVoter.lastHeard(host) : nil).map {
                     now.clocks.voterElapsed(since: $0)
                 },
                 rejectionReason: self.peerLiveness.rejectionReason(for: host))
         }
+    }
+
+    /// Returns the value of `NodeStatus.Peer.sinceLastMessage`.
+    private func silence(of host: HostName, bySession: Bool, at now: EventTime) -> Duration? {
+        let direct = self.peerLiveness.lastMessage(from: host).map(now.clocks.holderElapsed(since:))
+        guard bySession, self.configuration?.voter(host) == nil,
+            self.peerLiveness.rejectionReason(for: host) == nil,
+            let session = self.learner.sessions[host]
+        else { return direct }
+        guard !session.record.isOpen else { return .zero }
+        let estimate =
+            now.clocks.holderElapsed(since: session.learnedAt) + self.settings.lease.leaseDuration
+        return min(direct ?? estimate, estimate)
     }
 
     /// Returns when a host last responded to a probe or a heartbeat.

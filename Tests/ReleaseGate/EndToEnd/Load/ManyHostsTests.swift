@@ -17,6 +17,38 @@ extension EndToEndTests {
         private static let jobsPerHost = 3
 
         @Test(
+            "The everyday commands work on one non-voter for a job on another, until that one dies",
+            .timeLimit(.minutes(4)))
+        func commandsBetweenNonVoters() throws {
+            try Cluster.runFormed(Cluster.Options(size: 5, voterCount: 3)) { cluster in
+                let script = "trap \"echo reloaded\" HUP; echo hello; while sleep 0.1; do :; done"
+                try cluster.apply(
+                    "  talk: {shell: '\(script)', reload: HUP, hosts: {require: {host: h4}}}")
+                _ = try cluster.waitUntilRunning("talk")
+                // Idle non-voters exchange no messages.
+                MonotonicClock.sleep(cluster.leaseSeconds + 2)
+                let local = cluster.hosts[4]
+                let problems = "grep -E 'missing|not respond|unreachable|not checked|never'"
+                for command in ["status", "hosts", "ps", "show talk"] {
+                    try cluster.expectCommand(
+                        "holdfast \(command) > out 2>&1 && ! \(problems) out", at: local)
+                }
+                for (command, text) in [
+                    ("logs talk", "hello"), ("whereis talk", "h4"), ("reload talk", "h4"),
+                    ("signal talk HUP", "h4"), ("restart talk", "h4"),
+                    ("run once --attach --require host=h4 -- echo attached", "attached"),
+                ] {
+                    MonotonicClock.sleep(command.hasPrefix("reload") ? cluster.leaseSeconds : 0)
+                    try cluster.expectCommand("holdfast \(command)", at: local, prints: text)
+                }
+                cluster.hosts[3].kill()
+                try cluster.retryUntilSuccess(
+                    "holdfast status | grep 'missing.* h4' && holdfast hosts | grep '^h4 .*ago.*down'",
+                    at: local, within: 30)
+            }
+        }
+
+        @Test(
             "Non-voters run jobs, list all jobs, and take over those of a dead host (P10, C6)",
             .timeLimit(.minutes(10)))
         func nonVotersRunJobs() throws {
