@@ -388,10 +388,16 @@ struct Locks: Sendable {
         guard let session = view.session, self.knowsAttachments else { return [] }
         let lock = record.lock
         var outputs = self.rejectWaitersIfDrained(key, view, &outbox)
+        // One pass finds them all, because a semaphore can have hundreds of holders.
+        var noncesByToken: [Token: [Nonce]] = [:]
+        for nonce in self.attempts.nonces(for: key) {
+            guard let token = self.attempts[nonce]?.grantedToken else { continue }
+            noncesByToken[token, default: []].append(nonce)
+        }
         for holder in lock?.holders ?? [] where holder.queueEntry.session == session {
-            let sharers = self.attempts(under: holder.token, of: key)
-            for sharer in sharers where sharer.attempt.owner == nil {
-                self.attempts[sharer.nonce]?.owner = holder.queueEntry.owner
+            let sharers = noncesByToken[holder.token] ?? []
+            for nonce in sharers where self.attempts[nonce]?.owner == nil {
+                self.attempts[nonce]?.owner = holder.queueEntry.owner
             }
             // A nested holder from an earlier agent keeps the entry of a holder that has ended.
             // mutant c29AdoptedHolderKeepsLock: false
