@@ -171,7 +171,7 @@ package struct RunPlan: Hashable, Sendable {
 
     /// Returns whether Holdfast or the system owns a directory with this name.
     ///
-    /// This protects an administrator from a mistake. Other jobs are confined instead.
+    /// This protects an administrator from an error. Other jobs are confined instead.
     package static func isReservedDirectory(_ name: String, isRuntime: Bool) -> Bool {
         let first = String(decoding: name.utf8.prefix { $0 != UInt8(ascii: "/") }, as: UTF8.self)
         // The runner's own entries in the confined directory begin with a period.
