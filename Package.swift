@@ -93,6 +93,7 @@ let package = Package(
         module("HoldfastCore"),
         module("HoldfastShell"),
         module("HoldfastJSON", ["HoldfastCore"]),
+        module("HoldfastEngine"),
         module("HoldfastPaxos", ["HoldfastCore"]),
         module("HoldfastSessions", ["HoldfastCore", "HoldfastPaxos"]),
         module("HoldfastCalendar", ["HoldfastCore"]),
@@ -104,7 +105,7 @@ let package = Package(
             "HoldfastNode",
             [
                 "HoldfastCore", "HoldfastPaxos", "HoldfastSessions", "HoldfastCalendar",
-                "HoldfastRecords", "HoldfastGuardCore",
+                "HoldfastRecords", "HoldfastGuardCore", "HoldfastEngine",
             ]),
         module(
             "HoldfastControllers",
@@ -160,6 +161,13 @@ let package = Package(
                 "HoldfastCore", "HoldfastPaxos", "CSQLite", "CHoldfastStorage", "HoldfastSystem",
                 system,
             ]),
+        module(
+            "HoldfastEtcd",
+            [
+                "HoldfastEngine", "HoldfastJSON", "HoldfastSpec", "HoldfastSystem", nioCore,
+                nioPosix,
+                nioHTTP, nioSSL, system,
+            ]),
         module("HoldfastTrust", ["HoldfastCore", "HoldfastAddresses", "COpenSSL"]),
         module(
             "HoldfastListeners",
@@ -190,7 +198,7 @@ let package = Package(
         module(
             "HoldfastDaemon",
             [
-                "HoldfastDashboard",
+                "HoldfastDashboard", "HoldfastEngine", "HoldfastEtcd",
                 "HoldfastCore", "HoldfastControllers", "HoldfastAddresses", "HoldfastPaxos",
                 "HoldfastSessions",
                 "HoldfastCalendar",
@@ -252,6 +260,8 @@ let package = Package(
             path: "units/Programs"),
 
         // The simulator and its checker. They are not shipped.
+        module(
+            "MemoryStore", ["HoldfastCore", "HoldfastEngine"], path: "Tests/Support/MemoryStore"),
         module("HoldfastLinearizability", path: "Tests/Support/Linearizability"),
         module(
             "HoldfastSimulation",
@@ -259,7 +269,7 @@ let package = Package(
                 "HoldfastCore", "HoldfastControllers", "HoldfastJSON", "HoldfastPaxos",
                 "HoldfastSessions", "HoldfastCalendar",
                 "HoldfastRecords", "HoldfastGuardCore", "HoldfastLinearizability", "HoldfastNode",
-                "HoldfastSequences", "HoldfastRunCore",
+                "HoldfastSequences", "HoldfastRunCore", "HoldfastEngine", "MemoryStore",
             ], path: "Tests/Support/Simulation", exclude: ["README.md"]),
 
         // The everyday tests, and the tools that they start.
@@ -289,7 +299,7 @@ let package = Package(
             [
                 "HoldfastCore", "HoldfastPaxos", "HoldfastSessions", "HoldfastCalendar",
                 "HoldfastRecords", "HoldfastGuardCore", "HoldfastNode", "HoldfastJSON",
-                "HoldfastSpec", "HoldfastStorage", "HoldfastAPI",
+                "HoldfastSpec", "HoldfastStorage", "HoldfastAPI", "HoldfastEngine", "MemoryStore",
             ]),
         tests(
             "HoldfastControllersTests",
@@ -400,6 +410,12 @@ let package = Package(
                 "Holdfast", "HoldfastCommand", "TestSupport",
             ], path: "Tests/Support/ClusterHarness"),
         tests(
+            "HoldfastEngineTests",
+            [
+                "HoldfastEngine", "HoldfastEtcd", "HoldfastSpec", "MemoryStore", "ClusterHarness",
+                nioPosix,
+            ]),
+        tests(
             "SmokeTests", ["ClusterHarness", "HoldfastCore", "HoldfastAPI"],
             exclude: ["validate-responses.py"]),
     ]
@@ -416,7 +432,10 @@ if Context.environment["HOLDFAST_GATE"] != nil {
             ], path: "Tests/Support/ModelChecking"),
         tool(
             "holdfast-simulate",
-            ["HoldfastCore", "HoldfastSimulation", "HoldfastModelChecking", argumentParser],
+            [
+                "HoldfastCore", "HoldfastPaxos", "HoldfastSimulation", "HoldfastModelChecking",
+                argumentParser,
+            ],
             path: "Tests/Support/holdfast-simulate"),
         tests(
             "EndToEndTests",

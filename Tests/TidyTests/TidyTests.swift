@@ -11,6 +11,7 @@ struct TidyTests {
     static let pureModules: [String: Set<String>] = [
         "HoldfastCore": [],
         "HoldfastShell": [],
+        "HoldfastEngine": [],
         "HoldfastJSON": ["HoldfastCore"],
         "HoldfastPaxos": ["HoldfastCore"],
         "HoldfastSessions": ["HoldfastCore", "HoldfastPaxos"],
@@ -21,7 +22,7 @@ struct TidyTests {
         "HoldfastLinearizability": [],
         "HoldfastSequences": ["HoldfastCore", "HoldfastPaxos"],
         "HoldfastNode": [
-            "HoldfastCalendar",
+            "HoldfastCalendar", "HoldfastEngine",
             "HoldfastCore", "HoldfastPaxos", "HoldfastSessions", "HoldfastRecords",
             "HoldfastGuardCore",
         ],
@@ -31,7 +32,7 @@ struct TidyTests {
         ],
         "HoldfastSimulation": [
             "HoldfastControllers", "HoldfastJSON",
-            "HoldfastCalendar", "HoldfastRunCore",
+            "HoldfastCalendar", "HoldfastRunCore", "HoldfastEngine", "MemoryStore",
             "HoldfastCore", "HoldfastPaxos", "HoldfastSessions", "HoldfastRecords",
             "HoldfastGuardCore", "HoldfastLinearizability", "HoldfastNode", "HoldfastSequences",
         ],
