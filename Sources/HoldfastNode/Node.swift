@@ -88,6 +88,9 @@ package struct Node: Sendable {
         /// Continues to move services off this drained host.
         case drainStep
         case rebalance
+        /// Ends a turn when the next call to the external store is due.
+        case externalStore
+        case isolationCheck
     }
 
     let settings: NodeSettings
@@ -107,6 +110,7 @@ package struct Node: Sendable {
     var acceptor: Acceptor
     var sessionVoter: VoterLeaseTracker
     var ttlTracker: TTLTracker
+    var externalStore: ExternalStore
     /// The pre-votes on closing the sessions of unresponsive hosts (S3).
     var closePreVotes = SessionExpiryPreVotes<HostName, SessionExpiryCandidate>()
     /// The pre-votes on deleting values whose TTL may have elapsed (C5).
@@ -192,6 +196,8 @@ package struct Node: Sendable {
         self.outbox = Outbox(host: settings.host, randomness: randomness, now: now)
         self.membership = Membership(settings: settings, restoring: durable)
         self.rollbackDetector = DiskRollbackDetector(host: settings.host, restoring: durable)
+        self.externalStore = ExternalStore(
+            settings: settings, restoring: durable, engine: self.membership.configuration?.engine)
         self.storedVMGeneration = durable.vmGeneration
         // mutant m4CloneIsRemembered: false
         if durable.isCloned {
@@ -247,6 +253,7 @@ package struct Node: Sendable {
         case .received(let envelope, let host): self.receive(envelope, from: host)
         case .persisted(let number):
             if !self.snapshots.withhold(write: number) { self.didWrite(through: number) }
+        case .storeResponded(let id, let result): self.receive(result, forStoreCall: id)
         case .timerFired: break
         case .diskStalled(let isStalled): self.session.isDiskStalled = isStalled
         case .addressChanged(let address): self.advertise(address)
@@ -372,6 +379,8 @@ package struct Node: Sendable {
         case .drainExpiry: self.updateDrains()
         case .drainStep: self.continueDrain()
         case .rebalance: self.continueRebalance()
+        case .externalStore: break
+        case .isolationCheck: self.checkIsolation()
         }
     }
 
@@ -392,16 +401,24 @@ package struct Node: Sendable {
             invariant(self.rollbackDetector.mayVote, "M10: only a verified disk activates")
         }
         self.recentWrites.record(writes, number: number)
+        self.externalStore.add(writes)
         self.wakeReplica()
         let metadata = self.rollbackDetector.metadataWrites(
             forBatch: number, of: self.configuration?.voters ?? [], at: self.now.clocks)
         self.outbox.add(.write(writes + metadata, number: number))
     }
 
-    /// Sends a reply once all state that it reflects is durable (P4).
-    mutating func reply(_ message: PeerMessage, to host: HostName, afterWrite number: UInt64) {
-        // mutant p4ReplyAfterWrite: self.outbox.reply(message, to: host, afterWrite: 0)
-        self.outbox.reply(message, to: host, afterWrite: number)
+    /// Sends a voter's reply once all state that it reflects is durable (P4, V2).
+    mutating func reply(_ message: PeerMessage, to host: HostName, afterWrite number: UInt64 = 0) {
+        // mutant p4ReplyAfterWrite: UInt64(0)
+        let write = number
+        self.externalStore.reply(message, to: host, afterWrite: write, &self.outbox)
+    }
+
+    /// Discards all replies that have not been sent yet.
+    mutating func discardReplies() {
+        self.outbox.discardReplies()
+        self.externalStore.discardReplies()
     }
 
     private mutating func didWrite(through number: UInt64) {

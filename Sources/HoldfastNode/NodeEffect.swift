@@ -1,4 +1,5 @@
 package import HoldfastCore
+package import HoldfastEngine
 package import HoldfastGuardCore
 package import HoldfastPaxos
 package import HoldfastRecords
@@ -15,6 +16,10 @@ package enum NodeEffect: Equatable, Sendable {
     /// Persist these writes in order in one transaction, and then report that commit `number` is
     /// durable.
     case write([DurableAcceptorWrite], number: UInt64)
+    /// Perform a call to the external store, and then report `storeResponded` with the same ID.
+    ///
+    /// Report a failure once its timeout has elapsed. A listing must not delay the other calls.
+    indirect case callStore(StoreRequest)
     /// Send an envelope to a peer.
     ///
     /// The network may lose, duplicate, delay or reorder it.

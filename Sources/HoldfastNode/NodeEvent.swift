@@ -1,5 +1,6 @@
 package import HoldfastCalendar
 package import HoldfastCore
+package import HoldfastEngine
 package import HoldfastGuardCore
 package import HoldfastPaxos
 package import HoldfastRecords
@@ -15,6 +16,8 @@ package enum NodeEvent: Equatable, Sendable {
     case received(Envelope, from: HostName)
     /// All writes up to and including this commit number are durable.
     case persisted(through: UInt64)
+    /// A call to the external store has returned or failed (`NodeEffect.callStore`).
+    indirect case storeResponded(UInt64, Result<StoreResponse, StoreError>)
     /// The time that `Node.nextWakeUp` returned has been reached or has passed.
     case timerFired
     /// Disk writes have stalled or resumed.

@@ -34,6 +34,7 @@ extension ByteWriter {
             $0.write($1.base)
             $0.write($1.time)
         }
+        self.write(configuration.engine.rawValue)
     }
 
     private mutating func write(_ voters: [ClusterConfiguration.Voter]) {
@@ -84,6 +85,7 @@ extension ByteReader {
                 cluster: try r.identifier(), lost: try r.voters(limit: Limits.listedHostCount),
                 base: try r.counter(), time: try r.wallTime())
         }
+        configuration.engine = try self.tag(Engine.self)
         return configuration
     }
 
@@ -97,7 +99,7 @@ extension ByteReader {
 }
 
 extension ClusterConfiguration {
-    private static let format: UInt8 = 2
+    private static let format: UInt8 = 3
 
     /// The encoded configuration: a format version, followed by the fields in order.
     package var bytes: [UInt8] {

@@ -52,6 +52,7 @@ package struct ClusterConfiguration: Hashable, Sendable {
         var previousVoters: [Voter]
         var origin: RecoveryOrigin?
         var replacementDelay: Duration?
+        var engine = Engine.builtin
     }
 
     /// The fields, as the only element of an array, which serves as a copy-on-write box.
@@ -112,6 +113,10 @@ package struct ClusterConfiguration: Hashable, Sendable {
     package var replacementDelay: Duration? {
         get { self.storage[0].replacementDelay }
         set { self.storage[0].replacementDelay = newValue }
+    }
+    package var engine: Engine {
+        get { self.storage[0].engine }
+        set { self.storage[0].engine = newValue }
     }
 
     package static let defaultReplacementDelay = Duration.seconds(300)

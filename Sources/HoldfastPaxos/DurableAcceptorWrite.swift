@@ -35,6 +35,8 @@ package enum DurableAcceptorWrite: Hashable, Sendable {
     ///
     /// No agent starts with the directory again (M4).
     case cloned
+    /// Replaces the latest change that this host has seen in the external store (V7).
+    case storeWatermark(StoreWatermark)
 }
 
 /// The configuration version in which an acceptor votes, and the ballot counter at which it
@@ -79,6 +81,7 @@ package struct DurableAcceptorState: Hashable, Sendable {
     package var nonVotingWrites: PreVotingCommitRange?
     package var vmGeneration: VMGeneration?
     package var isCloned = false
+    package var storeWatermark: StoreWatermark?
     /// The write loss that the store detected by itself, if any.
     ///
     /// This value is never persisted.
@@ -126,6 +129,7 @@ package struct DurableAcceptorState: Hashable, Sendable {
         case .nonVotingWrites(let nonVoting): self.nonVotingWrites = nonVoting
         case .vmGeneration(let generation): self.vmGeneration = generation
         case .cloned: self.isCloned = true
+        case .storeWatermark(let watermark): self.storeWatermark = watermark
         }
     }
 }

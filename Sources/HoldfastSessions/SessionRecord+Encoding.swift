@@ -1,7 +1,7 @@
 package import HoldfastCore
 
 extension SessionRecord {
-    private static let format: UInt8 = 2
+    private static let format: UInt8 = 3
 
     /// The encoded session record: a format version, followed by the fields in order.
     package var bytes: [UInt8] {
@@ -19,6 +19,7 @@ extension SessionRecord {
             out.write(details.address)
             out.write(details.leaseDuration)
             out.write(details.release)
+            out.write(details.reachesStore)
         case .closed(let reason):
             out.write(UInt8(2))
             out.write(reason.rawValue)
@@ -47,7 +48,8 @@ extension SessionRecord {
                 SessionHostMetadata(
                     labels: labels, address: try input.text(limit: Limits.textBytes),
                     leaseDuration: try input.leaseDuration(),
-                    release: try input.text(limit: Limits.textBytes)))
+                    release: try input.text(limit: Limits.textBytes),
+                    reachesStore: try input.bool()))
         case 2: phase = .closed(try input.tag(SessionCloseReason.self))
         default: throw .unknown
         }

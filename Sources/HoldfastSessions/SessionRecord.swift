@@ -50,10 +50,14 @@ package struct SessionHostMetadata: Hashable, Sendable {
     package var leaseDuration: Duration
     /// The version of the host's agent, checked by features that need every host to be upgraded.
     package var release: String
+    /// Whether the host reaches the cluster's external store, and can therefore be its voter.
+    package var reachesStore: Bool
 
     package init(
-        labels: [SessionLabel], address: String, leaseDuration: Duration, release: String = ""
+        labels: [SessionLabel], address: String, leaseDuration: Duration, release: String = "",
+        reachesStore: Bool = false
     ) {
+        self.reachesStore = reachesStore
         self.labels = labels
         self.address = address
         self.leaseDuration = leaseDuration

@@ -160,6 +160,7 @@ package final class AcceptorStore {
             state.members = metadata.members
             state.activeConfiguration = metadata.activeConfiguration
             state.completenessMark = metadata.dataMark
+            state.storeWatermark = metadata.storeWatermark
             state.peerWatermarks = try PeerWatermarkTable.load(from: self.database)
             guard !self.isAdopting else { return state }
             state.amnesia = metadata.amnesia
@@ -234,6 +235,8 @@ package final class AcceptorStore {
                 case .vmGeneration(let machine):
                     try MetadataTable.save(.machine, machine.bytes, with: self.saveMetadata)
                 case .cloned: try MetadataTable.save(.copy, [], with: self.saveMetadata)
+                case .storeWatermark(let mark):
+                    try MetadataTable.save(.storeWatermark, mark.bytes, with: self.saveMetadata)
                 }
             }
             if !isNumberStored {

@@ -99,4 +99,12 @@ package enum MembershipRefusal: Hashable, Sendable {
     case busy
     /// An earlier rebalance is in progress, with `remaining` services left to move.
     case rebalancing(remaining: Int)
+    /// The request concerns the number of voters, but an external store has exactly one.
+    case voterIsAutomatic(Engine)
+    /// The given host is the voter, and no other host reaches the external store.
+    case noStandby(HostName, Engine)
+    /// The external store cannot be used for a new or recovered cluster.
+    case store(Engine, StoreHealth.Problem)
+    /// The external store has lost nothing, so no recovery is needed.
+    case storeIsIntact(Engine)
 }

@@ -87,8 +87,7 @@ extension Node {
         guard self.configuration == nil, !self.membership.isJoining else {
             return self.refuse(id, .alreadyMember(of: self.configuration?.name ?? name))
         }
-        let voter = ClusterConfiguration.Voter(
-            host: self.settings.host, acceptor: self.membership.acceptor)
+        let voter = self.localVoter
         var configuration = ClusterConfiguration.initial(
             name: name, founder: voter, leaseDuration: self.settings.lease.leaseDuration)
         configuration.replacementDelay = self.settings.initialReplacementDelay
@@ -113,11 +112,18 @@ extension Node {
         } else {
             self.clearRows()
         }
+        self.createOnEngine(configuration, id)
+    }
+
+    /// Makes this host the only member of a new cluster.
+    mutating func foundCluster(with configuration: ClusterConfiguration, _ id: RequestID) {
+        let voter = self.localVoter
         let member = Member(
             host: voter.host, acceptor: voter.acceptor, address: self.session.address)
         self.initializeCluster(with: configuration, [member])
         self.admissions.respondWhenJoined(id)
-        self.outbox.logEvent(.hostAdmitted, host: voter.host, "created cluster \(name)")
+        self.outbox.logEvent(
+            .hostAdmitted, host: voter.host, "created cluster \(configuration.name)")
     }
 
     /// Stores one page of a backup that is being restored (R4).
@@ -134,7 +140,7 @@ extension Node {
     }
 
     /// Deletes the rows that an incomplete restore has left behind.
-    private mutating func clearRows() {
+    mutating func clearRows() {
         guard let (writes, number) = self.acceptor.clear() else { return }
         self.write(writes, number: number)
     }
@@ -258,6 +264,9 @@ extension Node {
         let others = self.membership.members.filter { $0.host != host && !$0.isLeaving }
             .map(\.host)
         let up = others.filter { self.isUp($0) }
+        if !up.isEmpty, !up.contains(where: self.canVote) {
+            return .noStandby(host, configuration.engine)
+        }
         // Any host that is up can take over the voter slot.
         guard min(up.count, configuration.voters.count) < configuration.majority else { return nil }
         return .losesMajority(

@@ -22,12 +22,14 @@ extension Node {
     /// The maximum number of rows that one step examines in a pass over all rows.
     var rowsPerStep: Int { 16 * self.settings.stepLimit }
 
-    /// Whether the local acceptor may respond to requests (D4, M4, M5).
+    /// Whether the local acceptor may respond to requests (D4, M4, M5, V4).
     var mayVote: Bool { self.rollbackDetector.mayVote && self.isActiveVoter }
 
     /// Whether the local acceptor has activated the newest configuration that this host knows.
     private var isActiveVoter: Bool {
-        guard let configuration = self.configuration else { return false }
+        guard let configuration = self.configuration, self.externalStore.allowsVoting else {
+            return false
+        }
         // mutant m4SealedIsSilent: self.acceptor.activeConfiguration.version > 0
         return !self.membership.isSealing && !self.reconfiguration.isActivating
             && self.acceptor.activeConfiguration.version == configuration.version
@@ -85,7 +87,7 @@ extension Node {
         let mark = self.isListed(in: next.voters) ? [] : self.markFormerVoterRows()
         let number = self.acceptor.nextWrite()
         // Replies that are waiting for the disk must no longer be sent.
-        self.outbox.discardReplies()
+        self.discardReplies()
         // R5: the backup coordinators may already use the next version, so their first page
         // requests would be ignored.
         self.snapshots.removeAll(onlyUnread: true, &self.outbox)
@@ -113,6 +115,7 @@ extension Node {
         self.recovery.didWrite(configuration, &self.outbox)
         self.recovery.abort(.superseded(configuration), &self.outbox)
         self.recovery.discardReports()
+        self.reconfigureExternalStore(with: configuration)
         self.reconfigureReplica()
         self.session.reconfigure(with: configuration)
         self.rollbackDetector.restart(&self.outbox)
@@ -154,7 +157,8 @@ extension Node {
                     self.settings.lease.leaseDuration, configuration.longestLeaseDuration))
             return
         }
-        guard self.acceptor.activeConfiguration.version < configuration.version,
+        guard self.prepareToVote(in: configuration),
+            self.acceptor.activeConfiguration.version < configuration.version,
             !self.reconfiguration.isActivating
         else {
             return
@@ -293,7 +297,7 @@ extension Node {
         self.reconfiguration.requestNextPage(from: host, &self.outbox)
     }
 
-    private mutating func applyPageAction(_ action: StateTransfer.PageAction) {
+    mutating func applyPageAction(_ action: StateTransfer.PageAction) {
         invariant(!self.isActiveVoter, "P11: rows enter a voting acceptor only as proposals")
         switch action {
         case .store(let rows):
@@ -335,6 +339,7 @@ extension Node {
 
     /// Activates the newest version once the rows of enough previous voters have arrived.
     mutating func activateIfReady() {
+        guard self.externalStore.allowsVoting else { return self.activateLoadedRows() }
         // M10: a voter that may have lost writes does not activate.
         guard let configuration = self.configuration, !self.reconfiguration.isActivating,
             // mutant m10AmnesicDoesNotActivate: true
@@ -410,6 +415,7 @@ extension Node {
         invariant(
             hasSameVoters || activation.collectedTombstones.isEmpty,
             "X1: only the same voters collect tombstones")
+        self.didActivateOnEngine()
         self.removeCollectedTombstones(activation.collectedTombstones)
         self.tombstoneGC.tombstoneCursor = nil
         self.evictCollectedTombstones()

@@ -30,9 +30,7 @@ extension Node {
         guard let configuration = self.configuration, self.isCoordinator,
             self.quorumHistory.isAvailable, self.knowsPeerLiveness, self.voterChange.next == nil
         else { return }
-        let voters = VoterSelection.plan(
-            configuration.voters, self.voterCandidates, targetCount: configuration.desiredVoterCount
-        )
+        let voters = self.plannedVoters(of: configuration)
         invariant(
             voters.allSatisfy { configuration.voters.contains($0) || self.isUp($0.host) },
             "M13: only a host that is up takes a voter slot")
@@ -211,13 +209,14 @@ extension Node {
             })
         else { return self.endVoterChange() }
         self.voterChange.scheduleRetry(&self.outbox)
-        self.recordOutgoingVoters(next)
+        self.recordHosts(of: next.previousVoters.filter { next.voter($0.host) == nil })
         self.voterChange.requestPrefetch(&self.outbox)
     }
 
-    /// Creates a host record for each outgoing voter that has none, so that it remains a member.
-    private mutating func recordOutgoingVoters(_ next: ClusterConfiguration) {
-        for voter in next.previousVoters where next.voter(voter.host) == nil {
+    /// Creates a host record for each voter that has none, so that it can remain a member without
+    /// its vote.
+    mutating func recordHosts(of voters: [ClusterConfiguration.Voter]) {
+        for voter in voters {
             let register = RegisterID.host(voter.host)
             guard self.membership.record(of: voter.host) == nil,
                 !self.proposals.isQueued(.background, at: register)

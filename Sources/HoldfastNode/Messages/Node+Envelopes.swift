@@ -5,9 +5,10 @@ import HoldfastPaxos
 extension Node {
     /// Ends a turn of the driver, which is a series of steps without a wait between them.
     ///
-    /// - Returns: The `send` effects for all peers that have an urgent or overdue message.
+    /// - Returns: The `send` effects for all peers that have an urgent or overdue message, and
+    ///   the calls to the external store that are due.
     package mutating func endTurn(at now: EventTime) -> [NodeEffect] {
-        var effects: [NodeEffect] = []
+        var effects = self.popStoreCalls(at: now)
         for (host, queue) in self.peerQueues.popDue(at: now.clocks) {
             if queue.expectsResponse {
                 self.failureDetector.recordRequest(to: host, at: now.clocks)

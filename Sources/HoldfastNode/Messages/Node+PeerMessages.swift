@@ -161,7 +161,7 @@ extension Node {
         case .prepare, .accept, .read:
             // Responses would accumulate in memory while the disk is stalled. The sender retries if
             // it still needs one.
-            if self.session.isDiskStalled { return }
+            if self.session.isDiskStalled || self.externalStore.isStalled { return }
         default: break
         }
         switch message {
@@ -205,12 +205,12 @@ extension Node {
             self.announcedReplica = replica
             self.handleHeartbeatAck(agentNumber, sequence, from: host)
         case .heartbeatRefused(let epoch): self.handleHeartbeatRefusal(epoch)
-        case .probe(let sequence): self.outbox.send(.probeResponse(sequence: sequence), to: host)
+        case .probe(let sequence): self.reply(.probeResponse(sequence: sequence), to: host)
         case .probeResponse(let sequence): self.handleProbeResponse(sequence, from: host)
         case .preClose(let attempt, let session):
             let isGranted = !self.sessionVoter.refusesExpiry(
                 of: session.host, epoch: session.epoch, at: self.now.clocks)
-            self.outbox.send(.preCloseResponse(attempt: attempt, isGranted), to: host)
+            self.reply(.preCloseResponse(attempt: attempt, isGranted), to: host)
         case .preCloseResponse(let attempt, let isGranted):
             if isGranted { self.handleClosePreVote(attempt, from: host) }
         case .forward(let attempt, let key, let change, let above, let through):
@@ -227,7 +227,7 @@ extension Node {
             let isGranted = !self.ttlTracker.refusesExpiry(
                 of: entry.register, token: token, accepted: self.acceptedEntry(entry.register),
                 at: self.now.clocks)
-            self.outbox.send(.preExpireResponse(attempt: attempt, isGranted), to: host)
+            self.reply(.preExpireResponse(attempt: attempt, isGranted), to: host)
         case .preExpireResponse(let attempt, let isGranted):
             if isGranted { self.handleExpiryPreVote(attempt, from: host) }
         case .forwardResponse(let attempt, let outcome):
@@ -352,7 +352,7 @@ extension Node {
     private mutating func handleListKeys(_ attempt: UInt64, after last: Key?, from host: HostName) {
         let registers = self.acceptor.registers(
             of: RegisterID.keyBucket, after: last?.text, limit: Limits.inventoryCount)
-        self.outbox.send(
+        self.reply(
             .listKeysResponse(
                 attempt: attempt, registers.compactMap { try? Key($0.key) },
                 isLast: registers.count < Limits.inventoryCount), to: host)

@@ -58,18 +58,17 @@ struct AcceptorSnapshots: Sendable {
         return number > durable ? number : nil
     }
 
-    /// Takes a snapshot of the acceptor, and confirms it to the backup coordinator.
+    /// Takes a snapshot of the acceptor.
     ///
     /// - Parameters:
     ///   - acceptor: The local acceptor, which must be allowed to vote.
-    ///   - attempt: The ID of the coordinator's request.
     ///   - host: The backup coordinator.
     ///   - unreadTimeout: How long the snapshot is kept if its first page is not requested.
-    ///   - outbox: The outbox that receives the confirmation.
+    ///   - outbox: The outbox of the current step.
+    /// - Returns: The number of the snapshot.
     mutating func create(
-        _ acceptor: Acceptor, _ attempt: UInt64, for host: HostName, unreadTimeout: Duration,
-        _ outbox: inout Outbox
-    ) {
+        _ acceptor: Acceptor, for host: HostName, unreadTimeout: Duration, _ outbox: inout Outbox
+    ) -> UInt64 {
         if self.snapshots.count == Self.limit,
             let leastRecent = self.snapshots.min(by: {
                 $0.value.lastUsedNanoseconds < $1.value.lastUsedNanoseconds
@@ -82,7 +81,7 @@ struct AcceptorSnapshots: Sendable {
             reader: host, acceptor: acceptor,
             lastUsedNanoseconds: outbox.now.clocks.monotonicNanoseconds)
         outbox.setTimer(.snapshot(number), after: unreadTimeout)
-        outbox.send(.snapshot(.created(attempt: attempt, number: number)), to: host)
+        return number
     }
 
     /// Returns a snapshot for reading.

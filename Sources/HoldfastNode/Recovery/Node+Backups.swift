@@ -8,10 +8,10 @@ extension Node {
         case .create(let attempt):
             // mutant r5OnlyActiveVoters: true
             guard self.mayVote else { return }
-            self.snapshots.create(
-                self.acceptor, attempt, for: host,
-                unreadTimeout: self.settings.lease.heartbeatInterval, &self.outbox
-            )
+            let number = self.snapshots.create(
+                self.acceptor, for: host, unreadTimeout: self.settings.lease.heartbeatInterval,
+                &self.outbox)
+            self.reply(.snapshot(.created(attempt: attempt, number: number)), to: host)
         case .created(let attempt, let number):
             self.backups.handleSnapshotTaken(
                 number, for: attempt, by: host, version: self.configuration?.version ?? 0,

@@ -21,8 +21,9 @@ extension Node {
         }
         self.recovery.start(
             without: lostVoters, survivors: self.survivors(without: lost, configuration),
-            above: above, id,
+            includesStore: self.hasRestoredStore, above: above, id,
             within: self.settings.requestTimeout, &self.outbox)
+        if self.hasRestoredStore { self.externalStore.startListing(self.outbox) }
         self.continueRecovery()
     }
 
@@ -34,10 +35,12 @@ extension Node {
         }
         // mutant r1MergesAllSurvivors: HostName?.none
         let missing = recovery.requests.keys.min()
-        if missing != nil {
+        if missing != nil || recovery.awaitsStore {
             guard self.outbox.hasExpired(recovery.deadlineNanoseconds) else { return }
             return self.recovery.abort(
-                .unreachableMembers(recovery.requests.keys.sorted()), &self.outbox)
+                missing == nil
+                    ? .notCaughtUp([self.settings.host])
+                    : .unreachableMembers(recovery.requests.keys.sorted()), &self.outbox)
         }
         // A host that was declared lost may have returned in the meantime.
         let lost = recovery.lost.map(\.host)
@@ -88,7 +91,7 @@ extension Node {
         // This must be one transaction, because the copied rows are not votes of the old cluster.
         let copied = self.adopt(rows)
         let number = self.acceptor.nextWrite()
-        self.outbox.discardReplies()
+        self.discardReplies()
         self.membership.adopt(next, onceWritten: number)
         self.write(copied + [.configuration(next.bytes)], number: number)
     }
@@ -117,6 +120,7 @@ extension Node {
     mutating func activateAfterLeaseWait() {
         guard let configuration = self.configuration, let origin = configuration.origin,
             self.isRecovering, !self.reconfiguration.isActivating, self.rollbackDetector.mayVote,
+            self.mayWaitOutLeases,
             let start = self.recovery.wait(for: configuration.longestLeaseDuration, &self.outbox)
         else { return }
         invariant(
@@ -199,7 +203,7 @@ extension Node {
         if isLost { self.handleRemoval(since: self.wall) }
         invariant(self.localSessionID == nil, "R3: a host takes no lease into a recovered cluster")
         let number = self.acceptor.nextWrite()
-        self.outbox.discardReplies()
+        self.discardReplies()
         self.membership.adopt(next, onceWritten: number)
         self.write([.configuration(next.bytes)], number: number)
     }

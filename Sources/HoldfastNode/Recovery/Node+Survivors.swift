@@ -168,9 +168,7 @@ extension Node {
         }
         guard !self.membership.isSealing, !self.reconfiguration.isActivating else { return .busy }
         let unreachable = self.unreachableMembers.filter { !lost.contains($0) }
-        if unreachable.allSatisfy({ configuration.voter($0) == nil }),
-            let refusal = self.refusalIfMajoritySurvives(without: lost, configuration)
-        {
+        if let refusal = self.refusalIfStateSurvives(without: lost, unreachable, configuration) {
             return refusal
         }
         let others = self.recoverySources.filter { $0.host != host }
@@ -179,7 +177,7 @@ extension Node {
         if !local.isVoter {
             // A host without rows recovers only if other hosts have rows but cannot run the
             // recovery.
-            if local.mark == nil, !eligible.isEmpty || others.isEmpty {
+            if local.mark == nil, !self.hasRestoredStore, !eligible.isEmpty || others.isEmpty {
                 return .hasNoData(others: eligible)
             }
             if let voter = others.first(where: { $0.isVoter && $0.canRecover }) {
@@ -197,7 +195,7 @@ extension Node {
     }
 
     /// Returns a rejection if the surviving voters can continue without a recovery.
-    private func refusalIfMajoritySurvives(
+    func refusalIfMajoritySurvives(
         without lost: [HostName], _ configuration: ClusterConfiguration
     ) -> MembershipRefusal? {
         func intact(_ voters: [ClusterConfiguration.Voter]) -> [HostName] {

@@ -16,6 +16,8 @@ struct QuorumLossRecovery: Sendable {
         var requests: [HostName: (attempt: UInt64, after: RegisterID?)] = [:]
         /// The completeness mark that arrived with each host's first page.
         var marks: [HostName: ReplicaFreshnessMark] = [:]
+        /// Whether rows of a restored external store are still to come (V7).
+        var awaitsStore = false
         var rows = SurvivorRowMerger()
         /// The latest time that the collected rows contain (R7).
         var newestTime = WallTime(milliseconds: 0)
@@ -53,12 +55,14 @@ struct QuorumLossRecovery: Sendable {
     mutating func discardReports() { self.reports = [:] }
 
     mutating func start(
-        without lost: [ClusterConfiguration.Voter], survivors: [HostName], above: Token?,
+        without lost: [ClusterConfiguration.Voter], survivors: [HostName], includesStore: Bool,
+        above: Token?,
         _ id: RequestID, within timeout: Duration, _ outbox: inout Outbox
     ) {
         var collection = RowCollection(
             lost: lost, above: above, request: id,
             deadlineNanoseconds: outbox.deadline(after: timeout))
+        collection.awaitsStore = includesStore
         for host in survivors { collection.requests[host] = (outbox.nextID(), nil) }
         self.collection = collection
     }
@@ -84,18 +88,34 @@ struct QuorumLossRecovery: Sendable {
         }
         if request.after == nil { self.collection?.marks[host] = mark }
         let first = self.collection?.marks[host]
-        self.collection?.rows.add(page.rows, mark: first, ceiling: page.ceiling)
-        if let time = page.rows.compactMap(\.recordedTime).max(),
-            let newest = self.collection?.newestTime
-        {
-            self.collection?.newestTime = max(newest, time)
-        }
-        self.collection?.deadlineNanoseconds = outbox.deadline(after: timeout)
+        self.add(page.rows, mark: first, ceiling: page.ceiling, timeout: timeout, outbox)
         self.collection?.requests[host] = nil
         guard let last = page.last else { return }
         let next = outbox.nextID()
         self.collection?.requests[host] = (next, last)
         outbox.send(.replica(.rowsRequest(attempt: next, after: last)), to: host)
+    }
+
+    /// Adds a page of rows from a restored external store.
+    mutating func add(
+        storeRows rows: [RegisterRow], mark: ReplicaFreshnessMark, isLast: Bool, timeout: Duration,
+        _ outbox: Outbox
+    ) {
+        self.add(rows, mark: mark, ceiling: mark.floor, timeout: timeout, outbox)
+        if isLast { self.collection?.awaitsStore = false }
+    }
+
+    private mutating func add(
+        _ rows: [RegisterRow], mark: ReplicaFreshnessMark?, ceiling: UInt64, timeout: Duration,
+        _ outbox: Outbox
+    ) {
+        self.collection?.rows.add(rows, mark: mark, ceiling: ceiling)
+        if let time = rows.compactMap(\.recordedTime).max(),
+            let newest = self.collection?.newestTime
+        {
+            self.collection?.newestTime = max(newest, time)
+        }
+        self.collection?.deadlineNanoseconds = outbox.deadline(after: timeout)
     }
 
     /// Ends the collection phase after the rows of all survivors have arrived.

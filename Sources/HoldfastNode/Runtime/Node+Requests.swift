@@ -8,6 +8,10 @@ import HoldfastSessions
 extension Node {
     mutating func handleRequest(_ request: NodeRequest, _ id: RequestID) {
         switch request {
+        case .createCluster where self.externalStore.creation != nil,
+            .join where self.externalStore.creation != nil,
+            .restore where self.externalStore.creation != nil:
+            return self.refuse(id, .busy)
         case .createCluster(let name): return self.createCluster(name, id)
         case .join(let grant): return self.join(grant, id)
         case .restore(let rows, let options): return self.restore(rows, options, id)
@@ -54,6 +58,9 @@ extension Node {
         case .remove(let host): self.remove(host, id)
         case .drain(let host, let drain): self.drain(host, drain, id)
         case .rekey(let key): self.rekey(key, id)
+        case .setVoters where configuration.engine != .builtin,
+            .setReplacementDelay where configuration.engine != .builtin:
+            self.refuse(id, .voterIsAutomatic(configuration.engine))
         case .setVoters(let count, let hosts): self.setVoters(count, hosts, id)
         case .setReplacementDelay(let delay): self.setReplacementDelay(delay, id)
         case .rebalance(let isDryRun): self.startRebalance(id, isDryRun: isDryRun)

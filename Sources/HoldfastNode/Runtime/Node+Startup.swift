@@ -8,7 +8,7 @@ extension Node {
             self.outbox.add(.halt(.unreadableConfiguration))
             return
         }
-        if let lost = self.rollbackDetector.lost {
+        if let lost = self.rollbackDetector.lost, self.externalStore.areDisksAuthoritative {
             // No other host can supply the lost writes, so a single host must not continue.
             guard self.hosts.count > 1 else {
                 self.outbox.add(.halt(.lostWrites(lost)))
@@ -33,6 +33,7 @@ extension Node {
     /// The host votes once its disk is verified to be complete (D4).
     mutating func didJoinCluster() {
         guard let configuration = self.configuration else { return }
+        self.reconfigureExternalStore(with: configuration)
         self.outbox.add(.membersChanged(self.membership.members))
         self.admissions.didJoin(configuration, &self.outbox)
         if self.rollbackDetector.start(configuration, &self.outbox) { self.didStartVoting() }
@@ -132,6 +133,7 @@ extension Node {
     /// Compares a peer's watermark with the local disk, and stops voting if the disk has lost
     /// writes (D4).
     mutating func checkForRollback(_ watermark: UInt64) {
+        guard self.externalStore.areDisksAuthoritative else { return }
         let durable = self.acceptor.durableWrite
         guard let amnesia = self.rollbackDetector.compare(watermark, durable: durable, &self.outbox)
         else {
@@ -139,7 +141,7 @@ extension Node {
         }
         // Replies that are waiting for the disk must no longer be sent.
         // mutant d4PendingRepliesAreDropped: ()
-        self.outbox.discardReplies()
+        self.discardReplies()
         // R5: the snapshots may lack acknowledged writes.
         self.snapshots.removeAll(onlyUnread: false, &self.outbox)
         // mutant d4AmnesiaIsPersisted: ()

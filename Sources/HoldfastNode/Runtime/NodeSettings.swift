@@ -18,6 +18,8 @@ package struct NodeSettings: Sendable {
     /// The user of jobs that specify none, for error messages.
     package var defaultJobUser: String?
     package var lease: LeaseSettings
+    /// The engine that the driver can reach, on which this host also creates a cluster.
+    package var engine = Engine.builtin
     /// The maximum duration of a user request.
     ///
     /// A request that times out reports no quorum or an unknown outcome.

@@ -47,7 +47,7 @@ extension Node.TimerName {
         switch self {
         case .heartbeat, .sessionExpiryCheck, .closePreVote, .readSession, .watermarkRetry,
             .livenessCheck,
-            .stateTransfer, .snapshot:
+            .stateTransfer, .snapshot, .externalStore, .isolationCheck:
             true
         case .ballotTimeout, .hedge, .retryProposal, .readTimeout, .forwardTimeout, .claim,
             .reconcile,

@@ -33,6 +33,8 @@ struct LocalSession: Sendable {
     private let settings: NodeSettings
     /// The address that this host advertises, or an empty string if it has none.
     var address: String
+    /// Whether this host can be the voter of a cluster with an external store.
+    var reachesStore = false
     private let acceptor: AcceptorID
     private(set) var phase: SessionPhase
     private(set) var guardLink: ConnectedGuard?
@@ -189,7 +191,7 @@ struct LocalSession: Sendable {
         SessionHostMetadata(
             labels: self.settings.labels.map { SessionLabel(name: $0.name, value: $0.value) },
             address: self.address, leaseDuration: self.settings.lease.leaseDuration,
-            release: self.settings.release)
+            release: self.settings.release, reachesStore: self.reachesStore)
     }
 
     /// Returns the change that updates this host's metadata in its session record, or `nil` if the

@@ -163,7 +163,7 @@ extension Node {
             invariant(
                 self.membership.record(of: host)?.isMember ?? true,
                 "M12: the session of a removed host is not renewed")
-            self.outbox.send(
+            self.reply(
                 .heartbeatAcknowledged(
                     agentNumber: heartbeat.agentNumber, sequence: heartbeat.sequence,
                     replica: self.replicaHost), to: host)

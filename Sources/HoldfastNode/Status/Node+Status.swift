@@ -108,6 +108,8 @@ package struct NodeStatus: Hashable, Sendable {
     ///
     /// The list is empty while there is a quorum.
     package var unreachableMembers: [HostName] = []
+    /// The state of the external store, or `nil` on the built-in engine.
+    package var store: StoreHealth?
 
     package init(
         session: Session, votingState: VotingState = .voting, quorum: Quorum,
@@ -176,6 +178,7 @@ extension Node {
             runCount: self.runs.liveCount, endedCount: self.runs.ended.count,
             configuration: self.configuration)
         status.removedAt = self.admissions.removedAt
+        status.store = self.storeHealth(at: now.clocks)
         status.replica = self.replicaHost
         if !quorum.isAvailable {
             status.recoverySources = self.recoverySources

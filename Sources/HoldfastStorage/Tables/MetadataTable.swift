@@ -8,6 +8,7 @@ struct MetadataTable {
         case acceptor, host, file, ceiling, configuration, operation, amnesia, unvoted, machine
         case copy, serving, members
         case dataMark = "data_mark"
+        case storeWatermark = "store_watermark"
     }
 
     var acceptor: AcceptorID
@@ -23,6 +24,7 @@ struct MetadataTable {
     var amnesia: Amnesia?
     var nonVotingWrites: PreVotingCommitRange?
     var vmGeneration: VMGeneration?
+    var storeWatermark: StoreWatermark?
     var isCopy: Bool
 
     static let upsertSQL = """
@@ -107,6 +109,23 @@ struct MetadataTable {
             }
             self.vmGeneration = vmGeneration
         }
+        if let bytes = values[Name.storeWatermark.rawValue] {
+            guard let watermark = StoreWatermark(bytes: bytes) else {
+                throw .corrupt(path: database.path, detail: "the engine record is corrupt")
+            }
+            self.storeWatermark = watermark
+        }
+    }
+}
+
+extension StoreWatermark {
+    var bytes: [UInt8] { self.cluster.bytes + self.commitNumber.bigEndianBytes }
+
+    fileprivate init?(bytes: [UInt8]) {
+        guard bytes.count == 24, let cluster = Identifier128(bytes: Array(bytes[..<16])),
+            let commitNumber = UInt64(bigEndianBytes: bytes[16...])
+        else { return nil }
+        self.init(cluster: cluster, commitNumber: commitNumber)
     }
 }
 

@@ -1,9 +1,11 @@
 import HoldfastCalendar
 import HoldfastCore
+import HoldfastEngine
 import HoldfastGuardCore
 import HoldfastPaxos
 import HoldfastRecords
 import HoldfastSessions
+import MemoryStore
 import Testing
 
 @testable import HoldfastNode
@@ -101,6 +103,10 @@ struct TestCluster {
     /// The number of envelopes that all hosts have sent.
     private(set) var envelopeCount = 0
     var lockQuota = LockQuota()
+    /// The hosts whose configuration names the external store.
+    var storeHosts: Set<HostName> = []
+    var store = MemoryStore()
+    var isStoreDown = false
     /// Whether the test forges messages, so that the guarantees of the protocol do not hold.
     var hasLyingPeers = false
 
@@ -190,6 +196,7 @@ struct TestCluster {
             host: host, incarnation: StableHash.of(host.text, "\(state.incarnation)"),
             labels: [Label(name: "zone", value: host.text)], address: "\(host):1",
             lease: self.lease)
+        if self.storeHosts.contains(host) { settings.engine = .etcd }
         settings.vmGeneration = self.vmGeneration
         settings.release = self.releaseOverrides[host] ?? Version.text
         settings.idleRegisterLimit = self.idleRegisterLimit
@@ -478,6 +485,12 @@ struct TestCluster {
             }
             guard !envelope.messages.isEmpty else { return }
             self.send(envelope.bytes, from: host, to: other)
+        case .callStore(let request):
+            let result = Result { () throws(StoreError) in
+                guard !self.isStoreDown else { throw StoreError("it is down", advice: "start it") }
+                return try self.store.perform(request.call)
+            }
+            self.deliver(.storeResponded(request.id, result), to: host, after: .milliseconds(2))
         case .sendToGuard(let request):
             self.enqueue(
                 .guardRequest(request, incarnation: incarnation), host, after: .milliseconds(1))

@@ -1,0 +1,228 @@
+import HoldfastCore
+import HoldfastEngine
+import HoldfastPaxos
+import HoldfastSessions
+
+/// Acquires the head, and reads the rows.
+extension ExternalStore {
+    /// The number of rows in a page, before any attempt has failed.
+    private static let pageLimit = 512
+
+    // MARK: Watching the head
+
+    /// Handles a head that this process does not own.
+    ///
+    /// The head may be stale, so every conclusion is confirmed by a commit that compares it (V1).
+    mutating func observe(_ bytes: [UInt8]?, _ context: Context, _ outbox: inout Outbox) -> [Output]
+    {
+        let since =
+            self.observed.flatMap { $0.bytes == bytes ? $0.since : nil } ?? outbox.now.clocks
+        self.observed = (bytes, since)
+        let configuration = context.configuration
+        let head = bytes.flatMap { try? StoreHead(bytes: $0) }
+        if context.isRecovering, bytes == nil || head?.state == .restored {
+            self.swapForNewCluster(configuration, over: bytes, &outbox)
+            return []
+        }
+        guard let head,
+            [configuration.cluster, configuration.origin?.cluster].contains(head.cluster)
+        else {
+            self.record(bytes == nil ? .empty : .foreign, &outbox)
+            return []
+        }
+        if head.state == .restored {
+            self.record(.restored, &outbox)
+            return []
+        }
+        // mutant v7OlderHeadIsMarked: false
+        if self.isOlderThanKnown(head, context) {
+            var marked = head
+            marked.state = .restored
+            self.headCall = PendingCall(
+                call: .commit(StoreCommit(expected: bytes, head: marked.bytes)),
+                created: outbox.now.clocks)
+            return []
+        }
+        guard head.cluster == configuration.cluster else {
+            self.record(.foreign, &outbox)
+            return []
+        }
+        self.record(nil, &outbox)
+        self.takeOverIfDue(from: head, unchangedSince: since, context, &outbox)
+        return self.raiseWatermark(to: head, outbox)
+            + [.configuration(head.configuration(like: configuration))]
+    }
+
+    /// Returns whether this host has seen a later state of the store than `head` (V7).
+    private func isOlderThanKnown(_ head: StoreHead, _ context: Context) -> Bool {
+        let known = context.configuration
+        let watermark = self.watermark?.cluster == known.cluster ? self.watermark : nil
+        // The head of the cluster from before a recovery.
+        guard head.cluster == known.cluster else { return watermark != nil }
+        return head.commitNumber < watermark?.commitNumber ?? 0
+            || head.version + 1 < context.newestVersion
+            || head.version == known.version && known.voters != [head.voter]
+    }
+
+    private mutating func takeOverIfDue(
+        from head: StoreHead, unchangedSince since: ClockReading, _ context: Context,
+        _ outbox: inout Outbox
+    ) {
+        let now = outbox.now.clocks
+        let interval = self.lease.heartbeatInterval
+        let isSilent = now.voterElapsed(since: since) >= interval
+        guard !context.isDiskStalled else { return }
+        if head.state == .uploading {
+            // An earlier agent of this host was interrupted, and has the only complete copy.
+            guard head.voter == self.localVoter else { return }
+            return self.swapForNewCluster(context.configuration, over: head.bytes, &outbox)
+        }
+        // Each takeover postpones all failovers, so a fragmented cluster must settle on one voter.
+        let rescuePause = self.lease.leaseDuration * 10
+        let mayRescue = self.lastRescue.map { now.voterElapsed(since: $0) > rescuePause } ?? true
+        let isRequested =
+            head.state == .leaving || head.state == .isolated && context.isVoterSilent && mayRescue
+        guard
+            head.voter == self.localVoter || isSilent && context.isMember
+                || isRequested && context.isWillingToVote
+        else { return }
+        var next = head
+        // mutant v5VersionRisesByTwo: head.version + 1
+        next.version = head.version + 2
+        next.voter = self.localVoter
+        next.nonce = outbox.randomness.next()
+        next.state = .serving
+        next.commitNumber += 1
+        next.lastChange = next.commitNumber
+        self.headCall = PendingCall(
+            call: .commit(StoreCommit(expected: head.bytes, head: next.bytes)),
+            result: Ownership(
+                head: next, version: next.version, stage: .acquired,
+                silence: isSilent ? interval : .zero), created: now)
+    }
+
+    /// Handles the success of a swap.
+    mutating func acquire(_ owned: Ownership, _ context: Context?, _ outbox: Outbox) -> [Output] {
+        if let creation = self.creation.take() {
+            self.ownership = owned
+            return [.created(creation.configuration, creation.request)]
+        }
+        // Another host may already have taken over again.
+        guard let context, owned.head.cluster == context.configuration.cluster,
+            owned.version >= context.newestVersion
+        else { return [] }
+        if self.observed?.bytes.flatMap({ try? StoreHead(bytes: $0) })?.state == .isolated {
+            self.lastRescue = outbox.now.clocks
+        }
+        self.ownership = owned
+        self.listCall = nil
+        return self.raiseWatermark(to: owned.head, outbox)
+            + [.configuration(owned.head.configuration(like: context.configuration)), .acquired]
+    }
+
+    // MARK: A new cluster (V10)
+
+    /// Reserves the store for a cluster that does not exist yet.
+    mutating func create(
+        _ configuration: ClusterConfiguration, for request: RequestID, within timeout: Duration,
+        _ outbox: inout Outbox
+    ) {
+        self.creation = Creation(
+            configuration: configuration, request: request,
+            deadlineNanoseconds: outbox.deadline(after: timeout))
+        self.swapForNewCluster(configuration, over: nil, &outbox)
+    }
+
+    /// Handles a head that was found in the place of a new cluster.
+    mutating func continueCreation(over bytes: [UInt8]?, _ outbox: inout Outbox) -> [Output] {
+        guard let creation = self.creation else { return [] }
+        // Only the remains of this host's own attempt may be replaced.
+        guard let head = bytes.flatMap({ try? StoreHead(bytes: $0) }), head.state == .uploading,
+            head.voter == self.localVoter
+        else {
+            self.creation = nil
+            return [.notCreated(.foreign, creation.request)]
+        }
+        self.swapForNewCluster(creation.configuration, over: bytes, &outbox)
+        return []
+    }
+
+    private mutating func swapForNewCluster(
+        _ configuration: ClusterConfiguration, over bytes: [UInt8]?, _ outbox: inout Outbox
+    ) {
+        var head = StoreHead(
+            cluster: configuration.cluster, version: configuration.version, voter: self.localVoter,
+            nonce: outbox.randomness.next(), state: .uploading)
+        // The numbers of an interrupted upload continue, because other hosts may have seen them.
+        if let before = bytes.flatMap({ try? StoreHead(bytes: $0) }), before.cluster == head.cluster
+        {
+            head.commitNumber = before.commitNumber + 1
+            head.lastChange = head.commitNumber
+        }
+        var commit = StoreCommit(expected: bytes, head: head.bytes)
+        commit.deletesAllRows = true
+        self.headCall = PendingCall(
+            call: .commit(commit),
+            result: Ownership(head: head, version: head.version, stage: .creating),
+            created: outbox.now.clocks)
+    }
+
+    // MARK: Reading the rows
+
+    /// Starts to read all rows, either after a takeover or to salvage those of a restored store.
+    mutating func startListing(_ outbox: Outbox) {
+        self.ownership?.stage = .loading
+        self.listCall = PendingCall(
+            call: .list(after: [], limit: Self.pageLimit), created: outbox.now.clocks)
+    }
+
+    mutating func receivePage(_ result: Result<StoreResponse, StoreError>, _ outbox: inout Outbox)
+        -> [Output]
+    {
+        guard let pending = self.listCall, case .list(let last, let limit) = pending.call else {
+            return []
+        }
+        do throws(StoreError) {
+            let page = try result.get()
+            let head = page.head.flatMap { try? StoreHead(bytes: $0) }
+            // V4: the rows do not change under this head, and a page from before it is stale.
+            // mutant v4PageFollowsSwap: head != nil
+            let isCurrent =
+                self.ownership.map { head?.nonce == $0.head.nonce } ?? (head?.state == .restored)
+            guard isCurrent, let head else {
+                self.listCall?.scheduleRetry(self.lease, outbox)
+                return []
+            }
+            let rows = try Self.decode(page.rows)
+            let isLast = rows.count < limit
+            self.listCall = page.rows.last.flatMap {
+                isLast
+                    ? nil
+                    : PendingCall(
+                        call: .list(after: $0.key, limit: limit), created: outbox.now.clocks)
+            }
+            guard let owned = self.ownership else { return [.salvaged(rows, head, isLast: isLast)] }
+            if isLast { self.ownership?.stage = .loaded }
+            return [.loaded(rows, owned.head, isLast: isLast)]
+        } catch {
+            outbox.warnOnce(
+                "cannot load the cluster's data: \(error.reason)", host: self.localVoter.host)
+            // The page may have been too large to arrive in time.
+            self.listCall?.call = .list(after: last, limit: max(limit / 2, 8))
+            self.listCall?.scheduleRetry(self.lease, outbox)
+            return []
+        }
+    }
+
+    private static func decode(_ rows: [StoreRow]) throws(StoreError) -> [RegisterRow] {
+        try rows.map { row throws(StoreError) in
+            guard let decoded = try? RegisterRow(row) else {
+                let name = String(decoding: row.key.prefix(2 * Limits.keyBytes), as: UTF8.self)
+                throw StoreError(
+                    "the row \(name.debugDescription) has an unknown format",
+                    advice: "upgrade this host")
+            }
+            return decoded
+        }
+    }
+}

@@ -1,0 +1,418 @@
+import HoldfastCore
+import HoldfastEngine
+import HoldfastPaxos
+import HoldfastSessions
+
+/// Makes an external store the disk of a sole voter, and decides when a standby takes over (V1 to
+/// V10).
+///
+///     watching ──swap──▶ acquired ──▶ loading ──▶ loaded ──▶ serving ──commit fails──▶ watching
+///                        creating ──────────upload─────────▶
+///
+/// On the built-in engine, it holds nothing back and makes no calls.
+///
+/// Vault uses the same arrangement of one active server and its standbys. Unlike there, no lock or
+/// lease of the store is involved, because every write is fenced by its comparison.
+struct ExternalStore: Sendable {
+    /// The state of the other components, as far as it determines the next call.
+    struct Context {
+        let configuration: ClusterConfiguration
+        /// The newest version that this host knows, including one that is not durable yet.
+        let newestVersion: UInt64
+        let highestCounter: UInt64
+        /// Whether this host has started a recovered cluster, and has not activated it yet.
+        let isRecovering: Bool
+        let isMember: Bool
+        let isDiskStalled: Bool
+        let isShuttingDown: Bool
+        /// Whether the voter's messages have stopped arriving.
+        let isVoterSilent: Bool
+    }
+
+    /// A result that other components must handle.
+    enum Output {
+        /// The store has a head for the cluster that a user's request creates.
+        case created(ClusterConfiguration, RequestID)
+        case notCreated(StoreHealth.Problem, RequestID)
+        /// The head shows a configuration that may be newer than the local one.
+        case configuration(ClusterConfiguration)
+        /// This process now owns the head.
+        case acquired
+        /// This process no longer owns the head.
+        case deposed
+        /// A page of the rows with which this voter will serve.
+        case loaded([RegisterRow], StoreHead, isLast: Bool)
+        /// A page of the rows of a restored store, for a recovery.
+        case salvaged([RegisterRow], StoreHead, isLast: Bool)
+        case watermark(StoreWatermark)
+    }
+
+    enum Stage: Sendable {
+        /// This process has emptied the store for a new cluster (V10).
+        case creating
+        /// This process has taken over, and has not started to load the rows.
+        case acquired
+        case loading
+        case loaded
+        case serving
+    }
+
+    struct Ownership: Sendable {
+        /// The latest head that this process is known to have committed.
+        var head: StoreHead
+        /// The version for the next head.
+        var version: UInt64
+        var stage: Stage
+        /// How long the previous voter had made no commit before the takeover (V5).
+        var silence = Duration.zero
+    }
+
+    /// A call that is repeated until it has a response (V3).
+    struct PendingCall: Sendable {
+        var call: StoreCall
+        /// The ownership that results if this commit succeeds.
+        var result: Ownership?
+        let created: ClockReading
+        /// The ID and the start of the current attempt, or `nil` before the next attempt.
+        var attempt: (id: UInt64, start: ClockReading)?
+        var retryNanoseconds: Int64 = 0
+        var failureCount = 0
+    }
+
+    /// A request to create a cluster.
+    struct Creation: Sendable {
+        let configuration: ClusterConfiguration
+        let request: RequestID
+        let deadlineNanoseconds: Int64
+    }
+
+    let lease: LeaseSettings
+    let localVoter: ClusterConfiguration.Voter
+    private let configuredEngine: Engine
+    /// The engine of this host's cluster.
+    private var engine = Engine.builtin
+
+    var ownership: Ownership?
+    var creation: Creation?
+    /// The read or commit of the head that is in flight.
+    ///
+    /// There is at most one (V3).
+    var headCall: PendingCall?
+    var listCall: PendingCall?
+    private var queue = StoreCommitQueue()
+    /// Whether the commit in flight is so late that no request is answered.
+    private(set) var isStalled = false
+    /// Whether this voter reaches fewer than half of the hosts (V9).
+    var isIsolated = false
+
+    /// The monotonic time at which the latest read or commit of the head was created.
+    private var lastCallNanoseconds = Int64.min / 2
+    /// The earliest monotonic time of a commit that only renews leases.
+    private var renewalNanoseconds = Int64.min / 2
+    /// The head of the latest read, and when the reads began to return it.
+    var observed: (bytes: [UInt8]?, since: ClockReading)?
+    /// When this host last tried to take over from an isolated voter (V9).
+    var lastRescue: ClockReading?
+    /// The latest commit that this host has seen (V7).
+    var watermark: StoreWatermark?
+    private var storedWatermark: StoreWatermark?
+    private var watermarkNanoseconds = Int64.min
+
+    private var statistics = StoreHealth()
+    private var problemStart: ClockReading?
+    private var isProblemLogged = false
+
+    init(settings: NodeSettings, restoring durable: DurableAcceptorState, engine: Engine?) {
+        self.lease = settings.lease
+        self.localVoter = .init(host: settings.host, acceptor: durable.acceptor)
+        self.configuredEngine = settings.engine
+        self.engine = engine ?? .builtin
+        self.watermark = durable.storeWatermark
+        self.storedWatermark = durable.storeWatermark
+    }
+
+    // MARK: State
+
+    /// Whether the voters' own disks decide what is chosen, as they do on the built-in engine.
+    var areDisksAuthoritative: Bool { self.engine == .builtin }
+
+    /// Whether this host watches or owns a head.
+    var isActive: Bool { !self.areDisksAuthoritative && self.engine == self.configuredEngine }
+
+    /// Whether the local rows may be used to respond to requests (V4).
+    var allowsVoting: Bool { self.areDisksAuthoritative || self.ownership?.stage == .serving }
+
+    func health(at now: ClockReading) -> StoreHealth? {
+        guard !self.areDisksAuthoritative else { return nil }
+        guard self.isActive else { return StoreHealth(problem: .notConfigured) }
+        var health = self.statistics
+        health.problemDuration = self.problemStart.map(now.voterElapsed(since:)) ?? .zero
+        return health
+    }
+
+    /// Returns whether this host could take over, apart from a recent interruption.
+    func isReachable(at now: ClockReading) -> Bool {
+        guard let health = self.health(at: now) else { return false }
+        guard case .failed = health.problem else { return health.problem == nil }
+        return health.latency != nil && health.problemDuration < self.lease.leaseDuration
+    }
+
+    /// Follows a configuration that has taken effect, and gives up a head that it supersedes.
+    mutating func reconfigure(with configuration: ClusterConfiguration) {
+        self.engine = configuration.engine
+        guard let owned = self.ownership else {
+            self.listCall = nil
+            return
+        }
+        // X1: a serving voter may succeed itself by one version.
+        let newest = owned.version + (owned.stage == .serving ? 1 : 0)
+        if configuration.cluster != owned.head.cluster || configuration.version > newest {
+            self.resign()
+        }
+    }
+
+    private mutating func resign() {
+        self.ownership = nil
+        self.queue = StoreCommitQueue()
+        (self.headCall, self.listCall, self.observed) = (nil, nil, nil)
+        (self.isStalled, self.isIsolated) = (false, false)
+    }
+
+    // MARK: The voter's rows and replies
+
+    /// Queues the changed rows among the local writes, if this host is the voter.
+    mutating func add(_ writes: [DurableAcceptorWrite]) {
+        if self.ownership?.stage == .serving { self.queue.add(writes) }
+    }
+
+    /// Sends a reply after the next commit that is created (V2), and after a local write (P4).
+    mutating func reply(
+        _ message: PeerMessage, to host: HostName, afterWrite number: UInt64, _ outbox: inout Outbox
+    ) {
+        // mutant v2ReplyWaitsForCommit: true
+        if self.areDisksAuthoritative {
+            outbox.reply(message, to: host, afterWrite: number)
+        } else if self.allowsVoting, !self.isStalled {
+            self.queue.add(.init(message: message, host: host, afterWrite: number))
+        }
+    }
+
+    mutating func discardReplies() { self.queue.discardReplies() }
+
+    /// Starts to commit the voter's changes, because it has activated `version` with the right rows.
+    mutating func didActivate(_ version: UInt64, _ acceptor: Acceptor) {
+        guard let owned = self.ownership else { return }
+        switch owned.stage {
+        case .creating where version == owned.version: self.queue.upload(acceptor)
+        case .loaded where version == owned.version: break
+        case .serving where version == owned.version + 1: self.ownership?.version = version
+        default: return
+        }
+        self.ownership?.stage = .serving
+    }
+
+    // MARK: Calls
+
+    /// Returns whether `advance` has work to do now, and otherwise sets the timer for its next work.
+    func isDue(_ outbox: inout Outbox) -> Bool {
+        let retries = [self.headCall, self.listCall].compactMap {
+            $0?.attempt == nil ? $0?.retryNanoseconds : nil
+        }
+        guard let due = (retries + [self.nextCallNanoseconds].compactMap(\.self)).min() else {
+            return false
+        }
+        guard !outbox.hasExpired(due) else { return true }
+        outbox.timers.set(.externalStore, dueNanoseconds: due)
+        return false
+    }
+
+    /// The monotonic time of the next read or commit, or `nil` while one is in flight.
+    private var nextCallNanoseconds: Int64? {
+        guard self.isActive, self.headCall == nil else { return nil }
+        let interval = self.lease.heartbeatInterval.wholeNanoseconds
+        guard let owned = self.ownership else { return self.lastCallNanoseconds + interval / 4 }
+        var due = self.lastCallNanoseconds + interval / 2
+        if self.queue.hasRenewals { due = min(due, self.renewalNanoseconds) }
+        if self.queue.hasUrgentWork { due = self.lastCallNanoseconds }
+        guard owned.head.state == .leaving || owned.head.state == .isolated else { return due }
+        // V9: a standby's swap succeeds only between two commits.
+        return max(due, self.lastCallNanoseconds + min(interval / 20, 50_000_000))
+    }
+
+    /// Creates the next read or commit if it is due, and sends every call that waits for an attempt.
+    ///
+    /// `context` is `nil` until this host is in a cluster.
+    mutating func advance(_ context: Context?, _ outbox: inout Outbox) {
+        if let context, let due = self.nextCallNanoseconds, outbox.hasExpired(due) {
+            self.lastCallNanoseconds = outbox.deadline(after: .zero)
+            if let owned = self.ownership {
+                self.commit(after: owned, context, outbox)
+            } else {
+                self.headCall = PendingCall(call: .readHead, created: outbox.now.clocks)
+            }
+        }
+        guard let cluster = context?.configuration ?? self.creation?.configuration else { return }
+        self.headCall?.sendIfDue(for: cluster.name, self.lease, &outbox)
+        self.listCall?.sendIfDue(for: cluster.name, self.lease, &outbox)
+    }
+
+    private mutating func commit(after owned: Ownership, _ context: Context, _ outbox: Outbox) {
+        invariant(self.headCall == nil, "V3: one commit is in flight")
+        if !self.queue.hasUrgentWork, self.queue.hasRenewals {
+            // Heartbeats cause at most ten commits in each interval, in bursts of any size.
+            let interval = self.lease.heartbeatInterval.wholeNanoseconds
+            self.renewalNanoseconds =
+                max(self.renewalNanoseconds, self.lastCallNanoseconds - interval) + interval / 10
+        }
+        var commit = StoreCommit(expected: owned.head.bytes, head: [])
+        self.queue.fill(&commit)
+        var next = owned
+        next.head.version = owned.version
+        next.head.commitNumber += 1
+        next.head.ceiling = max(owned.head.ceiling, context.highestCounter)
+        if !commit.puts.isEmpty || !commit.deletes.isEmpty {
+            next.head.lastChange = next.head.commitNumber
+        }
+        let cannotLoad = self.listCall?.failureCount ?? 0 > 8
+        // mutant v10UploadIsMarked: false
+        if owned.stage == .creating || self.queue.isUploading {
+            next.head.state = .uploading
+        } else if !context.isWillingToVote || cannotLoad {
+            next.head.state = .leaving
+        } else {
+            next.head.state = self.isIsolated ? .isolated : .serving
+        }
+        commit.head = next.head.bytes
+        self.headCall = PendingCall(call: .commit(commit), result: next, created: outbox.now.clocks)
+    }
+
+    // MARK: Responses
+
+    /// Handles the outcome of one attempt of a call.
+    ///
+    /// - Parameters:
+    ///   - result: The store's response, or the reason why there is none.
+    ///   - id: The ID of the attempt.
+    ///   - context: The state of the node, or `nil` if it is not in a cluster.
+    ///   - durableWrite: The latest local write that is durable.
+    ///   - outbox: The outbox of the current step.
+    /// - Returns: The results for other components, in order.
+    mutating func receive(
+        _ result: Result<StoreResponse, StoreError>, for id: UInt64, _ context: Context?,
+        durableWrite: UInt64, _ outbox: inout Outbox
+    ) -> [Output] {
+        if case .failure = result { self.statistics.failureCount += 1 }
+        if id == self.listCall?.attempt?.id { return self.receivePage(result, &outbox) }
+        guard let pending = self.headCall, let attempt = pending.attempt, attempt.id == id else {
+            return []
+        }
+        let response: StoreResponse
+        switch result {
+        case .success(let success): response = success
+        case .failure(let error): return self.handleFailure(error, of: pending, &outbox)
+        }
+        self.headCall = nil
+        self.isStalled = false
+        self.statistics.latency = outbox.now.clocks.voterElapsed(since: attempt.start)
+        // mutant v3ReturnedHeadDecides: pending.result != nil
+        let isCommitted = pending.result != nil && response.head == pending.result?.head.bytes
+        guard isCommitted, let result = pending.result else {
+            let outputs: [Output] = self.ownership == nil ? [] : [.deposed]
+            if self.ownership != nil { self.resign() }
+            guard let context else { return self.continueCreation(over: response.head, &outbox) }
+            return outputs + self.observe(response.head, context, &outbox)
+        }
+        self.statistics.commitCount += 1
+        self.record(nil, &outbox)
+        guard self.ownership != nil else { return self.acquire(result, context, outbox) }
+        self.ownership?.head = result.head
+        for reply in self.queue.popCommitted() {
+            outbox.reply(
+                reply.message, to: reply.host,
+                afterWrite: reply.afterWrite > durableWrite ? reply.afterWrite : 0)
+        }
+        return self.raiseWatermark(to: result.head, outbox)
+    }
+
+    private mutating func handleFailure(
+        _ error: StoreError, of pending: PendingCall, _ outbox: inout Outbox
+    ) -> [Output] {
+        if let creation = self.creation, outbox.hasExpired(creation.deadlineNanoseconds) {
+            (self.creation, self.headCall) = (nil, nil)
+            return [.notCreated(.failed(error), creation.request)]
+        }
+        self.record(.failed(error), &outbox)
+        // The voter may be alive, and unable to reach the store like this host.
+        self.observed = nil
+        // mutant v3SameCommitIsRepeated: if self.ownership != nil { self.headCall = nil; return [] }
+        self.headCall?.scheduleRetry(self.lease, outbox)
+        if outbox.now.clocks.voterElapsed(since: pending.created) > self.lease.hardDeadline {
+            // No lease can use a reply of this age, and further ones would accumulate in memory.
+            self.isStalled = self.ownership != nil
+            self.queue.discardReplies()
+        }
+        return []
+    }
+
+    /// Records a head of this host's cluster, and returns the watermark to persist, if one is due (V7).
+    mutating func raiseWatermark(to head: StoreHead, _ outbox: Outbox) -> [Output] {
+        self.watermark = StoreWatermark(cluster: head.cluster, commitNumber: head.commitNumber)
+        // Only changes are persisted, so that an idle cluster writes nothing to its own disks.
+        let next = StoreWatermark(cluster: head.cluster, commitNumber: head.lastChange)
+        guard next != self.storedWatermark, outbox.hasExpired(self.watermarkNanoseconds) else {
+            return []
+        }
+        self.storedWatermark = next
+        self.watermarkNanoseconds = outbox.deadline(after: self.lease.heartbeatInterval)
+        return [.watermark(next)]
+    }
+
+    /// Records the current problem, and logs it once it has lasted for a heartbeat interval.
+    mutating func record(_ problem: StoreHealth.Problem?, _ outbox: inout Outbox) {
+        let before = exchange(&self.statistics.problem, with: problem)
+        guard let problem else {
+            self.problemStart = nil
+            guard exchange(&self.isProblemLogged, with: false) else { return }
+            return outbox.logEvent(
+                .hostReachable, host: self.localVoter.host, "\(self.engine) is available again")
+        }
+        let start = self.problemStart ?? outbox.now.clocks
+        self.problemStart = start
+        if problem != before, problem == .restored || problem == .empty {
+            self.isProblemLogged = false
+        }
+        guard self.isActive, !self.isProblemLogged,
+            outbox.now.clocks.voterElapsed(since: start) >= self.lease.heartbeatInterval
+        else { return }
+        self.isProblemLogged = true
+        outbox.logEvent(.warning, host: self.localVoter.host, problem.text(of: self.engine))
+    }
+}
+
+extension ExternalStore.Context {
+    var isWillingToVote: Bool { self.isMember && !self.isDiskStalled && !self.isShuttingDown }
+}
+
+extension ExternalStore.PendingCall {
+    fileprivate mutating func sendIfDue(
+        for cluster: String, _ lease: LeaseSettings, _ outbox: inout Outbox
+    ) {
+        guard self.attempt == nil, outbox.hasExpired(self.retryNanoseconds) else { return }
+        let id = outbox.nextID()
+        self.attempt = (id, outbox.now.clocks)
+        // The first attempts leave time for other servers. Later ones leave time for a slow one.
+        let timeout = lease.heartbeatInterval / 2 * min(1 + self.failureCount / 2, 4)
+        outbox.add(
+            .callStore(StoreRequest(id: id, cluster: cluster, call: self.call, timeout: timeout)))
+    }
+
+    /// Records a failed attempt.
+    ///
+    /// Only the first one is repeated without a pause.
+    mutating func scheduleRetry(_ lease: LeaseSettings, _ outbox: Outbox) {
+        self.retryNanoseconds = outbox.deadline(
+            after: self.failureCount == 0 ? .zero : lease.heartbeatInterval / 10)
+        self.failureCount += 1
+        self.attempt = nil
+    }
+}

@@ -1,0 +1,226 @@
+import HoldfastCore
+import HoldfastEngine
+import HoldfastPaxos
+import HoldfastRecords
+import HoldfastSessions
+
+/// Connects `ExternalStore` to the other components.
+///
+/// On the built-in engine, each of these hooks leaves the decision to its caller.
+extension Node {
+    private var storeContext: ExternalStore.Context? {
+        guard let configuration = self.configuration else { return nil }
+        return ExternalStore.Context(
+            configuration: configuration, newestVersion: self.membership.newestVersion,
+            highestCounter: self.acceptor.highestCounter, isRecovering: self.isRecovering,
+            isMember: self.isMember(self.localVoter) && self.admissions.removedAt == nil,
+            isDiskStalled: self.session.isDiskStalled,
+            isShuttingDown: self.session.guardLink?.isShuttingDown == true,
+            isVoterSilent: self.isSilent(configuration.voters[0].host))
+    }
+
+    /// Returns the calls that are due at the end of a turn, so that its changes share one commit.
+    mutating func popStoreCalls(at now: EventTime) -> [NodeEffect] {
+        guard self.externalStore.isActive || self.externalStore.creation != nil,
+            self.cloneState == .original
+        else { return [] }
+        self.outbox.now = now
+        guard self.externalStore.isDue(&self.outbox) else { return [] }
+        self.externalStore.advance(self.storeContext, &self.outbox)
+        _ = self.externalStore.isDue(&self.outbox)
+        return self.outbox.popEffects()
+    }
+
+    mutating func receive(_ result: Result<StoreResponse, StoreError>, forStoreCall id: UInt64) {
+        let outputs = self.externalStore.receive(
+            result, for: id, self.storeContext, durableWrite: self.acceptor.durableWrite,
+            &self.outbox)
+        self.session.reachesStore = self.externalStore.isReachable(at: self.now.clocks)
+        for output in outputs {
+            switch output {
+            case .created(let configuration, let request):
+                self.foundCluster(with: configuration, request)
+            case .notCreated(let problem, let request):
+                self.clearRows()
+                self.refuse(request, .store(self.settings.engine, problem))
+            case .configuration(let configuration): self.seal(for: configuration)
+            case .acquired: self.startStateTransferIfNeeded()
+            case .deposed:
+                self.discardReplies()
+                self.reconfiguration.endTransfer()
+            case .loaded(let rows, let head, let isLast): self.load(rows, head, isLast: isLast)
+            case .salvaged(let rows, let head, let isLast):
+                let mark = ReplicaFreshnessMark(
+                    version: head.version, floor: head.ceiling, time: self.wall)
+                self.recovery.add(
+                    storeRows: rows, mark: mark, isLast: isLast,
+                    timeout: self.settings.requestTimeout, self.outbox)
+                self.commitRecoveryIfReady()
+            case .watermark(let watermark):
+                self.write([.storeWatermark(watermark)], number: self.acceptor.nextWrite())
+            }
+        }
+    }
+
+    mutating func reconfigureExternalStore(with configuration: ClusterConfiguration) {
+        self.externalStore.reconfigure(with: configuration)
+        self.session.reachesStore = self.externalStore.isReachable(at: self.now.clocks)
+    }
+
+    // MARK: Creating a cluster
+
+    /// Creates a cluster on the engine of the host configuration.
+    mutating func createOnEngine(_ configuration: ClusterConfiguration, _ id: RequestID) {
+        guard self.settings.engine != .builtin else {
+            return self.foundCluster(with: configuration, id)
+        }
+        var configuration = configuration
+        configuration.engine = self.settings.engine
+        configuration.desiredVoterCount = 1
+        self.externalStore.create(
+            configuration, for: id, within: self.settings.requestTimeout, &self.outbox)
+    }
+
+    // MARK: Becoming the voter (V4, V5)
+
+    /// Takes the next step toward voting, for a host that the configuration names as a voter.
+    ///
+    /// - Returns: Whether the ordinary state transfer or recovery may proceed.
+    mutating func prepareToVote(in configuration: ClusterConfiguration) -> Bool {
+        guard !self.externalStore.allowsVoting else { return true }
+        guard let owned = self.externalStore.ownership, owned.version == configuration.version,
+            !self.membership.isSealing, !self.reconfiguration.isActivating,
+            self.rollbackDetector.mayVote
+        else { return false }
+        switch owned.stage {
+        case .creating where self.isRecovering: return true
+        case .creating: self.didActivateOnEngine()
+        case .acquired:
+            self.reconfiguration.endTransfer()
+            // mutant v4LocalRowsNeverCount: ()
+            self.applyPageAction(.reset([]))
+            self.externalStore.startListing(self.outbox)
+        case .loading, .loaded, .serving: break
+        }
+        return false
+    }
+
+    private mutating func load(_ rows: [RegisterRow], _ head: StoreHead, isLast: Bool) {
+        // mutant v4RowsAreLoaded: rows.map { self.acceptor.row(of: $0.register) ?? $0 }
+        let loaded = rows
+        self.applyPageAction(.store(loaded))
+        // Every row in the store is chosen. The members and sessions are needed at once, and the
+        // ballot scan learns the rest.
+        for row in rows where !row.register.isKeyOrEntry { self.learn(row.register, row.accepted) }
+        guard isLast else { return }
+        self.reconfiguration.staleRowScan = Reconfiguration.StaleRowScan(
+            mark: ReplicaFreshnessMark(
+                version: head.version - 1, floor: head.ceiling, time: self.wall))
+        self.dropStaleRows()
+    }
+
+    /// Activates the version of a takeover, once the local rows equal those of the store.
+    mutating func activateLoadedRows() {
+        guard let owned = self.externalStore.ownership, owned.stage == .loaded,
+            self.reconfiguration.staleRowScan == nil, !self.reconfiguration.isActivating
+        else { return }
+        invariant(
+            owned.version == self.configuration?.version && !self.acceptor.hasStaleRows,
+            "V4: a voter activates only the rows that it loaded after its swap")
+        let (writes, number) = self.acceptor.activate(
+            version: owned.version, adopting: [], dropping: [], ceiling: owned.head.ceiling)
+        // mutant v5TakeoverStartsQuarantine: self.settings.lease.leaseDuration
+        let silence = owned.silence
+        self.reconfiguration.activate(
+            with: Reconfiguration.Activation(
+                write: number, sessions: nil, collectedTombstones: [],
+                quarantineStart: self.now.clocks.advanced(by: .zero - silence)))
+        self.write(writes, number: number)
+    }
+
+    /// Whether the wait of a recovery may run, because no earlier voter can still commit (R2).
+    var mayWaitOutLeases: Bool {
+        self.externalStore.areDisksAuthoritative || self.externalStore.ownership?.stage == .creating
+    }
+
+    mutating func didActivateOnEngine() {
+        self.externalStore.didActivate(self.acceptor.activeConfiguration.version, self.acceptor)
+        guard self.externalStore.ownership?.stage == .serving else { return }
+        self.outbox.setTimer(.isolationCheck, after: self.silenceLimit)
+        // A takeover gives the founder no chance to record its membership later.
+        self.recordHosts(of: [self.localVoter])
+    }
+
+    // MARK: Choosing the voter (V9)
+
+    /// Returns the voters that the cluster should have.
+    func plannedVoters(of configuration: ClusterConfiguration) -> [ClusterConfiguration.Voter] {
+        guard self.externalStore.areDisksAuthoritative else { return configuration.voters }
+        return VoterSelection.plan(
+            configuration.voters, self.voterCandidates, targetCount: configuration.desiredVoterCount
+        )
+    }
+
+    /// Returns whether a host could take the place of a voter.
+    func canVote(_ host: HostName) -> Bool {
+        self.externalStore.areDisksAuthoritative
+            || self.learner.sessions[host]?.record.details?.reachesStore == true
+    }
+
+    func storeHealth(at now: ClockReading) -> StoreHealth? {
+        guard var health = self.externalStore.health(at: now) else { return nil }
+        for member in self.members
+        where !member.isLeaving && self.configuration?.voter(member.host) == nil
+            && self.canVote(member.host)
+            && (member.host != self.settings.host || self.externalStore.isReachable(at: now))
+        {
+            health.standbys.append(member.host)
+        }
+        return health
+    }
+
+    private var silenceLimit: Duration { self.settings.lease.heartbeatInterval * 2 }
+
+    private func isSilent(_ host: HostName) -> Bool {
+        guard host != self.settings.host else { return false }
+        return self.peerLiveness.lastMessage(from: host).map {
+            self.now.clocks.voterElapsed(since: $0) >= self.silenceLimit
+        } ?? true
+    }
+
+    /// Determines whether this voter reaches fewer than half of the hosts that have a session.
+    mutating func checkIsolation() {
+        guard self.externalStore.ownership != nil else { return }
+        self.outbox.setTimer(.isolationCheck, after: self.settings.lease.heartbeatInterval / 2)
+        var balance = 0
+        for host in self.hosts where self.learner.sessions[host]?.record.isOpen == true {
+            balance += self.isSilent(host) ? -1 : 1
+        }
+        self.externalStore.isIsolated = balance < 0
+        self.recordHosts(of: [self.localVoter])
+    }
+
+    // MARK: Recovery (V7)
+
+    /// Whether the store has been restored, and has rows that a recovery merges with the others.
+    var hasRestoredStore: Bool {
+        self.externalStore.health(at: self.now.clocks)?.problem == .restored
+    }
+
+    /// Returns a rejection if the cluster can continue without a recovery, or if this host cannot
+    /// tell.
+    func refusalIfStateSurvives(
+        without lost: [HostName], _ unreachable: [HostName], _ configuration: ClusterConfiguration
+    ) -> MembershipRefusal? {
+        guard let health = self.externalStore.health(at: self.now.clocks) else {
+            guard unreachable.allSatisfy({ configuration.voter($0) == nil }) else { return nil }
+            return self.refusalIfMajoritySurvives(without: lost, configuration)
+        }
+        switch health.problem {
+        case .restored, .empty:
+            return self.quorum.isAvailable ? .storeIsIntact(configuration.engine) : nil
+        case nil: return .storeIsIntact(configuration.engine)
+        case let problem?: return .store(configuration.engine, problem)
+        }
+    }
+}

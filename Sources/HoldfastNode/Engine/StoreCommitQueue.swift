@@ -1,0 +1,103 @@
+import HoldfastCore
+import HoldfastEngine
+import HoldfastPaxos
+
+/// The changes that the voter has not committed to its external store, and the replies that wait
+/// for them (V2, V6).
+///
+/// A commit takes entries from the front when it is created. A reply that is added later therefore
+/// waits for a later commit.
+struct StoreCommitQueue: Sendable {
+    struct Reply: Sendable {
+        let message: PeerMessage
+        let host: HostName
+        /// The local write for which the reply also waits, or 0 if there is none (P4).
+        let afterWrite: UInt64
+    }
+
+    private enum Entry: Sendable {
+        /// Stores a row, or deletes it if the value is `nil`.
+        case change(RegisterID, Accepted?)
+        case reply(Reply)
+        case endOfUpload
+    }
+
+    private var entries: ArraySlice<Entry> = []
+    /// The replies that maintain leases.
+    ///
+    /// They report no row, so they overtake all changes.
+    private var renewals: [Reply] = []
+    /// The updates for the replica, which start no commit of their own (R10).
+    private var replicaUpdates: [Reply] = []
+    /// The replies that the commit in flight releases.
+    private var committing: [Reply] = []
+    /// Whether the store lacks some of the rows with which the cluster starts (V10).
+    private(set) var isUploading = false
+
+    /// Whether a change, or a reply to a user's request, is waiting.
+    var hasUrgentWork: Bool { !self.entries.isEmpty }
+    var hasRenewals: Bool { !self.renewals.isEmpty }
+
+    /// Queues all rows of a new cluster.
+    mutating func upload(_ acceptor: Acceptor) {
+        acceptor.forEachRow { self.entries.append(.change($0.register, $0.accepted)) }
+        self.entries.append(.endOfUpload)
+        self.isUploading = true
+    }
+
+    mutating func add(_ writes: [DurableAcceptorWrite]) {
+        for write in writes {
+            switch write {
+            case .accepted(let register, let value): self.entries.append(.change(register, value))
+            case .dropped(let register): self.entries.append(.change(register, nil))
+            default: break
+            }
+        }
+    }
+
+    mutating func add(_ reply: Reply) {
+        // mutant v2ReplyWaitsForLaterCommit: return self.committing.append(reply)
+        switch reply.message {
+        case .heartbeatAcknowledged, .probeResponse: self.renewals.append(reply)
+        case .replica: self.replicaUpdates.append(reply)
+        default: self.entries.append(.reply(reply))
+        }
+    }
+
+    /// Moves the oldest changes into `commit`, as far as its limits permit (V6).
+    mutating func fill(_ commit: inout StoreCommit) {
+        var registers: Set<RegisterID> = []
+        var size = 0
+        taking: while let entry = self.entries.first {
+            switch entry {
+            case .change(let register, let accepted):
+                let row = accepted.map { RegisterRow(register: register, accepted: $0).storeRow }
+                size += register.nameBytes + 1 + (row?.value.count ?? 0)
+                guard registers.count < StoreCommit.rowLimit, size <= StoreCommit.byteLimit,
+                    registers.insert(register).inserted
+                else { break taking }
+                if let row {
+                    commit.puts.append(row)
+                } else {
+                    commit.deletes.append(register.storeKey)
+                }
+            case .reply(let reply): self.committing.append(reply)
+            case .endOfUpload: self.isUploading = false
+            }
+            self.entries.removeFirst()
+        }
+        if self.entries.isEmpty {
+            self.entries = []
+            self.committing += exchange(&self.replicaUpdates, with: [])
+        }
+        if !self.isUploading { self.committing += exchange(&self.renewals, with: []) }
+    }
+
+    /// Removes and returns the replies that waited for the commit in flight.
+    mutating func popCommitted() -> [Reply] { exchange(&self.committing, with: []) }
+
+    mutating func discardReplies() {
+        self.entries.removeAll { if case .reply = $0 { true } else { false } }
+        (self.renewals, self.replicaUpdates, self.committing) = ([], [], [])
+    }
+}

@@ -1,0 +1,115 @@
+package import HoldfastCore
+package import HoldfastEngine
+package import HoldfastPaxos
+
+/// The value that every commit to an external store compares and replaces (V1).
+///
+/// It names the agent process that may write the rows.
+package struct StoreHead: Hashable, Sendable {
+    package enum State: UInt8, Hashable, Sendable, CaseIterable {
+        case serving = 1
+        /// The voter asks any standby to take over (V9).
+        case leaving = 2
+        /// The voter asks a standby that it cannot reach to take over (V9).
+        case isolated = 3
+        /// The rows of a new cluster are incomplete, so no standby may take over (V10).
+        case uploading = 4
+        /// The store has lost commits, so nothing is decided until a recovery (V7).
+        case restored = 5
+    }
+
+    package var cluster: ClusterID
+    /// The version of the configuration under which the voter responds.
+    package var version: UInt64
+    package var voter: ClusterConfiguration.Voter
+    /// Random bits that a process draws each time it acquires the head.
+    package var nonce: UInt64
+    package var state: State
+    /// A counter that increases with each commit of this cluster.
+    package var commitNumber: UInt64 = 1
+    /// The number of the latest commit that changed the rows or the voter.
+    package var lastChange: UInt64 = 1
+    /// An upper bound on all ballot counters that a reply has reflected (P5).
+    package var ceiling: UInt64 = 0
+
+    /// Returns the configuration that this head stands for, given any other one of its cluster.
+    ///
+    /// Only the version and the voter ever change. The voter counts as its own predecessor,
+    /// because no other host is asked for rows.
+    package func configuration(like other: ClusterConfiguration) -> ClusterConfiguration {
+        var configuration = other
+        configuration.version = self.version
+        configuration.voters = [self.voter]
+        configuration.previousVoters = [self.voter]
+        return configuration
+    }
+}
+
+extension StoreHead {
+    private static let format: UInt8 = 1
+
+    /// The encoded head: a format version, followed by the fields in order.
+    package var bytes: [UInt8] {
+        var out = ByteWriter(reserving: 128)
+        out.write(Self.format)
+        out.write(self.cluster)
+        out.write(self.version)
+        out.write(self.voter.host.text)
+        out.write(self.voter.acceptor)
+        out.write(self.nonce)
+        out.write(self.state.rawValue)
+        out.write(self.commitNumber)
+        out.write(self.lastChange)
+        out.write(self.ceiling)
+        return out.bytes
+    }
+
+    /// Decodes a head.
+    ///
+    /// - Throws: `WireFormatError` if the bytes are malformed, or `.unknown` if they use the format
+    ///   of a later release.
+    package init(bytes: [UInt8]) throws(WireFormatError) {
+        var input = ByteReader(bytes)
+        guard try input.byte() == Self.format else { throw .unknown }
+        self.init(
+            cluster: try input.identifier(), version: try input.counter(),
+            voter: .init(host: try input.hostName(), acceptor: try input.identifier()),
+            nonce: try input.integer(), state: try input.tag(State.self),
+            commitNumber: try input.counter(), lastChange: try input.counter(),
+            ceiling: try input.counter())
+        try input.finish()
+    }
+}
+
+extension RegisterID {
+    /// The key of this register's row in an external store, in the form `BUCKET/KEY`.
+    package var storeKey: [UInt8] { Array(self.description.utf8) }
+}
+
+extension RegisterRow {
+    private static let format: UInt8 = 1
+
+    /// The row as an external store holds it.
+    ///
+    /// The value has a format version, a ballot and a record.
+    var storeRow: StoreRow {
+        var out = ByteWriter(reserving: self.accepted.value.count + 32)
+        out.write(Self.format)
+        out.write(self.accepted)
+        return StoreRow(key: self.register.storeKey, value: out.bytes)
+    }
+
+    /// Decodes a row of an external store.
+    ///
+    /// - Throws: `WireFormatError` if the row is malformed, or has the format of a later release.
+    package init(_ row: StoreRow) throws(WireFormatError) {
+        var input = ByteReader(row.value)
+        let parts = row.key.split(separator: UInt8(ascii: "/"), maxSplits: 1)
+            .filter { $0.count <= Limits.keyBytes }
+            .compactMap { String(validating: $0, as: UTF8.self) }
+        guard parts.count == 2, try input.byte() == Self.format else { throw .unknown }
+        self.init(
+            register: RegisterID(bucket: parts[0], key: parts[1]), accepted: try input.accepted())
+        try input.finish()
+    }
+}

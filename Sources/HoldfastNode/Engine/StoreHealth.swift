@@ -1,0 +1,46 @@
+package import HoldfastCore
+package import HoldfastEngine
+package import HoldfastPaxos
+
+/// The state of a cluster's external store, as one host sees it.
+package struct StoreHealth: Hashable, Sendable {
+    /// The reason why this host can neither vote nor take over.
+    package enum Problem: Hashable, Sendable {
+        /// The host configuration does not name the cluster's engine.
+        case notConfigured
+        case failed(StoreError)
+        /// The store has no head for this cluster (V7).
+        case empty
+        /// The head belongs to another cluster, or cannot be decoded.
+        case foreign
+        /// The store has lost commits (V7).
+        case restored
+    }
+
+    package var problem: Problem?
+    /// The time since this host last found the store in order, or zero if it has no problem.
+    package var problemDuration = Duration.zero
+    /// The time that the latest successful call took, or `nil` before the first one.
+    package var latency: Duration?
+    /// The number of commits that this agent has made.
+    package var commitCount: UInt64 = 0
+    /// The number of this agent's calls that failed or timed out.
+    package var failureCount: UInt64 = 0
+    /// The members other than the voter that have a session and reach the store, sorted by name.
+    package var standbys: [HostName] = []
+
+    package init(problem: Problem? = nil) { self.problem = problem }
+}
+
+extension StoreHealth.Problem {
+    /// Returns a description for operators.
+    package func text(of engine: Engine) -> String {
+        switch self {
+        case .notConfigured: "the host configuration has no 'engine' for \(engine)"
+        case .failed(let error): error.reason
+        case .empty: "\(engine) has no data of this cluster"
+        case .foreign: "\(engine) has the data of another cluster in this cluster's place"
+        case .restored: "\(engine) has lost changes, as it does when a snapshot is restored"
+        }
+    }
+}

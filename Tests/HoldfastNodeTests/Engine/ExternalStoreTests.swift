@@ -1,0 +1,209 @@
+import HoldfastCore
+import HoldfastEngine
+import HoldfastPaxos
+import HoldfastRecords
+import MemoryStore
+import Testing
+
+@testable import HoldfastNode
+
+@Suite("External store")
+struct ExternalStoreTests {
+    private static let names = ["a", "b", "c"].map { name($0) }
+    private let a = Self.names[0]
+    private let b = Self.names[1]
+    private let c = Self.names[2]
+
+    private func cluster(standbys: Int = 2) throws -> TestCluster {
+        try .joined(Self.names) { $0.storeHosts = Set(Self.names.prefix(1 + standbys)) }
+    }
+
+    private func head(_ cluster: TestCluster) throws -> StoreHead {
+        try StoreHead(bytes: #require(cluster.store.head))
+    }
+
+    private func health(_ cluster: TestCluster, _ host: HostName) -> StoreHealth? {
+        cluster.hosts[host]?.node?.status(at: cluster.currentTime).store
+    }
+
+    /// Starts a job that prefers `host`, and returns its key.
+    private func startJob(on host: HostName, _ cluster: inout TestCluster) throws -> Key {
+        var spec = JobSpec(command: ["/bin/job"])
+        spec.placement.prefer = [Label(name: "host", value: host.text)]
+        let job = key("on-\(host)")
+        _ = cluster.perform(.change(job, .declare(spec)), at: host)
+        let isRunning = cluster.run(until: { $0.runners(of: job) == [host] }, within: .seconds(5))
+        try #require(isRunning)
+        return job
+    }
+
+    @Test("A standby takes over with all rows, and only the dead voter's jobs move (V4, V5)")
+    func takeover() throws {
+        var cluster = try self.cluster(standbys: 1)
+        let (moved, kept) = (try self.startJob(on: a, &cluster), try self.startJob(on: c, &cluster))
+        let run = cluster.liveRun(of: kept, on: c)
+        cluster.set("x", to: "1", at: c)
+        #expect(self.health(cluster, c)?.standbys == [b])
+        let version = try self.head(cluster).version
+        cluster.crashMachine(a)
+        cluster.run(for: .seconds(5))
+        #expect(cluster.runners(of: moved).isEmpty)
+        #expect(try self.head(cluster).version == version + 2 && cluster.voterNames(at: c) == "b")
+        cluster.run(for: .seconds(2))
+        #expect(cluster.runners(of: moved).count == 1 && cluster.liveRun(of: kept, on: c) == run)
+        #expect(cluster.value(of: "x", at: c) == "1")
+        #expect(cluster.hosts[b]?.node?.members.map(\.host) == Self.names)
+    }
+
+    @Test("A voter whose configuration has lost the engine does not vote from its disk (V4)")
+    func lostEngine() throws {
+        var cluster = try self.cluster(standbys: 0)
+        cluster.crashAgent(a)
+        cluster.storeHosts = []
+        cluster.start(a)
+        cluster.run(for: .seconds(5))
+        #expect(cluster.perform(.read(key("x")), at: a) == .noQuorum)
+        #expect(self.health(cluster, a)?.problem == .notConfigured)
+    }
+
+    @Test("A burst of changes is split into commits that the store accepts (V6)")
+    func largeBatch() throws {
+        var cluster = try self.cluster()
+        let requests = (0..<600).map { number in
+            let put = EntryPut(
+                value: Array(repeating: 1, count: number < 40 ? 60_000 : 1), condition: .any,
+                at: cluster.currentTime.wall)
+            return cluster.submit(
+                .changeEntry(EntryID(key: key("k\(number)")), .put(put), within: nil), at: a)
+        }
+        cluster.run(for: .seconds(1))
+        #expect(
+            requests.allSatisfy {
+                if case .entry(_?, nil) = cluster.responses[$0] { true } else { false }
+            })
+        #expect(self.health(cluster, a)?.failureCount == 0)
+        cluster.crashMachine(a)
+        cluster.run(for: .seconds(3))
+        #expect(cluster.value(of: "k599", at: b) == "\u{1}")
+    }
+
+    @Test("An idle cluster writes nothing to its own disks, and heartbeats share commits")
+    func idle() throws {
+        let names = (1...14).map { name("h\($0)") }
+        var cluster = try TestCluster.joined(names) { $0.storeHosts = Set(names.prefix(2)) }
+        // The replica records from time to time that its copy is complete (R10).
+        func writeCounts() -> [UInt64?] {
+            names.filter { $0 != names[1] }.map { cluster.hosts[$0]?.disk.commitNumber }
+        }
+        let (disks, before) = (writeCounts(), try self.head(cluster))
+        cluster.run(for: .seconds(20))
+        #expect(writeCounts() == disks)
+        #expect(try (40...211).contains(self.head(cluster).commitNumber - before.commitNumber))
+    }
+
+    @Test("During an outage no request is answered or kept, and afterward every session continues")
+    func outage() throws {
+        var cluster = try self.cluster()
+        let sessions = Self.names.map { cluster.hosts[$0]?.node?.localSessionID }
+        cluster.isStoreDown = true
+        #expect(cluster.perform(.read(key("x")), at: a) == .noQuorum)
+        func size() -> Int { "\(cluster.hosts[a]?.node?.externalStore as Any)".utf8.count }
+        cluster.run(for: .seconds(5))
+        let before = size()
+        for number in 0..<100 { _ = cluster.submit(.read(key("k\(number)")), at: b) }
+        cluster.run(for: .seconds(20))
+        #expect(size() < before + 200)
+        cluster.isStoreDown = false
+        cluster.run(for: .seconds(15))
+        #expect(Self.names.map { cluster.hosts[$0]?.node?.localSessionID } == sessions)
+        #expect(Self.names.allSatisfy(cluster.isServing))
+    }
+
+    @Test("A voter that reaches only the store gives way before other hosts lose their leases (V9)")
+    func isolatedVoter() throws {
+        var cluster = try self.cluster()
+        let job = try self.startJob(on: c, &cluster)
+        let run = cluster.liveRun(of: job, on: c)
+        cluster.isolate(a)
+        cluster.run(for: .seconds(30))
+        #expect(try self.head(cluster).voter.host != a && self.head(cluster).version == 3)
+        #expect(cluster.liveRun(of: job, on: c) == run)
+    }
+
+    @Test("Hosts that cannot reach each other settle on one voter (V9)")
+    func fragments() throws {
+        var cluster = try self.cluster()
+        let job = try self.startJob(on: c, &cluster)
+        cluster.shouldDeliver = { _, _, _ in false }
+        cluster.run(for: .seconds(25))
+        #expect(try cluster.runners(of: job) == [self.head(cluster).voter.host])
+    }
+
+    @Test("A removed voter is replaced, unless it has no standby (V9)", arguments: [0, 1])
+    func removal(standbys: Int) throws {
+        var cluster = try self.cluster(standbys: standbys)
+        let response = cluster.perform(.remove(a), at: c)
+        cluster.run(for: .seconds(1))
+        #expect((response == .membership(.refused(.noStandby(a, .etcd)))) == (standbys == 0))
+        #expect(cluster.voterNames(at: c) == (standbys == 0 ? "a" : "b"))
+    }
+
+    @Test(
+        "A restored store decides nothing until a recovery, which loses nothing (V7)",
+        arguments: [false, true])
+    func restoredStore(restartsAgents: Bool) throws {
+        var cluster = try self.cluster()
+        let snapshot = cluster.store
+        let refusal = NodeResponse.membership(.refused(.storeIsIntact(.etcd)))
+        #expect(cluster.perform(.recover(lost: []), at: a) == refusal)
+        cluster.set("x", to: "1", at: b)
+        cluster.run(for: .seconds(2))
+        cluster.store = snapshot
+        for host in Self.names where restartsAgents {
+            cluster.crashAgent(host)
+            cluster.start(host)
+        }
+        cluster.run(for: .seconds(15))
+        #expect(try self.head(cluster).state == .restored)
+        #expect(!Self.names.contains(where: cluster.isServing))
+        try cluster.changeMembership(.recover(lost: []), at: a)
+        cluster.run(for: .seconds(15))
+        #expect(Self.names.allSatisfy(cluster.isServing))
+        cluster.crashMachine(a)
+        cluster.run(for: .seconds(3))
+        #expect(cluster.value(of: "x", at: b) == "1")
+    }
+
+    @Test("A recovery uses the rows of a restored store that no surviving host has (V7)")
+    func salvage() throws {
+        var cluster = try self.cluster()
+        cluster.set("x", to: "1", at: a)
+        let snapshot = cluster.store
+        cluster.run(for: .seconds(2))
+        let survivor = cluster.hosts[a]?.node?.replicaHost == b ? c : b
+        let lost = Self.names.filter { $0 != survivor }
+        for host in lost { cluster.crashMachine(host) }
+        cluster.store = snapshot
+        cluster.run(for: .seconds(7))
+        try cluster.changeMembership(.recover(lost: lost), at: survivor)
+        cluster.run(for: .seconds(15))
+        #expect(cluster.value(of: "x", at: survivor) == "1")
+    }
+
+    @Test("A second cluster is not created over the first, and voters cannot be chosen (V10)")
+    func refusals() throws {
+        let other = name("z")
+        var cluster = try TestCluster.joined(Self.names, waiting: [other]) {
+            $0.storeHosts = [Self.names[0], other]
+        }
+        cluster.set("x", to: "1", at: a)
+        #expect(
+            cluster.perform(.createCluster(name: "prod"), at: other)
+                == .membership(.refused(.store(.etcd, .foreign))))
+        #expect(cluster.hosts[other]?.disk.configuration == nil)
+        #expect(cluster.value(of: "x", at: b) == "1")
+        #expect(
+            cluster.perform(.setVoters(3, []), at: a)
+                == .membership(.refused(.voterIsAutomatic(.etcd))))
+    }
+}
