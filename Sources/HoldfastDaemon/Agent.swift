@@ -129,6 +129,7 @@ package final class Agent: Sendable {
             socket: self.configuration.socket, at: WallClock.read())
         partialInfo.replacementSteps = self.startupAdvice.rejoinSteps(self.configuration.name.text)
         partialInfo.configurationFile = ConfigurationFile.absolutePath(self.source.file)
+        partialInfo.store = StoreDriver(self.configuration)
         let hostInfo = partialInfo
         try LogDirectory.create(self.configuration.logsDirectory)
         let (loop, state) = (self.loop, self.leaseLoopState)
@@ -160,7 +161,8 @@ package final class Agent: Sendable {
         let sequences = self.startSequences(commands)
         let health = try loop.submit {
             let components = self.assemble(
-                durable, security, committer, vmClock, logs, notifications, state, on: loop)
+                durable, security, committer, hostInfo.store, vmClock, logs, notifications, state,
+                on: loop)
             components.driver.sequences = sequences
             state.value = components
             commands.open { components.driver.handle($0) }
@@ -360,7 +362,7 @@ package final class Agent: Sendable {
 
     private func assemble(
         _ durable: DurableAcceptorState, _ security: PeerTLSContext, _ committer: GroupCommitter,
-        _ vmClock: VMPauseAndCloneDetector?,
+        _ store: StoreDriver?, _ vmClock: VMPauseAndCloneDetector?,
         _ logs: LogCollector, _ notifications: Mailbox<NodeNotification>,
         _ state: NIOLoopBoundBox<LeaseLoopState?>,
         on loop: any EventLoop
@@ -390,6 +392,7 @@ package final class Agent: Sendable {
         var settings = Self.settings(configuration, incarnation: incarnation)
         settings.address = self.addressPlan.map { "\($0.advertised)" } ?? ""
         settings.defaultJobUser = configuration.user ?? self.userName
+        settings.engine = store?.engine ?? .builtin
         settings.vmGeneration = Self.vmGeneration(of: vmClock)
         invariant(settings.lease.validate().isEmpty, "S6: processes stop before a lease expires")
         let node = Node(
@@ -405,6 +408,9 @@ package final class Agent: Sendable {
             logger: self.logger, loop: loop)
         peers.onDown = { notifications.post(.disconnected($0, at: NodeDriver.now())) }
         driver.peerEvents = peers
+        driver.onStoreRequest = { request in
+            store?.perform(request) { event in loop.execute { state.value?.driver.step(event) } }
+        }
         peers.onUnauthenticatedRequest = { request, completion in
             state.value?.driver.handle(request: request, completion)
         }

@@ -3,7 +3,8 @@ package import HoldfastCore
 /// The endpoints for health checks, status and events.
 extension AnyEndpoint {
     static let monitoring: [AnyEndpoint] = [
-        health, readiness, openAPI, status, checkPrerequisites, followEvents, recentEvents,
+        health, readiness, openAPI, status, checkEngine, checkPrerequisites, followEvents,
+        recentEvents,
         listEvents,
     ]
 
@@ -24,6 +25,13 @@ extension AnyEndpoint {
         .get, "/v1/status", permission: .read,
         summary: "Get the cluster status as seen from this host.", parameters: [.checkJobs],
         response: .json(StatusDocument.self))
+
+    // The checks load the store, so they are not for every user.
+    package static let checkEngine = Endpoint(
+        .get, "/v1/engine/check", permission: .administer,
+        summary: "Check the external store of the host configuration. Nothing is changed.",
+        response: .json(EngineCheckDocument.self), extraTime: .seconds(60),
+        clientTimeout: .seconds(90))
 
     // The client chooses the paths, so it needs the same rights as for running the jobs.
     package static let checkPrerequisites = Endpoint(

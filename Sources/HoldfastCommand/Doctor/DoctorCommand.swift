@@ -10,7 +10,8 @@ struct DoctorCommand: ParsableCommand {
         abstract: "Check whether this machine is suitable for Holdfast.",
         discussion: """
             The command tests the kernel, the clocks, the disk and the host configuration, and \
-            queries the agent if one is running. It changes nothing. \
+            queries the agent if one is running. The agent tests etcd, if the host configuration \
+            names it. The command changes nothing. \
             Each check reports ok, warn or fail.
 
             EXIT STATUS:
@@ -65,6 +66,15 @@ struct DoctorCommand: ParsableCommand {
             if (try? self.connection.localClient(for: "check")) != nil {
                 file = status.configurationFile
             }
+            do {
+                probe.engine = try self.connection.client().send(.checkEngine).findings
+            } catch  where status.engine?.ok != nil {
+                probe.engine = [
+                    .init(
+                        state: "warn", text: "the agent did not test the external store",
+                        hint: "run 'holdfast doctor' as an administrator")
+                ]
+            } catch {}
             probe.containment = status.containment
             probe.problems = status.problems
             probe.address = status.address

@@ -41,6 +41,10 @@ extension DoctorMeasurements {
 
     package var findings: [DoctorFinding] {
         self.machineFindings + self.configurationFindings
+            + self.engine.map {
+                DoctorFinding(
+                    "engine", .init(rawValue: $0.state) ?? .warning, $0.text, next: $0.hint)
+            }
             + self.warnings.map { DoctorFinding("agent", .warning, $0) }
             + self.problems.map { DoctorFinding("agent", .failure, $0.text, next: $0.hint) }
     }

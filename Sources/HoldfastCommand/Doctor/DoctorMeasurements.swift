@@ -67,6 +67,8 @@ package struct DoctorMeasurements: Equatable, Sendable {
     /// The address that the agent advertises, or `nil` if no agent responds or the agent does not
     /// listen for peers.
     package var address: String?
+    /// The results of the agent's checks of its external store.
+    package var engine: [EngineCheckDocument.Finding] = []
     /// The result of checking the host configuration, or `nil` if this machine has none.
     var configuration: HostConfigurationCheck?
 

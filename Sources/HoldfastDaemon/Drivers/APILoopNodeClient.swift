@@ -262,6 +262,9 @@ package final class APILoopNodeClient {
     /// - Returns: `nil` if a failure is tolerated.
     func faultToleranceWarning(isLeaving: Bool = false) -> String? {
         guard isLeaving || !self.cache.health.isRemoved else { return nil }
+        if let advice = EngineAdvice(self.cache.health.status) {
+            return advice.faultToleranceWarning(without: isLeaving ? self.host : nil)
+        }
         let hosts = self.cache.hosts.filter { !isLeaving || $0 != self.host }
         let (cache, now) = (self.cache, NodeDriver.now())
         let voters = cache.configuration?.voters.map(\.host) ?? []

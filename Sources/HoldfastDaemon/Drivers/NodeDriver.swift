@@ -1,5 +1,6 @@
 import HoldfastAddresses
 package import HoldfastCore
+import HoldfastEngine
 package import HoldfastGuardCore
 package import HoldfastLinux
 package import HoldfastNode
@@ -52,6 +53,8 @@ package final class NodeDriver {
     private var isReleasingSession = false
     /// The handler that tracks which peers reject this host, and why.
     var peerEvents: PeerEventHandler?
+    /// Starts a call to the external store, whose result must be passed to `step`.
+    var onStoreRequest: ((StoreRequest) -> Void)?
     /// The keys that the guard last reported as stuck (G11).
     private var stuckKeys: [Key] = []
     /// Called with a fatal error, after which the process must exit.
@@ -339,6 +342,7 @@ package final class NodeDriver {
             } else {
                 self.network?.send(frame, to: host)
             }
+        case .callStore(let request): self.onStoreRequest?(request)
         case .sendToGuard(let request): self.pendingGuardRequests.append(request)
         case .lookUpAccount(let user, let group, let mayReuse):
             self.launchSpecBuilder.prefetchAccount(user: user, group: group, mayReuse: mayReuse)

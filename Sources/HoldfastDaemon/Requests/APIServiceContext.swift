@@ -73,12 +73,12 @@ struct APIServiceContext {
     /// Returns the error that explains why this host cannot load all records.
     private func incompleteCacheError(_ summary: String) -> APIFailure {
         if let failure = self.removedHostError(summary) { return failure }
-        let (quorum, voters) = (
-            self.node.cache.health.status.quorum, self.node.cache.configuration?.voters ?? []
+        let (status, voters) = (
+            self.node.cache.health.status, self.node.cache.configuration?.voters ?? []
         )
         guard !voters.contains(where: { $0.host == self.hostInfo.host }) else {
             return .noQuorum(
-                summary, reachable: quorum.reachable, of: quorum.total,
+                summary, status,
                 next: "start or reconnect the other voters. This agent has just started and "
                     + "needs them to load the cluster's state")
         }
@@ -96,13 +96,12 @@ struct APIServiceContext {
         switch response {
         case .noQuorum:
             if let failure = self.removedHostError(summary) { return failure }
-            let quorum = self.node.cache.health.status.quorum
             if self.node.cache.health.status.session == .forming {
                 return APIFailure(
                     status: 503, summary: summary, why: "this host is not in a cluster",
                     next: MembershipFormatter.createOrJoinHint, exit: .unavailable)
             }
-            return .noQuorum(summary, reachable: quorum.reachable, of: quorum.total, next: next)
+            return .noQuorum(summary, self.node.cache.health.status, next: next)
         case .refused(.tooLarge, _), .entry(_, .tooLarge?):
             return APIFailure(
                 status: 413, summary: summary, why: APIFailure.oversizedRecord,

@@ -101,10 +101,12 @@ final class BackupOperation {
     private func header(_ longestLease: Duration) -> BackupFile.Header? {
         let (cache, hostInfo) = (self.node.cache, self.context.hostInfo)
         return cache.configuration.map { configuration in
-            BackupFile.Header(
+            // The sole voter of an external store is no choice that another engine should inherit.
+            let voterCount = configuration.engine == .builtin ? configuration.desiredVoterCount : 3
+            return BackupFile.Header(
                 cluster: configuration.cluster, name: configuration.name, host: hostInfo.host,
                 release: hostInfo.version, createdAt: cache.clusterTime(at: NodeDriver.now()),
-                maxLeaseDuration: longestLease, desiredVoterCount: configuration.desiredVoterCount,
+                maxLeaseDuration: longestLease, desiredVoterCount: voterCount,
                 replacementDelay: configuration.replacementDelay)
         }
     }

@@ -45,6 +45,7 @@ struct CheckConfigurationCommand {
         check.checkAddresses()
         check.checkPrograms()
         check.checkCertificates()
+        check.checkEngineFiles()
         if let previous = check.previous, check.isAgentUser {
             let change = ConfigurationChange(
                 from: previous, to: check.settings, isRunning: check.isRunning)
@@ -311,21 +312,31 @@ struct CheckConfigurationCommand {
             next: "install the program, or correct the path")
     }
 
+    private mutating func checkEngineFiles() {
+        guard self.isAgentUser, let etcd = self.settings.etcd else { return }
+        let files = [
+            ("ca", etcd.ca), ("certificate", etcd.certificate), ("key", etcd.key),
+            ("password_file", etcd.passwordFile),
+        ]
+        for case (let field, let path?) in files { _ = self.read(path, of: "engine.etcd.\(field)") }
+    }
+
+    private mutating func read(_ path: String, of field: String) -> [UInt8]? {
+        do {
+            return try BoundedFileReader.read(path)
+        } catch {
+            self.report(
+                field, "user \(Self.userName) cannot read \(path): \(error.why)", next: error.next)
+            return nil
+        }
+    }
+
     private mutating func checkCertificates() {
         guard self.isAgentUser, let api = self.settings.api else { return }
         let files = [
             ("certificate", api.certificate), ("key", api.key), ("client_ca", api.clientCA),
         ]
-        var contents: [[UInt8]] = []
-        for (field, path) in files {
-            do {
-                contents.append(try BoundedFileReader.read(path))
-            } catch {
-                self.report(
-                    "api.\(field)", "user \(Self.userName) cannot read \(path): \(error.why)",
-                    next: error.next)
-            }
-        }
+        let contents = files.compactMap { self.read($1, of: "api.\($0)") }
         guard contents.count == files.count,
             (try? TLSAPIListener(
                 certificate: contents[0], key: contents[1], clientCA: contents[2]

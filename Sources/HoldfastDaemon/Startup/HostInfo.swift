@@ -19,6 +19,8 @@ package struct HostInfo: Sendable {
     var discovery: PeerDiscovery?
     /// The absolute path of the host configuration file.
     var configurationFile: String?
+    /// The driver of the external store, if the host configuration names one.
+    var store: StoreDriver?
     var crashHistory: CrashHistory?
     /// The steps that discard the data directory and add this host to its cluster again.
     var replacementSteps: [String] = []

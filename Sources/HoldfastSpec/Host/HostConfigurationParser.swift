@@ -8,7 +8,7 @@ internal import HoldfastSessions
 struct HostConfigurationParser {
     private static let fields = [
         "name", "labels", "data", "logs", "socket", "guard_socket", "listen", "advertise", "http",
-        "discover", "users", "user", "allow", "access", "api", "ports", "lease", "audit",
+        "discover", "users", "user", "allow", "access", "api", "ports", "lease", "audit", "engine",
     ]
     private static let rejectedFields: [String: YAMLFieldRejection] = [
         "cluster": .notApplicable(
@@ -20,6 +20,7 @@ struct HostConfigurationParser {
         "fence": .belongs(under: "lease"),
         "tls": .notApplicable(
             "connections between hosts always use TLS and are authenticated by host keys"),
+        "etcd": .belongs(under: "engine"),
         "discovery": .synonymFor("discover"),
         "root": .belongs(under: "allow"), "shell": .belongs(under: "allow"),
         "directories": .belongs(under: "allow"),
@@ -114,6 +115,7 @@ struct HostConfigurationParser {
         let advertise = self.advertise(&diagnostics)
         let http = self.table["http"].flatMap { diagnostics.parseAddress($0, of: "http") }
         let api = self.api(&diagnostics)
+        let etcd = self.table["engine"].flatMap { self.engine($0, &diagnostics) }
         let audit = YAMLFieldTable(
             self.table["audit"] ?? .mapping([]), of: "audit", known: ["values"], &diagnostics)
         let auditsValues = audit["values"].flatMap { diagnostics.parseBool($0, of: "values") }
@@ -135,6 +137,7 @@ struct HostConfigurationParser {
         configuration.advertise = advertise
         configuration.user = user
         configuration.api = api
+        configuration.etcd = etcd
         configuration.auditsValues = auditsValues ?? false
         configuration.ports = ports?.value ?? configuration.ports
         configuration.http = http?.value
@@ -198,7 +201,7 @@ struct HostConfigurationParser {
         return self.path(node, of: field, &diagnostics)
     }
 
-    private func path(_ node: YAMLNode, of field: String, _ diagnostics: inout DiagnosticCollector)
+    func path(_ node: YAMLNode, of field: String, _ diagnostics: inout DiagnosticCollector)
         -> String?
     {
         guard let text = diagnostics.parseString(node, of: field) else { return nil }

@@ -65,7 +65,7 @@ struct PermissionTests {
         "POST /v1/cluster/join?address=127.0.0.1:1", "POST /v1/cluster/rekey",
         "POST /v1/cluster/leave", "POST /v1/cluster/voters?count=1",
         "POST /v1/cluster/voter-replacement?off", "POST /v1/cluster/recover?lost=h2&name=c",
-        "GET /v1/cluster/backup", "POST /v1/cluster/restore?offset=0",
+        "GET /v1/engine/check", "GET /v1/cluster/backup", "POST /v1/cluster/restore?offset=0",
         "POST /v1/cluster/restore?name=c",
     ]
 

@@ -1,0 +1,69 @@
+/// The state of a cluster whose data is in an external store, as seen from one host.
+public struct EngineDocument: Codable, Hashable, Sendable {
+    /// The name of the engine, such as `etcd`.
+    public var name: String
+    /// The host that commits to the store.
+    public var voter: String
+    /// The hosts that are up and can take the voter's place, sorted by name.
+    public var standbys: [String]
+    /// Whether the store responds to this host and has the cluster's data.
+    ///
+    /// It is absent if this host is not configured to reach the store.
+    public var ok: Bool?
+    /// The reason why `ok` is `false`.
+    public var error: String?
+    /// The duration of this host's latest successful call to the store, in seconds.
+    public var latencySeconds: Double?
+    /// The number of commits that this agent has made since it started.
+    public var commits: UInt64 = 0
+    /// The number of this agent's calls to the store that failed or timed out.
+    public var failures: UInt64 = 0
+
+    package init(name: String, voter: String, standbys: [String]) {
+        self.name = name
+        self.voter = voter
+        self.standbys = standbys
+    }
+
+    /// A phrase such as "etcd responds; voter: h1; standby: h2".
+    package var summary: String {
+        let state = self.ok.map { $0 ? "responds" : "is unusable" } ?? "is not configured here"
+        let names = self.standbys.prefix(5) + (self.standbys.count > 5 ? ["…"] : [])
+        let standbys =
+            names.isEmpty
+            ? "no standby"
+            : "\(names.count == 1 ? "standby" : "standbys"): \(names.joined(separator: ", "))"
+        return "\(self.name) \(state); voter: \(self.voter); \(standbys)"
+    }
+
+    enum CodingKeys: String, CodingKey {
+        case name, voter, standbys, ok, error, commits, failures
+        case latencySeconds = "latency_seconds"
+    }
+}
+
+/// The response to `GET /v1/engine/check`.
+public struct EngineCheckDocument: Codable, Hashable, Sendable {
+    /// The result of one check.
+    public struct Finding: Codable, Hashable, Sendable {
+        /// `ok`, `warn`, or `fail` if no cluster can be created.
+        public var state: String
+        /// What was found.
+        public var text: String
+        /// What to do about a warning or a failure.
+        public var hint: String?
+
+        package init(state: String, text: String, hint: String? = nil) {
+            self.state = state
+            self.text = text
+            self.hint = hint
+        }
+    }
+
+    /// The findings.
+    ///
+    /// There are none if the host configuration names no external store.
+    public var findings: [Finding]
+
+    package init(findings: [Finding]) { self.findings = findings }
+}

@@ -1,0 +1,110 @@
+import HoldfastCore
+import HoldfastEngine
+import HoldfastEtcd
+import HoldfastLinux
+import HoldfastNode
+import HoldfastPaxos
+import HoldfastSpec
+import NIOCore
+import NIOPosix
+import Synchronization
+
+/// Performs the calls to an external store on threads of its own.
+///
+/// Commits, listings and users' requests each have a thread and a connection, so that nothing
+/// delays the commits on which all leases depend.
+final class StoreDriver: Sendable {
+    private final class Lane: Sendable {
+        private let thread = NIOThreadPool(numberOfThreads: 1)
+        private let client = Mutex<(any StoreClient)?>(nil)
+        private let makeClient: @Sendable () -> sending any StoreClient
+
+        init(isUrgent: Bool, _ settings: EtcdSettings) {
+            let loop = MultiThreadedEventLoopGroup(numberOfThreads: 1).next()
+            self.makeClient = { EtcdClient(settings, on: loop) }
+            self.thread.start()
+            guard isUrgent else { return }
+            loop.execute { CurrentThread.enableRealtimePriority() }
+            self.thread.submit { _ in CurrentThread.enableRealtimePriority() }
+        }
+
+        func run(_ body: @escaping @Sendable (any StoreClient) -> Void) {
+            self.thread.submit { _ in
+                self.client.withLock { stored in
+                    let client = stored ?? self.makeClient()
+                    body(client)
+                    stored = client
+                }
+            }
+        }
+    }
+
+    let engine = Engine.etcd
+    private let settings: EtcdSettings
+    private let head: Lane
+    private let rows: Lane
+    private let requests: Lane
+
+    /// Starts the threads, or returns `nil` if the configuration names no external store.
+    init?(_ configuration: HostConfiguration) {
+        guard let settings = configuration.etcd else { return nil }
+        self.settings = settings
+        self.head = Lane(isUrgent: true, settings)
+        self.rows = Lane(isUrgent: false, settings)
+        self.requests = Lane(isUrgent: false, settings)
+    }
+
+    /// Returns the place of a cluster's data, for messages.
+    func location(of cluster: String) -> String { self.settings.prefix(of: cluster) }
+
+    /// Returns the quoted command that deletes a cluster's data.
+    func deleteCommand(for cluster: String) -> String {
+        "'etcdctl del --prefix \(self.location(of: cluster))'"
+    }
+
+    /// Performs a node's call, and passes the resulting event to `completion` on another thread.
+    func perform(_ request: StoreRequest, _ completion: @escaping @Sendable (NodeEvent) -> Void) {
+        let lane = if case .list = request.call { self.rows } else { self.head }
+        lane.run { client in
+            let result = Result { () throws(StoreError) in
+                try client.perform(request.call, cluster: request.cluster, timeout: request.timeout)
+            }
+            completion(.storeResponded(request.id, result))
+        }
+    }
+
+    /// Checks the store (V8).
+    func inspect(cluster: String?, on loop: any EventLoop) -> EventLoopFuture<[StoreFinding]> {
+        let promise = loop.makePromise(of: [StoreFinding].self)
+        self.requests.run { promise.succeed($0.inspect(cluster: cluster)) }
+        return promise.futureResult
+    }
+
+    /// Deletes the head and the rows of a cluster, and returns whether none of them is left.
+    ///
+    /// The data of another cluster in the same place is never deleted.
+    func erase(_ cluster: ClusterConfiguration, on loop: any EventLoop) -> EventLoopFuture<Bool> {
+        let promise = loop.makePromise(of: Bool.self)
+        self.requests.run { client in
+            var (call, failureCount) = (StoreCall.readHead, 0)
+            // The voter keeps committing, so the comparison may fail several times.
+            for _ in 0..<50 where failureCount < 3 {
+                guard
+                    let response = try? client.perform(
+                        call, cluster: cluster.name, timeout: .seconds(2))
+                else {
+                    failureCount += 1
+                    continue
+                }
+                guard let head = response.head,
+                    (try? StoreHead(bytes: head))?.cluster == cluster.cluster
+                else { return promise.succeed(true) }
+                var commit = StoreCommit(expected: head, head: [])
+                commit.deletesAllRows = true
+                call = .commit(commit)
+            }
+            promise.succeed(false)
+        }
+        return promise.futureResult
+    }
+}

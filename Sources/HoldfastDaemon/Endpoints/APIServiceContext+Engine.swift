@@ -1,0 +1,84 @@
+import HoldfastAPI
+import HoldfastCore
+import HoldfastEngine
+import HoldfastNode
+import HoldfastPaxos
+import NIOCore
+
+/// The requests that concern an external store itself.
+extension APIServiceContext {
+    /// Checks the store of the host configuration (V8).
+    ///
+    /// There are no findings without one.
+    func inspectStore(cluster: String?, _ completion: @escaping ([StoreFinding]) -> Void) {
+        guard let store = self.hostInfo.store else { return completion([]) }
+        store.inspect(cluster: cluster, on: self.node.loop).assumeIsolated().whenSuccess(completion)
+    }
+
+    /// Checks the store before a cluster is created in it, and returns the warnings, if any.
+    func checkStore(
+        for cluster: String, _ completion: @escaping (Result<String?, APIFailure>) -> Void
+    ) {
+        guard self.node.cache.configuration == nil else { return completion(.success(nil)) }
+        self.inspectStore(cluster: cluster) { findings in
+            var warnings: [String] = []
+            for finding in findings {
+                switch finding {
+                case .passed: break
+                case .warning(let error): warnings.append("\(error.reason); \(error.advice).")
+                case .failure(let error):
+                    let failure = APIFailure(
+                        status: 409, summary: "cannot create a cluster", why: error.reason,
+                        next: "\(error.advice). Nothing was changed", exit: .configuration)
+                    return completion(.failure(failure))
+                }
+            }
+            completion(.success(warnings.isEmpty ? nil : warnings.joined(separator: " ")))
+        }
+    }
+
+    /// Converts the node's refusal to an API error, with the place of a cluster that is in the way.
+    func failure(_ refusal: MembershipRefusal, _ summary: String, creating name: String?)
+        -> APIFailure
+    {
+        let cluster = name ?? self.node.cache.configuration?.name ?? ""
+        guard case .store(let engine, .foreign) = refusal, let store = self.hostInfo.store else {
+            return MembershipFormatter.failure(refusal, summary, in: cluster, self.node.cache.hosts)
+        }
+        return APIFailure(
+            status: 409, summary: summary,
+            why: "\(engine) already has another cluster under \(store.location(of: cluster))",
+            next: (name == nil
+                ? "" : "to add this host to that cluster, use 'holdfast join'. Otherwise, ")
+                + "set another 'prefix' under 'engine' and restart the agent. Only if that cluster "
+                + "is gone for good, delete its data with \(store.deleteCommand(for: cluster))",
+            exit: .configuration)
+    }
+
+    /// Deletes a destroyed cluster's data from its store, and returns a warning if that fails.
+    func eraseStore(of cluster: ClusterConfiguration, _ completion: @escaping (String?) -> Void) {
+        guard cluster.engine != .builtin else { return completion(nil) }
+        let warning = "the cluster's data is still in \(cluster.engine)"
+        guard let store = self.hostInfo.store else { return completion(warning) }
+        store.erase(cluster, on: self.node.loop).assumeIsolated().whenSuccess { isErased in
+            completion(
+                isErased
+                    ? nil : "\(warning); delete it with \(store.deleteCommand(for: cluster.name))")
+        }
+    }
+}
+
+extension NodeRequest {
+    /// The name of the cluster that this request creates, if it does.
+    var newClusterName: String? { if case .createCluster(let name) = self { name } else { nil } }
+}
+
+extension EngineCheckDocument.Finding {
+    init(_ finding: StoreFinding) {
+        switch finding {
+        case .passed(let text): self.init(state: "ok", text: text)
+        case .warning(let error): self.init(state: "warn", text: error.reason, hint: error.advice)
+        case .failure(let error): self.init(state: "fail", text: error.reason, hint: error.advice)
+        }
+    }
+}

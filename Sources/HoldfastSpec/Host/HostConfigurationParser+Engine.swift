@@ -1,0 +1,86 @@
+internal import HoldfastCore
+
+/// Parses the `engine` section. No error quotes a value, because it may contain a password.
+extension HostConfigurationParser {
+    private static let endpointLimit = 16
+
+    func engine(_ node: YAMLNode, _ diagnostics: inout DiagnosticCollector) -> EtcdSettings? {
+        if case .scalar(let name, _) = node.content, !node.isNull {
+            guard name != "builtin" else { return nil }
+            diagnostics.report(
+                node.position,
+                "'engine' must be 'builtin', or a mapping such as {etcd: {endpoints: [URL]}}")
+            return nil
+        }
+        let engine = YAMLFieldTable(
+            node, of: "engine", known: ["etcd"], rejected: ["endpoints": .belongs(under: "etcd")],
+            &diagnostics)
+        guard let etcd = engine["etcd"] else {
+            // Otherwise a half-written section would silently select the built-in engine.
+            if engine.isValid { diagnostics.report(node.position, "'engine' requires 'etcd'") }
+            return nil
+        }
+        let table = YAMLFieldTable(
+            etcd, of: "etcd",
+            known: ["endpoints", "ca", "certificate", "key", "user", "password_file", "prefix"],
+            rejected: [
+                "password": .notApplicable("put it into a file, and set 'password_file'"),
+                "cert": .synonymFor("certificate"), "cacert": .synonymFor("ca"),
+                "username": .synonymFor("user"),
+            ], &diagnostics)
+        let items =
+            table["endpoints"].map {
+                diagnostics.parseList($0, of: "endpoints", atMost: Self.endpointLimit)
+            } ?? []
+        if items.isEmpty, table.isValid {
+            diagnostics.report(
+                etcd.position, "'etcd' requires 'endpoints', such as [https://e1:2379]")
+        }
+        var settings = EtcdSettings(endpoints: items.compactMap { Self.endpoint($0, &diagnostics) })
+        func path(_ field: String) -> String? {
+            table[field].flatMap { self.path($0, of: field, &diagnostics) }
+        }
+        (settings.ca, settings.certificate, settings.key) = (
+            path("ca"), path("certificate"), path("key")
+        )
+        settings.passwordFile = path("password_file")
+        settings.user = table["user"].flatMap { diagnostics.parseString($0, of: "user")?.value }
+        if let prefix = table["prefix"].flatMap({ diagnostics.parseString($0, of: "prefix") }) {
+            settings.prefix = prefix.value
+            if !(1...Limits.keyBytes).contains(prefix.value.utf8.count)
+                || hasControlCharacters(prefix.value)
+            {
+                diagnostics.report(
+                    prefix.position, "'prefix' must be a key such as /holdfast/prod/")
+            }
+        }
+        for (first, second) in [("certificate", "key"), ("user", "password_file")] {
+            for (field, other) in [(first, second), (second, first)] where table[other] == nil {
+                guard let node = table[field], table.isValid else { continue }
+                diagnostics.report(node.position, "'\(field)' requires '\(other)'")
+            }
+        }
+        if let node = table["ca"] ?? table["certificate"],
+            let plain = settings.endpoints.first(where: { !$0.usesTLS })
+        {
+            diagnostics.report(
+                node.position, "certificates have no effect on \(plain); use 'https://'")
+        }
+        return settings.endpoints.isEmpty ? nil : settings
+    }
+
+    private static func endpoint(_ node: YAMLNode, _ diagnostics: inout DiagnosticCollector)
+        -> EtcdSettings.Endpoint?
+    {
+        guard let text = diagnostics.parseString(node, of: "endpoints") else { return nil }
+        if let endpoint = EtcdSettings.Endpoint(text.value), !hasControlCharacters(text.value) {
+            return endpoint
+        }
+        diagnostics.report(
+            text.position,
+            text.value.contains("@")
+                ? "an endpoint cannot contain credentials; set 'user' and 'password_file'"
+                : "an endpoint must be a URL with a port, such as https://e1:2379")
+        return nil
+    }
+}
