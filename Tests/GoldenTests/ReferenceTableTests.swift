@@ -93,12 +93,15 @@ struct ReferenceTableTests {
         (timer.next, timer.outcome) = ("2026-07-01T12:00:00.000Z", .ran)
         var hostMetrics = AgentMetrics()
         (hostMetrics.events, hostMetrics.queueLengths) = (["started": 1], ["disk": 0])
-        let status = StatusDocument(
+        var status = StatusDocument(
             cluster: "prod", clusterID: nil, host: "h1", version: "1",
             quorum: .init(have: 1, need: 1, of: 1, ok: true), voterState: "voting",
             session: .init(epoch: 1, state: "open", leaseRemainingSeconds: 1),
             containment: "cgroup",
             users: "any", warnings: [], jobs: .init(running: 1, failed: 0), summary: "")
+        var engine = EngineDocument(name: "etcd", voter: "h1", standbys: [])
+        (engine.ok, engine.latencySeconds) = (true, 1)
+        status.engine = engine
         let host = HostDocument(
             host: "h1", state: .up, epoch: 1, address: "", isSelf: true, running: 1)
         var job = JobMetrics.Job(key: "report", hasFailed: false)

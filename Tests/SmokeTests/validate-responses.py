@@ -256,7 +256,7 @@ def other_reads():
     """Calls each remaining GET operation that needs no query, such as one that was just added."""
     samples = {"key": "web", "host": "h1", "queue": "mail", "bucket": "b", "sequence": "free"}
     for template, methods in document["paths"].items():
-        if "get" in methods and ("GET", template) not in called:
+        if "get" in methods and ("GET", template) not in called and template != "/v1/cluster/recover":
             names = [p["name"] for p in methods["get"]["parameters"] if p["required"]]
             if all(name in samples for name in names):
                 call("GET", template, *[samples[name] for name in names])

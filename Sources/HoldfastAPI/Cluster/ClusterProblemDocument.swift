@@ -20,6 +20,10 @@ public struct ClusterProblemDocument: Codable, Hashable, Sendable {
         case diskStalled = "disk-stalled"
         /// Disk writes take longer than a heartbeat interval.
         case diskSlow = "disk-slow"
+        /// The external store has lost data of this cluster, so nothing runs until a recovery.
+        case storeLost = "store-lost"
+        /// This host cannot use the external store.
+        case storeUnavailable = "store-unavailable"
         /// A majority of the voters is unreachable or rolled back.
         case noQuorum = "no-quorum"
         /// A voter's data directory has lost writes.

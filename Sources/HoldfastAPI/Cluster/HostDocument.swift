@@ -37,6 +37,8 @@ public struct HostDocument: Codable, Hashable, Sendable {
     /// `true` if the host keeps an up-to-date replica of the only voter's data, and absent
     /// otherwise.
     public var isReplica: Bool?
+    /// `true` if the host can take the voter's place at an external store, and absent otherwise.
+    public var isStandby: Bool?
     /// The version of the host's agent, if known.
     public var version: String?
     /// The fingerprint of the host key, as 32 hexadecimal digits.
@@ -79,6 +81,7 @@ public struct HostDocument: Codable, Hashable, Sendable {
         case isVoter = "voter"
         case version, key
         case isReplica = "is_replica"
+        case isStandby = "is_standby"
         case isDrained = "is_drained"
         case drainedUntil = "drained_until"
         case removedAt = "removed_at"

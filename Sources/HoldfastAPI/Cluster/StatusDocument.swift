@@ -194,6 +194,10 @@ public struct StatusDocument: Codable, Hashable, Sendable {
     ///
     /// It is present only while the cluster has a single voter.
     public var replica: String?
+    /// The external store, the voter and the standbys.
+    ///
+    /// It is absent on the built-in engine.
+    public var engine: EngineDocument?
     /// The session of the responding host.
     public var session: Session
     /// The mechanism with which the guard tracks the processes of jobs, such as `cgroup`.
@@ -259,7 +263,7 @@ public struct StatusDocument: Codable, Hashable, Sendable {
         case voterState = "voter_state"
         case session
         case containment, users, warnings, jobs, loop, summary, problems, address, replica
-        case prerequisites
+        case prerequisites, engine
         case portErrors = "port_errors"
         case configurationFile = "configuration_file"
         case guardPrivileges = "guard"

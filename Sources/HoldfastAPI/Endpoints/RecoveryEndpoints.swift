@@ -41,12 +41,12 @@ extension AnyParameter {
         format: { $0.map(\.text).joined(separator: ",") }
     ) { text throws(APIFailure) -> [HostName] in
         var hosts: [HostName] = []
-        for name in text.split(separator: ",", omittingEmptySubsequences: false) {
+        for name in text.split(separator: ",", omittingEmptySubsequences: text.isEmpty) {
             let host = try AnyParameter.hostName(String(name))
             if !hosts.contains(host) { hosts.append(host) }
         }
         return hosts
-    }.required()
+    }
     package static let highestToken = number(
         "above", in: 0...Int(Limits.tokenOverride),
         "The highest fencing token ever issued. Set it if tokens derived from this host's clock "

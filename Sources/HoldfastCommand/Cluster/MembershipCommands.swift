@@ -40,6 +40,9 @@ struct InitCommand: ParsableCommand {
             The new cluster can run jobs immediately. Add two more hosts with 'holdfast invite' \
             to tolerate one failure.
 
+            If the host configuration has an 'engine', the cluster keeps its state in etcd, and one \
+            more host is enough. The command tests etcd first.
+
             With --from, the cluster starts with the jobs, locks and values of a backup. Restore \
             a backup to only one cluster, and only after the old cluster has stopped completely. \
             Work that may have been done since the backup is held. The command first lists that \
@@ -50,7 +53,7 @@ struct InitCommand: ParsableCommand {
               0   The cluster is running.
               65  The file is not a backup, or is damaged.
               77  The invitation is invalid.
-              78  This host is already in a cluster, or its clock is wrong.
+              78  This host is already in a cluster, its clock is wrong, or etcd is unusable.
 
             EXAMPLES:
               # Create a cluster named 'prod'.

@@ -16,6 +16,9 @@ struct RecoverCommand: ParsableCommand {
             data, such as the replica. It describes what will be lost, and asks for the cluster's \
             name as confirmation. It uses the newest data of all surviving hosts.
 
+            A cluster on etcd needs a recovery only if etcd has lost data, as when a snapshot is \
+            restored. 'holdfast status' says where to run it. Omit --lost if all hosts are up.
+
             Every other member, including non-voters, must be reachable or be listed in --lost. \
             The listed hosts are removed. They can join again with an empty data directory.
 
@@ -40,7 +43,7 @@ struct RecoverCommand: ParsableCommand {
             """)
 
     @Option(help: .init("The permanently lost hosts, separated by commas.", valueName: "host,host"))
-    var lost: String
+    var lost: String?
 
     @Option(
         help: .init("The cluster's name, to confirm without a prompt.", valueName: "name"))
@@ -52,7 +55,7 @@ struct RecoverCommand: ParsableCommand {
     @OptionGroup var options: MembershipOptions
 
     private var hosts: [String] {
-        self.lost.split(separator: ",", omittingEmptySubsequences: false).map(String.init)
+        self.lost?.split(separator: ",", omittingEmptySubsequences: false).map(String.init) ?? []
     }
 
     func validate() throws {
@@ -123,15 +126,17 @@ struct RecoverCommand: ParsableCommand {
         }
         let isSingleHost = loss.lost.count == 1
         sentences.append(
-            "Never reconnect "
-                + "\(isSingleHost ? "the lost host with its" : "the lost hosts with their") old data: "
-                + "jobs could run twice")
+            loss.lost.isEmpty
+                ? "All hosts take part, and their newest data replaces the data in the store"
+                : "Never reconnect "
+                    + "\(isSingleHost ? "the lost host with its" : "the lost hosts with their") old data: "
+                    + "jobs could run twice")
         let wait = DurationFormat.format(.seconds(Int(loss.wait.rounded(.up))))
         let consequences = [
             "Changes that only the lost \(isSingleHost ? "host" : "hosts") stored are gone",
             "Every run and lock ends", "Jobs restart in \(wait)",
             "New fencing tokens are derived from this host's clock, which shows \(loss.clock)",
-        ]
+        ].dropFirst(loss.lost.isEmpty ? 1 : 0).map(\.self)
         var source = loss.source.map { [[Self.describe($0)]] } ?? []
         if let other = loss.source, !other.isSelf {
             source.append([

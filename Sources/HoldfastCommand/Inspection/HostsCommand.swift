@@ -41,7 +41,8 @@ struct HostsCommand: ParsableCommand {
             let labels = host.labels.sorted { $0.key < $1.key }.map { "\($0.key)=\($0.value)" }
             table.add([
                 .init(host.host + (host.isSelf ? " *" : "")),
-                .init(host.isVoter ? "yes" : ""), .init(Self.lastSeen(host), host.state.color),
+                .init(host.isVoter ? "yes" : host.isStandby == true ? "standby" : ""),
+                .init(Self.lastSeen(host), host.state.color),
                 .init(host.address), .init(String(host.running)), .init(host.version ?? ""),
                 .init(labels.joined(separator: " ")), .init(Self.note(host)),
             ])

@@ -64,6 +64,7 @@ struct StatusCommand: ParsableCommand {
             ),
             ("containment", status.containment),
         ]
+        if let engine = status.engine { rows.insert(("engine", engine.summary), at: 3) }
         if let address = status.address { rows.append(("address", address)) }
         if let replica = status.replica { rows.append(("replica", replica)) }
         if let capabilities = status.guardPrivileges { rows.append(("guard", capabilities)) }

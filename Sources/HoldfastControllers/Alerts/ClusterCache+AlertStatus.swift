@@ -88,6 +88,11 @@ extension ClusterCache {
     /// A cluster that is too small to tolerate a failure raises no alert. Removing the failed host
     /// does not resolve one either.
     private func faultToleranceProblem(isReported: Bool) -> String? {
+        if let store = self.health.status.store {
+            let isAnyDown = self.hosts.contains { self.sessions[$0]?.record.isOpen != true }
+            return store.standbys.isEmpty && (isAnyDown || isReported)
+                ? "no host failure is tolerated without a standby" : nil
+        }
         let voters = self.configuration?.voters.map(\.host) ?? []
         let missing = voters.filter {
             self.sessions[$0]?.record.isOpen != true || self.health.amnesicHosts.contains($0)

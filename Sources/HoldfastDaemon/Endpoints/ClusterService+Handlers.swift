@@ -1,5 +1,6 @@
 import HoldfastAPI
 import HoldfastCore
+import HoldfastPaxos
 import HoldfastServer
 
 extension ClusterService {
@@ -27,6 +28,11 @@ extension ClusterService {
                         request.reply(.success(status))
                     }
                 }
+            }
+        }
+        router.handle(.checkEngine) { request in
+            self.context.inspectStore(cluster: self.node.cache.configuration?.name) {
+                request.reply(.success(EngineCheckDocument(findings: $0.map { .init($0) })))
             }
         }
         router.handle(.checkPrerequisites) { request in

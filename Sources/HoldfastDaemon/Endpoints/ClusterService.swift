@@ -33,8 +33,11 @@ final class ClusterService {
             else { continue }
             running[holder.session.host, default: 0] += 1
         }
+        let standbys = Set(EngineAdvice(cache.health.status)?.standbys ?? [])
         let members = cache.hosts.map { host in
-            self.describe(host, cache, now, running: running[host] ?? 0)
+            var document = self.describe(host, cache, now, running: running[host] ?? 0)
+            if standbys.contains(host) { document.isStandby = true }
+            return document
         }
         let time = cache.clusterTime(at: now).milliseconds
         let removed = cache.hostRecords.filter { host, record in
@@ -181,6 +184,7 @@ final class ClusterService {
         let portErrors = self.node.portErrors.sorted { $0.key < $1.key }.flatMap(\.value)
         document.portErrors = portErrors.isEmpty ? nil : portErrors
         document.configurationFile = self.hostInfo.configurationFile
+        document.engine = EngineAdvice(status)?.document
         document.replica = status.replica?.text
         document.guardPrivileges = self.node.guardPrivileges
         document.address = self.node.addresses.map { "\($0.advertised)" }
@@ -292,8 +296,15 @@ final class ClusterService {
             self.hostInfo.warnings + self.node.cache.health.warnings
             + self.node.warnings.values.joined().sorted()
         if let warning = self.node.faultToleranceWarning() { warnings.append(warning) }
+        if let engine = self.hostInfo.store?.engine, status.configuration?.engine == .builtin {
+            warnings.append(
+                "'engine' has no effect, because the cluster was created without \(engine). To "
+                    + "move it there, use 'holdfast backup' and 'holdfast init --from'")
+        }
         if let warning = self.keyWarning { warnings.append(warning) }
-        if case .verifying(let responses, let need) = status.votingState, responses < need {
+        if case .verifying(let responses, let need) = status.votingState, responses < need,
+            status.store == nil
+        {
             warnings.append(
                 "this host cannot vote until other voters confirm that its data "
                     + "directory is up to date (\(need - responses) more needed)")

@@ -105,8 +105,7 @@ extension LockService {
                 "release '\(keys.last ?? key)' first, and always acquire locks in the "
                     + "same order", .temporary)
         case .noQuorum:
-            let quorum = self.node.cache.health.status.quorum
-            return .noQuorum(summary, reachable: quorum.reachable, of: quorum.total)
+            return .noQuorum(summary, self.node.cache.health.status)
         case .guardUnavailable:
             return fail(
                 503, "the guard on this host is unreachable",

@@ -310,6 +310,9 @@ extension MembershipService {
             }
             self.waitUntil({
                 self.isServing && self.isVoterChangeComplete(replacing: replaced) && !isListed()
+                    // The response says whether this host reaches the external store.
+                    && self.cache.health.status.store.map { $0.latency != nil || $0.problem != nil }
+                        != false
             }) {
                 let quorum = self.cache.health.status.quorum
                 guard quorum.isAvailable else {

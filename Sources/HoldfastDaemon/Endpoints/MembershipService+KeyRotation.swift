@@ -23,12 +23,7 @@ extension MembershipService {
             switch result {
             case .success: self.node.refresh { self.rotate(security, keys, completion) }
             case .failure(let failure) where failure.status == 504:
-                let quorum = self.cache.health.status.quorum
-                completion(
-                    .failure(
-                        .noQuorum(
-                            Self.keyUnchangedSummary, reachable: quorum.reachable, of: quorum.total)
-                    ))
+                completion(.failure(.noQuorum(Self.keyUnchangedSummary, self.cache.health.status)))
             case .failure(let failure): completion(.failure(failure))
             }
         }

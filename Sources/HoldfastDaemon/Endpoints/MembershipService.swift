@@ -48,6 +48,17 @@ final class MembershipService {
     func createCluster(
         _ name: String, _ completion: @escaping ReplyHandler<MembershipDocument>
     ) {
+        self.context.checkStore(for: name) { result in
+            switch result {
+            case .success(let warning): self.createCluster(name, warning: warning, completion)
+            case .failure(let failure): completion(.failure(failure))
+            }
+        }
+    }
+
+    private func createCluster(
+        _ name: String, warning: String?, _ completion: @escaping ReplyHandler<MembershipDocument>
+    ) {
         let summary = "cannot create a cluster"
         self.request(.createCluster(name: name), summary) { result in
             switch result {
@@ -60,15 +71,19 @@ final class MembershipService {
                 }
             }
             self.waitUntil({ self.isServing }) {
+                let engine = EngineAdvice(self.cache.health.status)?.document.name
+                let hosts = engine == nil ? "two hosts" : "a host that has the same 'engine'"
                 let others =
                     self.node.addresses.map { addresses in
                         "It advertises \(addresses.advertised). "
-                            + "To tolerate one failure, add two hosts with 'holdfast invite'"
+                            + "To tolerate one failure, add \(hosts) with 'holdfast invite'"
                             + addresses.warningsForJoining.map { ". Warning: \($0)" }.joined()
                     } ?? "Other hosts cannot join until 'listen' is set in the host configuration"
-                completion(
-                    .success(
-                        self.document("Cluster \(name) is running: 1 host, 1 voter. \(others)")))
+                let place = engine.map { " on \($0)" } ?? ""
+                var document = self.document(
+                    "Cluster \(name) is running\(place): 1 host, 1 voter. \(others)")
+                document.warning = warning
+                completion(.success(document))
             }
         }
     }
@@ -199,6 +214,9 @@ final class MembershipService {
         }
         let total = configuration.voters.count
         let status = self.cache.health.status
+        if EngineAdvice(status)?.standbys.isEmpty == false {
+            return ". It is the voter, and a standby takes over when it shuts down"
+        }
         let unreachable = status.peers.filter {
             $0.host != host && $0.host != self.hostInfo.host && configuration.voter($0.host) != nil
                 && $0.isUnreachable(for: status.livenessTimeout)
@@ -267,7 +285,10 @@ final class MembershipService {
                 }
                 let isLast = self.cache.hosts.count <= 1
                 return self.node.releaseSession {
-                    self.discardState(cluster, isDestroyed: isLast, completion)
+                    guard isLast else { return self.discardState(cluster, completion) }
+                    self.context.eraseStore(of: configuration) {
+                        self.discardState(cluster, isDestroyed: true, warning: $0, completion)
+                    }
                 }
             }
             guard !self.cache.health.isRemoved, !self.wasReportedRemoved else {
@@ -309,6 +330,9 @@ final class MembershipService {
         let (host, status) = (self.hostInfo.host, self.cache.health.status)
         guard self.cache.hosts.count > 1 else { return .lastHost(host) }
         guard configuration.voter(host) != nil else { return nil }
+        if EngineAdvice(status)?.standbys.isEmpty == true {
+            return .noStandby(host, configuration.engine)
+        }
         let unreachable = status.peers.filter { $0.isUnreachable(for: status.livenessTimeout) }.map(
             \.host)
         let (total, up) = (configuration.voters.count, status.peers.count - unreachable.count)
@@ -432,18 +456,26 @@ final class MembershipService {
                 (summary.isEmpty ? "" : ". ")
                 + MembershipFormatter.summary(
                     hosts: hosts.count, voters: voters, unavailable: unreachable)
+            if let count = EngineAdvice(self.cache.health.status)?.standbys.count, count > 0 {
+                summary += "; " + MembershipFormatter.count(count, "standby")
+            }
         }
         var document = MembershipDocument(
             cluster: self.clusterName, hosts: hosts.map(\.text), voters: voters.map(\.text),
             desiredVoterCount: self.cache.configuration?.desiredVoterCount ?? 0, summary: summary)
-        if counts { document.warning = self.node.faultToleranceWarning() }
+        if counts {
+            let problem = EngineAdvice(self.cache.health.status)?.unavailableStore
+            document.warning =
+                problem.map { "\($0.text); \($0.hint)" } ?? self.node.faultToleranceWarning()
+        }
         document.replaceAfter = self.cache.configuration?.replacementDelay?.inSeconds
         return document
     }
 
-    func failure(_ refusal: MembershipRefusal, _ summary: String) -> APIFailure {
-        var failure = MembershipFormatter.failure(
-            refusal, summary, in: self.clusterName, self.cache.hosts)
+    func failure(_ refusal: MembershipRefusal, _ summary: String, creating name: String? = nil)
+        -> APIFailure
+    {
+        var failure = self.context.failure(refusal, summary, creating: name)
         // Without a quorum, no host can join or be replaced.
         if case .losesMajority = refusal, let hint = QuorumLossAdvice.hint(self.cache.health.status)
         {
@@ -460,7 +492,8 @@ final class MembershipService {
         self.node.request(request) { response in
             switch response {
             case .membership(.refused(let refusal)):
-                completion(.failure(self.failure(refusal, summary)))
+                completion(
+                    .failure(self.failure(refusal, summary, creating: request.newClusterName)))
             case .membership(.noQuorum):
                 let quorum = self.cache.health.status.quorum
                 let hint = QuorumLossAdvice.hint(self.cache.health.status)

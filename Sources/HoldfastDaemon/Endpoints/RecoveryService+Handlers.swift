@@ -6,14 +6,16 @@ extension RecoveryService {
     /// Registers the handlers for recovery, backup and restore.
     func register(with router: Router) {
         router.handle(.previewRecovery) {
-            self.previewRecovery(without: $0[.lostHosts], above: $0.highestToken, $0.reply)
+            self.previewRecovery(without: $0[.lostHosts] ?? [], above: $0.highestToken, $0.reply)
         }
         router.handle(.recover) { request in
-            let hosts = request[.lostHosts]
+            let hosts = request[.lostHosts] ?? []
             self.recover(
                 without: hosts, cluster: request[.confirmedClusterName],
                 above: request.highestToken,
-                request.auditedSteps("recover --lost " + hosts.map(\.text).joined(separator: ",")))
+                request.auditedSteps(
+                    "recover" + (hosts.isEmpty ? "" : " --lost ")
+                        + hosts.map(\.text).joined(separator: ",")))
         }
         router.handle(.backup) { request in
             var auditor: Auditor? = request.auditor

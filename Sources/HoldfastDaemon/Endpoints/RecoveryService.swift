@@ -109,8 +109,8 @@ final class RecoveryService {
                 self.node.refresh(.recovery(hosts)) {
                     let wait = DurationFormat.format(
                         .seconds(Int(self.startDelay.inSeconds.rounded(.up))))
-                    var summary =
-                        "Recovered \(cluster) without \(Self.list(hosts)). Jobs start in \(wait)"
+                    let without = hosts.isEmpty ? "" : " without \(Self.list(hosts))"
+                    var summary = "Recovered \(cluster)\(without). Jobs start in \(wait)"
                     if !survivors.isEmpty {
                         let verb = survivors.count == 1 ? "rejoins" : "rejoin"
                         summary += ". \(Self.list(survivors)) \(verb) automatically"
@@ -234,6 +234,19 @@ final class RecoveryService {
     func createClusterFromBackup(
         _ name: String, above: Token?, _ completion: @escaping ReplyHandler<MembershipDocument>
     ) {
+        self.context.checkStore(for: name) { result in
+            switch result {
+            case .success(let warning):
+                self.createClusterFromBackup(name, above: above, warning: warning, completion)
+            case .failure(let failure): completion(.failure(failure))
+            }
+        }
+    }
+
+    private func createClusterFromBackup(
+        _ name: String, above: Token?, warning: String?,
+        _ completion: @escaping ReplyHandler<MembershipDocument>
+    ) {
         let summary = "cannot create a cluster"
         guard let head = self.reader?.header, self.reader?.isComplete == true else {
             return completion(.failure(Self.outOfOrderError))
@@ -250,11 +263,12 @@ final class RecoveryService {
                 if let failure { return completion(.failure(failure)) }
                 self.whenVoting(within: head.maxLeaseDuration + .seconds(10)) {
                     let date = Timestamp.format(head.createdAt).prefix(19)
-                    completion(
-                        .success(
-                            self.context.membership(
-                                "Cluster \(name) is running, restored from the backup "
-                                    + "of \(head.name) taken at \(date)Z: 1 host, 1 voter")))
+                    let engine = EngineAdvice(self.cache.health.status)?.document.name
+                    var document = self.context.membership(
+                        "Cluster \(name) is running\(engine.map { " on \($0)" } ?? ""), restored from "
+                            + "the backup of \(head.name) taken at \(date)Z: 1 host, 1 voter")
+                    document.warning = warning
+                    completion(.success(document))
                 }
             }
         }
@@ -286,7 +300,8 @@ final class RecoveryService {
         self.node.request(request) { response in
             switch response {
             case .membership(.done), .membership(.restored): body(nil)
-            case .membership(.refused(let refusal)): body(self.failure(refusal, summary))
+            case .membership(.refused(let refusal)):
+                body(self.failure(refusal, summary, creating: request.newClusterName))
             case .chosen, .refused, .entry, .keys, .synced, .backup, .membership, .unknown,
                 .noQuorum:
                 body(self.context.failure(summary, response, checkWith: "holdfast status"))
@@ -294,7 +309,9 @@ final class RecoveryService {
         }
     }
 
-    private func failure(_ refusal: MembershipRefusal, _ summary: String) -> APIFailure {
+    private func failure(
+        _ refusal: MembershipRefusal, _ summary: String, creating name: String? = nil
+    ) -> APIFailure {
         if case .hostIsAlive(let host) = refusal {
             let address = self.cache.members.first { $0.host == host }?.address ?? ""
             let next =
@@ -310,8 +327,7 @@ final class RecoveryService {
                 why: "\(host) is not lost: it responds\(address.isEmpty ? "" : " at \(address)")",
                 next: next + ". Nothing was changed", exit: .temporary)
         }
-        return MembershipFormatter.failure(
-            refusal, summary, in: self.cache.configuration?.name ?? "", self.cache.hosts)
+        return self.context.failure(refusal, summary, creating: name)
     }
 }
 

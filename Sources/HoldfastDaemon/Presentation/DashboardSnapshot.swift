@@ -72,6 +72,32 @@ extension DashboardSnapshot {
         metric(
             "voters_reachable", "Number of voters that this host can reach.",
             [("", "\(quorum.have)")])
+        if let engine = self.status.engine {
+            func here(_ value: String?) -> [(labels: String, value: String)] {
+                engine.ok == nil ? [] : value.map { [("", $0)] } ?? []
+            }
+            metric(
+                "host_role", "The role of the host at the external store: voter or standby.",
+                ([(engine.voter, "voter")] + engine.standbys.map { ($0, "standby") }).map {
+                    (label("host", $0) + "," + label("role", $1), "1")
+                })
+            metric(
+                "standbys", "Number of hosts that can take the voter's place.",
+                [("", "\(engine.standbys.count)")])
+            metric(
+                "store_up", "Whether the external store responds and has the cluster's data.",
+                here(engine.ok == true ? "1" : "0"))
+            metric(
+                "store_latency_seconds",
+                "Duration of the last successful call to the external store.",
+                here(engine.latencySeconds.map { "\($0)" }))
+            metric(
+                "store_commits_total", "Number of commits to the external store by this agent.",
+                here("\(engine.commits)"), type: "counter")
+            metric(
+                "store_failures_total", "Number of calls to the external store that failed.",
+                here("\(engine.failures)"), type: "counter")
+        }
         metric(
             "lease_active", "Whether this host has an active lease and can run jobs.",
             [("", self.status.session.state == "open" ? "1" : "0")])

@@ -151,6 +151,8 @@ package struct HostDiagnosis {
         case .diskFull: self.fullDisk
         case .diskStalled: self.stalledDisk
         case .diskSlow: self.slowDisk
+        case .storeLost: self.isRemoved ? nil : EngineAdvice(self.status)?.lostStore
+        case .storeUnavailable: EngineAdvice(self.status)?.unavailableStore
         case .noQuorum: self.lostQuorum
         case .voterRolledBack: self.rolledBackVoter
         case .agentCrashing: self.crashLoop
@@ -261,12 +263,18 @@ package struct HostDiagnosis {
             !self.isRemoved, !self.status.isDiskStalled, self.refusedKey == nil
         else { return nil }
         if configuration.origin != nil, configuration.previousVoters.isEmpty,
-            self.voters == [self.host]
+            self.voters == [self.host], self.status.store?.problem == nil
         {
             return (
                 "no quorum yet: the recovery is waiting for the old leases to expire",
                 "wait \(DurationFormat.format(configuration.longestLeaseDuration)). Jobs then start automatically."
             )
+        }
+        if let advice = EngineAdvice(self.status) {
+            guard advice.lostStore ?? advice.unavailableStore != nil else {
+                return advice.lostQuorum
+            }
+            return (advice.lostQuorum.text, "fix the problem with \(configuration.engine) above.")
         }
         let rolledBack = self.voters.filter(self.isRolledBack)
         let unavailable = self.unavailableVoters

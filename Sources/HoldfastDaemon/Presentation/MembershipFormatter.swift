@@ -1,6 +1,7 @@
 import HoldfastAPI
 import HoldfastCore
 import HoldfastNode
+import HoldfastPaxos
 import HoldfastRecords
 
 /// Formats summaries and error messages about cluster membership and voters.
@@ -187,6 +188,23 @@ enum MembershipFormatter {
                 "\(names) did not finish copying the cluster's data in time",
                 next: "check the network and free disk space on \(names), then try again",
                 .temporary)
+        case .voterIsAutomatic(let engine):
+            return refused(
+                "a cluster on \(engine) has one voter, and a standby replaces it within seconds",
+                next: "run 'holdfast hosts' to see the voter and the standbys", .configuration)
+        case .noStandby(let host, let engine):
+            return refused(
+                "\(host) is the voter, and no other host that is up reaches \(engine)",
+                next: EngineAdvice.addStandby, .temporary, summary: "cannot remove \(host)")
+        case .store(let engine, let problem):
+            return refused(
+                problem.text(of: engine), next: EngineAdvice.hint(for: problem), .configuration)
+        case .storeIsIntact(let engine):
+            return refused(
+                "\(engine) still has the cluster's data, so any host with 'engine' in its host "
+                    + "configuration can take over",
+                next: "run 'holdfast status' for the next steps, and 'holdfast remove' for a "
+                    + "failed host", .temporary)
         case .busy:
             return refused(
                 "another change of voters is in progress", next: "try again in a few seconds",

@@ -1,3 +1,4 @@
+import HoldfastAPI
 import HoldfastCore
 import HoldfastNode
 import HoldfastPaxos
@@ -36,6 +37,11 @@ enum QuorumLossAdvice {
         guard let configuration = status.configuration, !status.quorum.isAvailable else {
             return nil
         }
+        if let advice = EngineAdvice(status) {
+            let cause = advice.lostStore ?? advice.unavailableStore
+            return (cause.map { "\($0.text); " } ?? "") + advice.lostQuorum.hint
+                + " Nothing was changed"
+        }
         // Until a new voter has the rows, the previous voters are needed too.
         let isChanging =
             !status.recoverySources.isEmpty && !status.recoverySources.contains(where: \.isVoter)
@@ -51,5 +57,15 @@ enum QuorumLossAdvice {
         let names = Set(lost + status.unreachableMembers).sorted().map(\.text)
         return "start or reconnect \(names.joined(separator: ", ")); nothing was "
             + "changed. Only if the loss is permanent, \(Self.steps(without: lost, status))"
+    }
+}
+
+extension APIFailure {
+    /// Returns the error for a request that had no effect because this host has no quorum.
+    static func noQuorum(_ summary: String, _ status: NodeStatus, next: String? = nil) -> Self {
+        // The default hint is to bring voters back, which does not help with an external store.
+        let hint = status.store == nil ? next : QuorumLossAdvice.hint(status) ?? next
+        return .noQuorum(
+            summary, reachable: status.quorum.reachable, of: status.quorum.total, next: hint)
     }
 }

@@ -29,7 +29,9 @@ extension DashboardPage {
             ? self.button("undrain", "Undrain", for: host.host)
             : self.button("drain", "Drain", for: host.host, question: question)
         let busiest = self.cluster.hosts.hosts.map(\.running).max() ?? 0
-        let role = host.isVoter ? "voter" : host.isReplica == true ? "replica" : "non-voter"
+        let other =
+            host.isStandby == true ? "standby" : host.isReplica == true ? "replica" : "non-voter"
+        let role = host.isVoter ? "voter" : other
         return badge + [
             "host": host.host, "running": host.running, "address": host.address,
             "note": isDrained ? "drained" + (until ?? " until undrained") : "",

@@ -64,6 +64,7 @@ extension DashboardPage {
     var quorumText: String {
         let (status, quorum) = (self.cluster.status, self.cluster.status.quorum)
         guard !status.cluster.isEmpty else { return status.summary }
+        if let engine = status.engine { return engine.summary }
         return "Voters: \(quorum.have) of \(quorum.of) reachable, \(quorum.need) needed"
     }
 

@@ -26,7 +26,6 @@ struct RecoveryRouteTests {
     func rejectsInvalidRequest() throws {
         try expectRejections([
             ("POST", "/v1/cluster/backup", 405), ("GET", "/v1/cluster/restore?offset=0", 405),
-            ("GET", "/v1/cluster/recover", 400), ("GET", "/v1/cluster/recover?lost=", 400),
             ("GET", "/v1/cluster/recover?lost=h2,,h3", 400),
             ("POST", "/v1/cluster/recover?lost=h2", 400), ("POST", "/v1/cluster/restore", 400),
             ("POST", "/v1/cluster/restore?offset=-1", 400),

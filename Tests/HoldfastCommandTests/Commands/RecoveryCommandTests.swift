@@ -167,7 +167,7 @@ struct RecoveryCommandTests {
                     == "error: cannot recover: h2 is not lost\n"
                     + "hint: leave it out of --lost; nothing was changed\n")
             server.override(.previewRecovery) { request in
-                let lost = request[.lostHosts].map {
+                let lost = (request[.lostHosts] ?? []).map {
                     RecoveryPreviewDocument.Host(
                         host: $0.text, lastSeenAt: $0.text == "h9" ? nil : TestServer.time,
                         isVoter: true)
@@ -181,7 +181,7 @@ struct RecoveryCommandTests {
             server.override(.recover) { request in
                 var result = Self.membership(
                     "recover \(request[.confirmedClusterName]) without "
-                        + "\(request[.lostHosts].map(\.text))")
+                        + "\(request[.lostHosts]?.map(\.text) ?? [])")
                 result.holds = [RecoveryHoldDocument(kind: .jobs, count: 1, names: ["migrate"])]
                 request.reply(.success(result))
             }
@@ -215,7 +215,7 @@ struct RecoveryCommandTests {
     @Test(
         "Invalid arguments are rejected before the agent is contacted",
         arguments: [
-            ["backup"], ["recover"], ["recover", "--lost", "h2,,h3"], ["init", "--from"],
+            ["backup"], ["recover", "--lost", "h2,,h3"], ["init", "--from"],
             ["init", "prod", "--above", "7"], ["init", "prod", "--dry-run"],
             ["kv", "put", "key", "value", "--reset-fence"], ["seq", "resume", "orders"],
         ])

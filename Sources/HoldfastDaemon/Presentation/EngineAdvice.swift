@@ -1,0 +1,145 @@
+import HoldfastAPI
+import HoldfastCore
+import HoldfastEngine
+import HoldfastNode
+import HoldfastPaxos
+
+/// Describes the state of a cluster on an external store, and what an operator should do about it.
+struct EngineAdvice {
+    typealias Description = (text: String, hint: String)
+
+    private let status: NodeStatus
+    private let store: StoreHealth
+    private let configuration: ClusterConfiguration
+
+    /// Returns `nil` on the built-in engine.
+    init?(_ status: NodeStatus) {
+        guard let store = status.store, let configuration = status.configuration else { return nil }
+        (self.status, self.store, self.configuration) = (status, store, configuration)
+    }
+
+    private var engine: Engine { self.configuration.engine }
+    private var voter: HostName { self.configuration.voters[0].host }
+    /// The voter as a peer, or `nil` if it is this host.
+    private var voterPeer: NodeStatus.Peer? { self.status.peers.first { $0.host == self.voter } }
+
+    private var isVoterReachable: Bool {
+        self.voterPeer.map { $0.sinceLastMessage ?? .seconds(1e9) < self.status.livenessTimeout }
+            ?? true
+    }
+
+    /// The standbys, without those that this host knows to be unreachable.
+    var standbys: [HostName] {
+        let down = self.status.peers.filter { $0.isUnreachable(for: self.status.livenessTimeout) }
+        // Without a quorum, non-voters know nothing about each other.
+        guard self.voterPeer == nil || self.status.quorum.isAvailable else {
+            return self.store.standbys
+        }
+        return Set(self.store.standbys).subtracting(down.map(\.host)).sorted()
+    }
+
+    var document: EngineDocument {
+        var document = EngineDocument(
+            name: "\(self.engine)", voter: self.voter.text, standbys: self.standbys.map(\.text))
+        guard self.store.problem != .notConfigured else { return document }
+        document.ok = self.lastingProblem == nil
+        document.error = self.lastingProblem?.text(of: self.engine)
+        document.latencySeconds = self.store.latency?.inSeconds
+        (document.commits, document.failures) = (self.store.commitCount, self.store.failureCount)
+        return document
+    }
+
+    /// This host's problem with the store, unless a retry at another server may still clear it.
+    private var lastingProblem: StoreHealth.Problem? {
+        guard case .failed = self.store.problem, self.store.latency != nil else {
+            return self.store.problem
+        }
+        return self.store.problemDuration >= self.status.livenessTimeout / 3
+            ? self.store.problem : nil
+    }
+
+    // MARK: Problems
+
+    var lostStore: Description? {
+        guard let problem = self.store.problem,
+            problem == .restored || problem == .empty && !self.status.quorum.isAvailable
+        else { return nil }
+        let host = self.status.recoverySources.first { $0.isVoter && $0.canRecover }?.host
+        let lost = self.status.unreachableMembers.map(\.text).joined(separator: ",")
+        let steps =
+            (problem == .empty
+                ? "check that 'engine' names the right servers and prefix. If the data is lost, "
+                : "")
+            + "run 'holdfast recover' \(host.map { "on \($0)" } ?? "here"), which uses the newest "
+            + "data of all hosts."
+        return (
+            problem.text(of: self.engine) + ", so nothing runs",
+            lost.isEmpty
+                ? steps
+                : "\(steps) First start or reconnect \(lost); only if the loss is permanent, add "
+                    + "'--lost \(lost)'."
+        )
+    }
+
+    var unavailableStore: Description? {
+        guard let problem = self.lastingProblem, problem != .notConfigured, self.lostStore == nil
+        else { return nil }
+        let effect = self.status.quorum.isAvailable && self.voterPeer != nil
+        return (
+            problem.text(of: self.engine) + (effect ? ", so this host cannot take over" : ""),
+            Self.hint(for: problem) + "."
+                + (self.status.quorum.isAvailable ? "" : " Jobs then resume automatically.")
+        )
+    }
+
+    /// The reason why this host gets no responses from the voter.
+    var lostQuorum: Description {
+        if let problem = self.lostStore ?? self.unavailableStore {
+            return ("no quorum: nothing can be committed to \(self.engine) from here", problem.hint)
+        }
+        let addEngine = "add 'engine' to the host configuration here and restart the agent"
+        guard self.voterPeer != nil else {
+            return self.store.problem == .notConfigured
+                ? (
+                    "no quorum: this host is the voter, but cannot use \(self.engine)",
+                    "\(addEngine)."
+                )
+                : ("no quorum yet: this host is becoming the voter", "wait a few seconds.")
+        }
+        guard !self.isVoterReachable else {
+            return (
+                "no quorum: the voter \(self.voter) is reachable, but does not respond",
+                "run 'holdfast status' on \(self.voter) to see whether \(self.engine) is available."
+            )
+        }
+        return (
+            "no quorum: this host cannot reach the voter \(self.voter)",
+            self.store.problem == .notConfigured
+                ? "start or reconnect \(self.voter) or a standby. If all of them are lost, "
+                    + "\(addEngine), so that this host takes over."
+                : "a standby takes over within seconds if \(self.voter) is down. Otherwise, repair "
+                    + "the network between this host and \(self.voter)."
+        )
+    }
+
+    /// A warning if the failure of the voter's host would stop the cluster.
+    func faultToleranceWarning(without leaving: HostName?) -> String? {
+        guard !self.standbys.contains(where: { $0 != leaving }) else { return nil }
+        return "no host failure is tolerated: there is no standby, so all jobs stop if "
+            + "\(self.voter) fails. \(Self.addStandby.prefix(1).uppercased())\(Self.addStandby.dropFirst())."
+    }
+
+    static let addStandby =
+        "start or join a second host that has the same 'engine' in its host configuration"
+
+    /// Returns what to do about a host's problem with the store, without a final period.
+    static func hint(for problem: StoreHealth.Problem) -> String {
+        switch problem {
+        case .failed(let error): error.advice
+        case .notConfigured: "use a host that has 'engine' in its host configuration"
+        case .restored: "run 'holdfast recover'"
+        case .empty, .foreign:
+            "set 'engine' to the same servers and prefix as on the other hosts, and restart the agent"
+        }
+    }
+}
