@@ -40,16 +40,22 @@ struct DevBootstrap: Sendable {
     /// If there is none, first creates the cluster on the first host.
     private func firstMember() -> Host? {
         guard let first = self.hosts.first else { return nil }
+        var attempt = 0
         while true {
             let states = (self.isNew ? [first] : self.hosts).map { self.isMember($0) }
             if let index = states.firstIndex(of: true) { return self.hosts[index] }
-            if !states.contains(nil), self.createCluster(first) { return first }
+            if !states.contains(nil) {
+                do {
+                    _ = try first.client.wait { try await $0.createCluster(Self.clusterName) }
+                    return first
+                } catch {
+                    // etcd needs a moment to start.
+                    attempt += 1
+                    if attempt == 500 { self.report(first.name, error.description) }
+                }
+            }
             usleep(Self.pollIntervalMicroseconds)
         }
-    }
-
-    private func createCluster(_ host: Host) -> Bool {
-        (try? host.client.wait { try await $0.createCluster(Self.clusterName) }) != nil
     }
 
     private func join(_ host: Host, _ member: Host) {

@@ -4,6 +4,7 @@ internal import Holdfast
 internal import HoldfastAPI
 internal import HoldfastCore
 internal import HoldfastSessions
+internal import HoldfastSpec
 
 /// `holdfast dev`: runs a development cluster on this machine, in the foreground.
 struct DevCommand: ParsableCommand {
@@ -18,7 +19,10 @@ struct DevCommand: ParsableCommand {
             Other holdfast commands of the same user find the cluster automatically. If several \
             development clusters are running, choose one with --socket.
 
-            Exit status: 0 stopped by a signal; 69 no host could be started; 73 the directory \
+            With --engine etcd, the cluster keeps its state in an etcd server of its own, which \
+            is started from PATH.
+
+            Exit status: 0 stopped by a signal; 69 etcd or all hosts failed to start; 73 the directory \
             cannot be created; 75 the directory is in use.
 
             EXAMPLES:
@@ -28,6 +32,8 @@ struct DevCommand: ParsableCommand {
               # Run five hosts with fast failover, and keep their data.
               holdfast dev --hosts 5 --term 2s --directory ./cluster
             """)
+
+    enum Engine: String, CaseIterable, ExpressibleByArgument { case builtin, etcd }
 
     @Option(help: .init("The number of hosts, from 1 to 15. (default: 3)", valueName: "count"))
     var hosts: Int?
@@ -45,6 +51,9 @@ struct DevCommand: ParsableCommand {
                 + "6s)", valueName: "duration"),
         transform: Duration.argument)
     var term: Duration?
+
+    @Option(help: .init("Where the cluster keeps its state. (default: builtin)", valueName: "name"))
+    var engine: Engine?
 
     @Option(help: .init("The first port to try.", valueName: "port"))
     var basePort: UInt16 = DevClusterPortFinder.defaultBasePort
@@ -64,12 +73,18 @@ struct DevCommand: ParsableCommand {
         signal(SIGPIPE, SIG_IGN)
         let programs = try DevExecutables.find()
         let console = DevConsole()
+        if self.engine == .etcd { _ = try DevEtcd() }
         let directory = try DevDirectory(
             self.directory,
-            .init(hosts: self.hosts, leaseDuration: self.term, basePort: self.basePort))
+            .init(
+                hosts: self.hosts, leaseDuration: self.term, engine: self.engine,
+                basePort: self.basePort))
+        let usesEtcd = directory.hosts.contains { $0.configuration.etcd != nil }
+        let store = usesEtcd ? [try DevEtcd().program(in: directory.path)] : []
         // Create the supervisor before any other thread, so that all threads inherit its signal
         // mask.
-        var supervisor = DevSupervisor(programs.programs(for: directory.hosts)) { host, text in
+        var supervisor = DevSupervisor(store + programs.programs(for: directory.hosts)) {
+            host, text in
             console.log(host, text)
         }
         let registration = DevClusterDiscovery.register(directory.path)

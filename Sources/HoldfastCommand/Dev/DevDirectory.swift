@@ -12,6 +12,7 @@ internal import SystemPackage
 ///     D/dev.lock
 ///     D/h1/holdfast.yaml  holdfast.sock  guard.sock  data/  logs/
 ///     D/h2/…
+///     D/etcd/
 ///
 /// A reused directory keeps its original hosts, ports and lease duration, because they are part of
 /// the existing cluster.
@@ -32,6 +33,10 @@ struct DevDirectory {
         ///
         /// `nil` uses the existing cluster's setting, or six seconds for a new cluster.
         var leaseDuration: Duration?
+        /// The engine.
+        ///
+        /// `nil` uses the existing cluster's engine, or the built-in one for a new cluster.
+        var engine: DevCommand.Engine?
         var basePort: UInt16
     }
 
@@ -145,7 +150,7 @@ struct DevDirectory {
             return try self.loadExistingHosts(first, options)
         }
         let ports = try DevClusterPortFinder.findFree(options.hosts ?? 3, from: options.basePort)
-        return try self.createHosts(ports, leaseDuration: options.leaseDuration ?? .seconds(6))
+        return try self.createHosts(ports, options)
     }
 
     /// Loads the hosts of an existing cluster, and checks that they match the options and that
@@ -169,6 +174,11 @@ struct DevDirectory {
             throw self.mismatch(
                 "the existing cluster has a lease term of \(duration)", "--term \(duration)")
         }
+        let engine: DevCommand.Engine = first.etcd == nil ? .builtin : .etcd
+        guard options.engine ?? engine == engine else {
+            throw self.mismatch(
+                "the existing cluster has the engine \(engine)", "--engine \(engine)")
+        }
         return try existing.enumerated().map { index, host in
             guard host.name.text == "h\(index + 1)", let port = host.listen?.port else {
                 throw self.mismatch(
@@ -186,13 +196,15 @@ struct DevDirectory {
         }
     }
 
-    private func createHosts(_ ports: [UInt16], leaseDuration: Duration) throws -> [Host] {
+    private func createHosts(_ ports: [UInt16], _ options: Options) throws -> [Host] {
         // Write the first host last, so that its presence implies that all hosts exist.
         try ports.enumerated().reversed().map { index, port in
             let name = "h\(index + 1)"
             let directory = "\(self.path)/\(name)"
             try Self.createHostDirectories(directory)
-            let text = DevHostConfigGenerator.text(name, port: port, leaseDuration: leaseDuration)
+            let text = DevHostConfigGenerator.text(
+                name, port: port, leaseDuration: options.leaseDuration ?? .seconds(6),
+                etcd: options.engine == .etcd ? DevEtcd.endpoint(in: self.path) : nil)
             try Self.writeAtomically(text, to: directory + "/holdfast.yaml")
             guard let configuration = try self.readConfiguration(name) else {
                 throw self.mismatch("\(name)/holdfast.yaml is missing", "none")

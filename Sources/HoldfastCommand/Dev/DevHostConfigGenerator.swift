@@ -3,7 +3,8 @@ internal import HoldfastCore
 
 /// Generates the configuration file for one host of a development cluster.
 enum DevHostConfigGenerator {
-    static func text(_ name: String, port: UInt16, leaseDuration: Duration) -> String {
+    static func text(_ name: String, port: UInt16, leaseDuration: Duration, etcd: String?) -> String
+    {
         var lines = [
             "# Written by 'holdfast dev'. Do not change the ports or the lease term.",
             "name: \(name)", "listen: 127.0.0.1:\(port)", "ports: 127.0.0.\(name.dropFirst())",
@@ -11,6 +12,9 @@ enum DevHostConfigGenerator {
         // Only root can launch jobs as any user.
         if geteuid() == 0 { lines.append("users: any") }
         lines.append("lease: {term: \(DurationFormat.format(leaseDuration))}")
+        if let etcd {
+            lines.append("engine: {etcd: {endpoints: ['\(etcd.replacing("'", with: "''"))']}}")
+        }
         return lines.joined(separator: "\n") + "\n"
     }
 }

@@ -1,8 +1,9 @@
-/// The launch specification of one agent or guard in a development cluster.
+/// The launch specification of one agent, guard or etcd server in a development cluster.
 struct DevProcessSpec: Hashable {
     enum Role: String, Hashable {
         case guardProcess = "guard"
         case agent
+        case store = "server"
     }
 
     var host: String

@@ -48,13 +48,14 @@ struct DevSupervisor {
         }
     }
 
-    /// The error to report if every host has a process in a crash loop, and otherwise `nil`.
+    /// The error to report if etcd, or a process of every host, is in a crash loop.
     private var startupFailure: CommandFailure? {
         let crashLooping = self.children.filter(\.isCrashLooping)
-        let hosts = Set(self.children.map(\.program.host))
-        guard let child = crashLooping.first, Set(crashLooping.map(\.program.host)) == hosts else {
-            return nil
-        }
+        let hosts = Set(self.children.filter { $0.program.role != .store }.map(\.program.host))
+        let isEveryHostDown = Set(crashLooping.map(\.program.host)) == hosts
+        guard
+            let child = crashLooping.first(where: { isEveryHostDown || $0.program.role == .store })
+        else { return nil }
         let program = child.program
         return CommandFailure(
             summary: "cannot run the \(program.role.rawValue) of \(program.host)",
@@ -145,7 +146,7 @@ struct DevSupervisor {
         for index in self.children.indices { self.children[index].cancelRestart() }
         for (role, timeout) in [
             (DevProcessSpec.Role.guardProcess, Self.guardTimeoutSeconds),
-            (.agent, Self.agentTimeoutSeconds),
+            (.agent, Self.agentTimeoutSeconds), (.store, Self.agentTimeoutSeconds),
         ] {
             self.signal(role, SIGTERM)
             // A stopped process does not handle SIGTERM until it is continued.
