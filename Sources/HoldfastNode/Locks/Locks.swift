@@ -405,7 +405,11 @@ struct Locks: Sendable {
             guard self.verifyOwnership(holder.queueEntry, of: key, &outbox) else { continue }
             outputs += self.reconcile(key, holder, view, &outbox)
         }
+        // C29: in a record from before a local grant, the entry that a nested holder keeps is still
+        // a waiter. It must not be revoked.
+        let predatesGrant = noncesByToken.keys.contains { $0 > record.token }
         for (ahead, entry) in (lock?.waiters ?? []).enumerated() where entry.session == session {
+            if predatesGrant, self.attempts[entry.nonce] == nil { continue }
             guard self.verifyOwnership(entry, of: key, &outbox) else { continue }
             self.attempts[entry.nonce]?.markRecorded()
             outputs += self.reportPosition(entry.nonce, ahead, lock, view, &outbox)

@@ -29,6 +29,25 @@ struct LockGuardTests {
         Self.updates(id, cluster).contains { if case .held = $0 { true } else { false } }
     }
 
+    @Test("C29: A record from before a local grant revokes no entry, because a holder may keep it")
+    func oldRecord() throws {
+        var cluster = try TestCluster.serving()
+        for (id, host) in [(1, Self.other), (2, Self.host), (3, Self.host)] as [(LockID, HostName)]
+        {
+            Self.requestLock(&cluster, id, at: host, hold: .processOnly)
+        }
+        let old = try #require(cluster.cachedRecord(Self.lock, on: Self.host))
+        cluster.deliver(.lock(.releaseRequested(2)), to: Self.host, after: .zero)
+        cluster.deliver(.lock(.releaseRequested(1)), to: Self.other, after: .milliseconds(500))
+        cluster.run(for: .seconds(2))
+        var node = try #require(cluster.hosts[Self.host]?.node)
+        #expect(Self.holds(3, cluster) && old.lock?.waiters.count == 2)
+        node.reconcileLock(Self.lock, old)
+        for case .sendToGuard(let request) in node.outbox.popEffects() {
+            Issue.record("the agent sends \(request)")
+        }
+    }
+
     @Test(
         "A waiter is rejected if its guard stays down, and keeps waiting if the guard returns",
         arguments: [ProcessAttachmentMode.treeImmediately, .processOnly])
