@@ -597,6 +597,8 @@ package enum Mutant: UInt16, Hashable, Sendable, CaseIterable {
     case c29NestedHolderKeepsLock
     /// A restarted agent releases the lock of a holder that has ended before its nested holder.
     case c29AdoptedHolderKeepsLock
+    /// A restarted agent revokes the entry of a nested holder, which an old record lists as a waiter.
+    case c29OldRecordRevokesNothing
 
     /// A lasting failure is reported again as soon as the rate limit allows.
     case c14AlertIsNotRepeated
@@ -780,4 +782,27 @@ package enum Mutant: UInt16, Hashable, Sendable, CaseIterable {
     /// A host whose disk rejects writes keeps taking part in sequence views.
     case n10DiskIsHealthy
     case n13SleepsOnlyInFullView
+
+    /// A voter replies as soon as its own disk has the state, without a commit to the store.
+    case v2ReplyWaitsForCommit
+    /// A reply joins the commit that is already in flight.
+    case v2ReplyWaitsForLaterCommit
+    /// Every response to a commit counts as its success.
+    case v3ReturnedHeadDecides
+    /// A commit that has timed out is replaced by the next one, which lacks its rows.
+    case v3SameCommitIsRepeated
+    /// A new voter loads a page that was read before its swap.
+    case v4PageFollowsSwap
+    /// A new voter prefers its local rows to those of the store.
+    case v4RowsAreLoaded
+    /// A new voter keeps the local rows that the store lacks.
+    case v4LocalRowsNeverCount
+    /// A takeover uses the version that the previous voter may have announced.
+    case v5VersionRisesByTwo
+    /// A new voter expires sessions at once.
+    case v5TakeoverStartsQuarantine
+    /// A standby takes over a store that has lost commits.
+    case v7OlderHeadIsMarked
+    /// A standby may take over before all rows of a new cluster are in the store.
+    case v10UploadIsMarked
 }

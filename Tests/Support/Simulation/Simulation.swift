@@ -50,6 +50,7 @@ package struct Simulation: Sendable {
     var random: SeededRandom
     var queue = EventQueue<SimulationEvent>()
     var hosts: [SimulatedHost] = []
+    var store = SimulatedStore()
     var checker: InvariantChecker
     var responseChecker = ResponseChecker()
     package internal(set) var jobHistory = JobRequestHistory()
@@ -206,6 +207,7 @@ package struct Simulation: Sendable {
         case .agentReceives(let host, let incarnation, let event):
             if self.hosts[host].agentIncarnation == incarnation { self.deliverToAgent(host, event) }
         case .diskSynced(let host, let incarnation): self.didSync(host, incarnation)
+        case .storeCallArrives(let call): self.performStoreCall(call)
         case .connects(let host, let agentIncarnation, let guardIncarnation):
             self.connect(host, agentIncarnation, guardIncarnation)
         case .deadGuardChecked(let host, let incarnation): self.checkDeadGuard(host, incarnation)

@@ -14,6 +14,7 @@ enum SimulationEvent: Sendable {
     case agentResumes(Int, incarnation: UInt64)
     case agentReceives(Int, incarnation: UInt64, NodeEvent)
     case diskSynced(Int, incarnation: UInt64)
+    indirect case storeCallArrives(Simulation.StoreCallInFlight)
 
     case connects(Int, agentIncarnation: UInt64, guardIncarnation: UInt64)
     case connectionEnds(Int, connection: UInt64, isDead: Bool)
@@ -64,7 +65,7 @@ extension SimulationEvent {
             .poisonTaskCrashes(let host, _), .runnerWakes(let host, _, _),
             .lockClientActs(let host, _), .lockClientReconnects(let host, _):
             host
-        case .hostResumes, .linkStops, .tick, .clientRequest: nil
+        case .hostResumes, .linkStops, .tick, .clientRequest, .storeCallArrives: nil
         }
     }
 
@@ -78,7 +79,7 @@ extension SimulationEvent {
             .guardWakes, .guardPollsClock, .guardContinues, .guardKilledByTimer, .childEnds,
             .deadGuardChecked, .runnerWakes,
             .hostResumes, .slewEnds, .linkStops, .lockClientActs, .lockClientReconnects, .tick,
-            .clientRequest:
+            .clientRequest, .storeCallArrives:
             false
         }
     }
@@ -116,7 +117,7 @@ extension SimulationEvent {
         case .queueEvent, .controllerEvent, .poisonTaskCrashes: nil
         case .slewEnds(_, let timerID): .slewEnds(host, timerID: timerID)
         case .delivered, .hostResumes, .linkStops, .lockClientActs, .lockClientReconnects, .tick,
-            .clientRequest:
+            .clientRequest, .storeCallArrives:
             nil
         }
     }

@@ -1,4 +1,5 @@
 import HoldfastCore
+package import HoldfastPaxos
 package import HoldfastSessions
 
 /// The cluster size, timers, workload and fault plan of a simulation.
@@ -17,6 +18,7 @@ package struct SimulationSettings: Sendable {
     package var entryRequestFraction = 0.4
     package var lease: LeaseSettings
     package var plan: FaultPlan
+    package private(set) var engine = Engine.builtin
     /// The duration of fault injection, in virtual time.
     package var faultPhase: Duration
     /// The time after the last fault within which the cluster must converge (I12).
@@ -105,6 +107,24 @@ package struct SimulationSettings: Sendable {
         var steps = SeededRandom(seed: seed ^ 0x57E9_5)
         settings.stepLimit = steps.pick([1, 2, 3, 64])
         settings.idleLimit = steps.pick([0, 1, 4, 4096])
+        return settings
+    }
+
+    /// Returns these settings on the given engine, with faults of its store that depend on the seed.
+    package func on(_ engine: Engine) -> Self {
+        var settings = self
+        settings.engine = engine
+        guard engine != .builtin, !self.isCalm, self.plan != .faultFree else { return settings }
+        var random = SeededRandom(seed: self.seed ^ 0x5702E)
+        settings.plan.lateCommits = random.pick([0, 0.002, 0.02])
+        settings.plan.lostResponses = random.pick([0, 0.002, 0.02])
+        settings.plan.staleReads = random.pick([0, 0.05, 0.3])
+        settings.plan.storeCuts = random.pick([0, 1, 4])
+        settings.plan.storeOutages = random.pick([0, 1, 4])
+        settings.plan.storeDelay = random.pick([
+            .milliseconds(1), .milliseconds(3), .milliseconds(15),
+        ])
+        settings.plan.maximumOutageDuration = self.lease.leaseDuration * random.pick([1, 2])
         return settings
     }
 

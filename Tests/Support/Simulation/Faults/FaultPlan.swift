@@ -117,6 +117,20 @@ package struct FaultPlan: Equatable, Sendable {
     /// D2).
     package var corruptRows = 0.0
 
+    /// The maximum normal latency to the external store, in each direction.
+    package var storeDelay = Duration.milliseconds(2)
+    /// The probability that a call reaches the external store up to 3T late.
+    package var lateCommits = 0.0
+    /// The probability that a call to the external store takes effect, and then times out.
+    package var lostResponses = 0.0
+    /// The probability that a read of the external store returns an earlier state.
+    package var staleReads = 0.0
+    /// The rate at which a host loses the external store, for up to `maximumOutageDuration`.
+    package var storeCuts = 0.0
+    /// The number of times per minute that the external store is down for all hosts.
+    package var storeOutages = 0.0
+    package var maximumOutageDuration = Duration.seconds(10)
+
     /// The probability that the agent fails to prepare a launch.
     package var failedPreparations = 0.0
     /// The probability that a launch fails in the guard.

@@ -49,6 +49,8 @@ extension Simulation {
     /// Returns whether enough other voters have persisted a watermark that reveals a rollback to
     /// `state`.
     private func isRollbackDetectable(_ state: DurableAcceptorState, of host: Int) -> Bool {
+        // No vote depends on the local disk (V4).
+        if self.hasExternalStore { return state.configuration != nil }
         // A host asks the voters in its stored configuration, and earlier voters may have no
         // watermark for it.
         guard state.configuration == nil || state.configuration == self.chosenConfiguration?.bytes
@@ -104,7 +106,9 @@ extension Simulation {
         self.statistics.diskRollbacks += 1
         self.hosts[host].disk = SimulatedDisk(holding: state)
         self.hosts[host].diskFaults.wasRolledBack = true
-        if self.hosts[host].diskFaults.announcedCommit > state.publishedCommitNumber {
+        if self.hosts[host].diskFaults.announcedCommit > state.publishedCommitNumber,
+            !self.hasExternalStore
+        {
             self.hosts[host].diskFaults.hasAmnesia = true
         }
     }
@@ -220,6 +224,7 @@ extension Simulation {
     /// Whether enough voters have intact disks for a record to be chosen.
     var hasQuorum: Bool {
         guard let configuration = self.chosenConfiguration else { return false }
+        if self.hasExternalStore { return self.hasStandby(besides: nil) }
         // In simulations with membership changes, the operator never destroys a disk that is
         // needed.
         guard self.settings.initialMemberCount == nil else { return true }

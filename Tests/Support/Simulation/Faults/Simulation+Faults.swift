@@ -49,6 +49,7 @@ extension Simulation {
 
     private mutating func drawFaults(of host: Int) {
         self.drawCuts(of: host)
+        self.drawStoreFaults(of: host)
         if self.occurs(self.plan.agentCrashes), self.hosts[host].node != nil {
             self.statistics.agentCrashes += 1
             self.killAgent(host)
@@ -113,6 +114,9 @@ extension Simulation {
         if self.occurs(self.plan.isolations) {
             self.statistics.isolations += 1
             self.isolate(host, for: duration)
+            if self.hasExternalStore, self.random.chance(0.5) {
+                self.cutFromStore(host, for: duration)
+            }
         }
     }
 

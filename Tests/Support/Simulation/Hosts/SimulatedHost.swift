@@ -72,6 +72,9 @@ struct SimulatedHost: Sendable {
     /// durable yet.
     var acceptedSessions: [RegisterID: Accepted] = [:]
 
+    /// The first arrival of each heartbeat that this host may acknowledge, on an external store.
+    var heartbeatArrivals: [InvariantChecker.HeartbeatID: VirtualTime] = [:]
+
     var slewTimerID: UInt64 = 0
     var resumeTimerID: UInt64 = 0
     /// The amount by which the RTC will overstate the current suspension.

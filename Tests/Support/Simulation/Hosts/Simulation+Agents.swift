@@ -14,6 +14,7 @@ extension Simulation {
             address: "\(self.names[host]):7000", lease: self.settings.lease)
         settings.vmGeneration = self.vmGeneration(of: host)
         self.hosts[host].agentGeneration = self.hosts[host].generation
+        if self.reachesStore(host) { settings.engine = self.settings.engine }
         settings.stepLimit = self.settings.stepLimit
         settings.idleRegisterLimit = self.settings.idleLimit
         settings.initialReplacementDelay = self.settings.replacementDelay
@@ -110,6 +111,7 @@ extension Simulation {
             return
         }
         let now = self.hosts[host].clock.read(at: self.now)
+        self.recordHeartbeats(in: event, at: host)
         let effective = self.substituteIfCloned(event, host)
         let effects = self.hosts[host].node?.step(effective, at: now) ?? []
         let incarnation = self.hosts[host].agentIncarnation
@@ -168,6 +170,7 @@ extension Simulation {
         case .send(let envelope, let name):
             self.trace.mix(UInt64(host))
             self.send(envelope, from: host, to: name)
+        case .callStore(let request): self.callStore(request, from: host)
         case .sendToGuard(let request): self.sendToGuard(host, request, after: .zero)
         case .lookUpAccount: break
         case .launch(let name, let epoch, let spec): self.launch(host, name, epoch, spec)

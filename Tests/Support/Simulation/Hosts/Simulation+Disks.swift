@@ -54,20 +54,26 @@ extension Simulation {
         self.checkReplica(batch.writes, of: host)
         guard let vote = self.checker.vote(of: host, with: batch.writes) else { return }
         self.handleCompletedRecovery()
+        guard !self.hasExternalStore else { return }
         let writes =
             vote.coversAllRows
             ? self.hosts[host].disk.durable.registers.sorted { $0.key < $1.key }
                 .filter { $0.key.bucket != RegisterID.sessionBucket }
                 .map { DurableAcceptorWrite.accepted($0.key, $0.value) }
             : batch.writes
-        for write in writes {
-            guard case .accepted(let register, let accepted) = write,
-                let record = self.checker.recordAcceptance(register, accepted, by: vote)
-            else { continue }
-            self.responseChecker.check(record, &self.checker)
-            self.log(
-                nil, "chosen", "\(register.key) at \(accepted.ballot): \(Self.text(record))")
+        for case .accepted(let register, let accepted) in writes {
+            self.recordAcceptance(register, accepted, by: vote)
         }
+    }
+
+    mutating func recordAcceptance(
+        _ register: RegisterID, _ accepted: Accepted, by vote: MembershipCheckerState.Vote
+    ) {
+        guard let record = self.checker.recordAcceptance(register, accepted, by: vote) else {
+            return
+        }
+        self.responseChecker.check(record, &self.checker)
+        self.log(nil, "chosen", "\(register.key) at \(accepted.ballot): \(Self.text(record))")
     }
 
     /// Stalls a host's disk for `duration`.

@@ -31,11 +31,13 @@ extension Simulation {
         }
         let sender = InvariantChecker.SenderState(
             name: self.hosts[from].name, agentIncarnation: self.hosts[from].agentIncarnation,
-            durable: self.hosts[from].disk.durable,
-            acceptedSessions: self.hosts[from].acceptedSessions)
+            durable: self.hasExternalStore ? self.store.committed : self.hosts[from].disk.durable,
+            // An acknowledgment that waited for a commit is checked against its heartbeat's arrival.
+            acceptedSessions: self.hasExternalStore ? [:] : self.hosts[from].acceptedSessions)
         for message in envelope.messages {
             self.checker.checkMessage(message, by: from, to: to, sender)
             self.checkSilence(message, of: from)
+            if self.hasExternalStore { self.checkAcknowledgment(message, by: from, to: name) }
             if case .nack(_, .some) = message { self.statistics.conflicts += 1 }
         }
         self.recordReplicaPoll(envelope)
@@ -129,6 +131,7 @@ extension Simulation {
     package mutating func healNetwork() {
         for link in self.cutUntil.indices { self.cutUntil[link] = .zero }
         self.isBuffering = self.isBuffering.map { _ in false }
+        (self.store.downUntil, self.store.cutUntil) = (.zero, [:])
     }
 
     /// Delivers a message again immediately, for a scenario.

@@ -1,4 +1,5 @@
 import HoldfastCore
+import HoldfastNode
 import HoldfastPaxos
 import HoldfastRecords
 
@@ -121,6 +122,15 @@ extension InvariantChecker {
         self.fail(
             .oneConfiguration,
             "\(self.names[host]) adopts a version \(version) that is not the chosen one")
+    }
+
+    /// Records the configuration that a takeover chooses, and checks that its version is new (V5).
+    mutating func recordTakeover(_ head: StoreHead) {
+        guard let newest = self.membership.newest else { return }
+        if head.version <= newest.version {
+            self.fail(.oneConfiguration, "\(head.voter.host) takes over as version \(head.version)")
+        }
+        self.membership.successors[head.version] = head.configuration(like: newest)
     }
 
     /// Checks that a configuration has exactly one chosen successor (M1).

@@ -289,7 +289,11 @@ struct InvariantChecker: Sendable {
     ) throws(WireFormatError) {
         if let after {
             let before = try SessionRecord(bytes: after.value)
-            let isSame = record == before
+            // An open session may update its metadata.
+            let isSame =
+                record == before
+                || record.isOpen && before.isOpen
+                    && (record.epoch, record.nonce) == (before.epoch, before.nonce)
             let isClosing =
                 before.isOpen && !record.isOpen && record.epoch == before.epoch
                 && record.nonce == before.nonce

@@ -54,6 +54,11 @@ package struct SimulationStatistics: Equatable, Sendable {
     /// The number of times that an agent detected that its disk has lost writes, or started with
     /// that fact stored.
     package var amnesias = 0
+    package var takeovers = 0
+    package var lateCommits = 0
+    package var lostResponses = 0
+    package var staleReads = 0
+    package var storeOutages = 0
     package var requests = 0
     /// The number of entry deletions that were proposed because a binding ended (C5).
     package var bindingEnds = 0
@@ -176,6 +181,9 @@ package struct SimulationStatistics: Equatable, Sendable {
             ("agreed numbers", \.agreedNumbers),
             ("hooks and probes", \.hooksAndProbes), ("runner failures", \.runnerFailures),
             ("frozen runners", \.frozenRunners),
+            ("takeovers", \.takeovers), ("late store calls", \.lateCommits),
+            ("lost store responses", \.lostResponses), ("stale store reads", \.staleReads),
+            ("store outages", \.storeOutages),
             ("backups", \.backups), ("restores", \.restores), ("recoveries", \.recoveries),
             ("recoveries abandoned", \.failedRecoveries), ("clocks rejected", \.clockRejections),
             ("claims", \.claims),

@@ -61,6 +61,7 @@ extension Simulation {
             guard initialMembers.allSatisfy({ self.chosenSession(of: $0)?.isOpen == true }) else {
                 continue
             }
+            if self.hasExternalStore { return }
             if self.chosenConfiguration?.voters.map(\.host) != voters {
                 // A host that joined earlier may have taken the voter slot of one of the first
                 // three.
@@ -105,6 +106,9 @@ extension Simulation {
     /// Returns whether the cluster keeps its quorum if a host's disk is permanently lost.
     package func canLose(_ host: Int) -> Bool {
         guard let configuration = self.chosenConfiguration else { return false }
+        if self.hasExternalStore {
+            return self.store.head?.state != .uploading && self.hasStandby(besides: host)
+        }
         let voters = self.hosts.filter { self.isServing($0) && !self.isReplaced($0) }
         let remaining = voters.count { $0.index != host }
         // A proposed reconfiguration may also need the disk.

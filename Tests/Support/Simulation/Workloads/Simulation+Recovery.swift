@@ -2,6 +2,7 @@ import HoldfastCore
 import HoldfastNode
 import HoldfastPaxos
 import HoldfastRecords
+import MemoryStore
 
 /// The state of a simulated operator that takes backups, and recovers or restores the cluster after
 /// a loss of quorum.
@@ -68,7 +69,7 @@ extension Simulation {
         switch self.recovery.phase {
         case .normal:
             self.rejoinHosts()
-            if let voter = self.stepSoleVoter() {
+            if !self.hasExternalStore, let voter = self.stepSoleVoter() {
                 self.recovery.lostCluster = self.chosenConfiguration?.cluster
                 self.destroyDisks([voter])
                 return self.enter(.recovering(needsTokenOverride: false))
@@ -131,6 +132,11 @@ extension Simulation {
             configuration.voter(self.names[$0])?.acceptor == self.hosts[$0].disk.durable.acceptor
         }
         guard self.random.chance(0.75) else { return self.beginRestore() }
+        if self.hasExternalStore {
+            self.destroyDisks(self.hosts.indices.filter { _ in self.random.chance(0.25) })
+            self.loseStore()
+            return self.enter(.recovering(needsTokenOverride: false))
+        }
         // Most clusters that can grow back to three voters are given the time to do so.
         guard voters.count >= 3 || self.hosts.count < 3 || self.random.chance(0.3) else { return }
         let others = self.hosts.indices.filter { !voters.contains($0) }
@@ -283,6 +289,7 @@ extension Simulation {
             host = pending.host
         } else {
             requests = self.drawRestore()
+            self.store.restore(.init())
         }
         self.recovery.request = self.submit(requests.removeFirst(), on: host)
         self.recovery.phase = .restoring(requests)

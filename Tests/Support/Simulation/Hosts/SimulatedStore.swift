@@ -1,0 +1,36 @@
+import HoldfastCore
+import HoldfastNode
+import HoldfastPaxos
+import MemoryStore
+
+/// The simulated external store, with the earlier states that stale reads and restores return.
+struct SimulatedStore: Sendable {
+    var current = MemoryStore()
+    /// Recent states and a sample of older ones, oldest first.
+    private(set) var earlierStates: [MemoryStore] = []
+    /// A counter that changes when the store is restored, which drops the calls in flight.
+    private(set) var generation = 0
+    var downUntil = VirtualTime.zero
+    /// For each host, the time until which it cannot reach the store.
+    var cutUntil: [Int: VirtualTime] = [:]
+
+    /// The highest ballots and the highest ceiling that were ever committed (I5).
+    var committed = DurableAcceptorState(acceptor: AcceptorID(high: 0, low: 0))
+    /// For each host, the time at which it created its latest successful commit.
+    var lastCommit: [Int: VirtualTime] = [:]
+
+    var head: StoreHead? { self.current.head.flatMap { try? StoreHead(bytes: $0) } }
+
+    mutating func recordEarlierState(_ state: MemoryStore) {
+        self.earlierStates.append(state)
+        guard self.earlierStates.count > 32 else { return }
+        let older = self.earlierStates.dropLast(8).enumerated().filter { $0.offset % 2 == 0 }
+        self.earlierStates = older.map(\.element) + self.earlierStates.suffix(8)
+    }
+
+    mutating func restore(_ state: MemoryStore) {
+        self.current = state
+        self.earlierStates = []
+        self.generation += 1
+    }
+}

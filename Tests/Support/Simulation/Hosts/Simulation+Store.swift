@@ -1,0 +1,224 @@
+import HoldfastCore
+import HoldfastEngine
+import HoldfastNode
+import HoldfastPaxos
+import HoldfastSessions
+import MemoryStore
+
+/// The calls to the simulated external store, its faults, and the records that it chooses.
+extension Simulation {
+    /// A call on its way to the store.
+    struct StoreCallInFlight: Sendable {
+        let request: StoreRequest
+        let host: Int
+        let incarnation: UInt64
+        let generation: Int
+        let sent: VirtualTime
+    }
+
+    var hasExternalStore: Bool { self.settings.engine != .builtin }
+
+    /// Returns whether a host's configuration names the engine.
+    ///
+    /// The fifth host of a cluster with fixed members only runs jobs.
+    func reachesStore(_ host: Int) -> Bool {
+        self.hasExternalStore && (host != 4 || self.settings.initialMemberCount != nil)
+    }
+
+    // MARK: Calls
+
+    mutating func callStore(_ request: StoreRequest, from host: Int) {
+        let call = StoreCallInFlight(
+            request: request, host: host, incarnation: self.hosts[host].agentIncarnation,
+            generation: self.store.generation, sent: self.now)
+        var delay = self.drawStoreDelay()
+        if self.drawsStoreFault(self.plan.lateCommits) {
+            self.statistics.lateCommits += 1
+            delay = self.random.duration(upTo: self.settings.lease.leaseDuration * 3)
+        }
+        // A call that has timed out can still take effect.
+        if delay >= request.timeout { self.failStoreCall(call) }
+        self.queue.add(.storeCallArrives(call), at: self.now + delay)
+    }
+
+    mutating func performStoreCall(_ call: StoreCallInFlight) {
+        let deadline = call.sent + call.request.timeout
+        let isAwaited = self.now < deadline
+        guard call.generation == self.store.generation,
+            max(self.store.downUntil, self.store.cutUntil[call.host] ?? .zero) <= self.now
+        else {
+            if isAwaited { self.failStoreCall(call, isRefused: self.random.chance(0.5)) }
+            return
+        }
+        guard let response = self.storeResponse(to: call), isAwaited else { return }
+        let arrival = self.now + self.drawStoreDelay()
+        guard arrival < deadline, !self.drawsStoreFault(self.plan.lostResponses) else {
+            self.statistics.lostResponses += 1
+            return self.failStoreCall(call)
+        }
+        self.respond(.success(response), to: call, at: arrival)
+    }
+
+    private mutating func storeResponse(to call: StoreCallInFlight) -> StoreResponse? {
+        guard case .commit(let commit) = call.request.call else {
+            var state = self.store.current
+            if !self.store.earlierStates.isEmpty, self.drawsStoreFault(self.plan.staleReads) {
+                self.statistics.staleReads += 1
+                state = self.random.pick(self.store.earlierStates)
+            }
+            return try? state.perform(call.request.call)
+        }
+        let (before, previous) = (self.store.current, self.store.head)
+        guard let response = try? self.store.current.perform(.commit(commit)) else {
+            self.checker.fail(.defect, "\(self.names[call.host]) exceeds the limits of a commit")
+            return nil
+        }
+        guard before.head == commit.expected else { return response }
+        self.store.recordEarlierState(before)
+        self.store.lastCommit[call.host] = call.sent
+        self.recordCommit(commit, after: previous, by: call.host)
+        return response
+    }
+
+    private mutating func failStoreCall(_ call: StoreCallInFlight, isRefused: Bool = false) {
+        self.respond(
+            .failure(StoreError("the store does not respond", advice: "wait")), to: call,
+            at: isRefused ? self.now : call.sent + call.request.timeout)
+    }
+
+    private mutating func respond(
+        _ result: Result<StoreResponse, StoreError>, to call: StoreCallInFlight,
+        at time: VirtualTime
+    ) {
+        let event = NodeEvent.storeResponded(call.request.id, result)
+        self.queue.add(.agentReceives(call.host, incarnation: call.incarnation, event), at: time)
+    }
+
+    private mutating func drawStoreDelay() -> Duration {
+        let limit = self.haveFaultsEnded ? .milliseconds(2) : self.plan.storeDelay
+        return self.random.between(limit / 10, limit)
+    }
+
+    private mutating func drawsStoreFault(_ probability: Double) -> Bool {
+        !self.haveFaultsEnded && self.random.chance(probability)
+    }
+
+    // MARK: Chosen records
+
+    /// Passes a successful commit to the checker.
+    ///
+    /// On this engine, nothing else chooses a record.
+    private mutating func recordCommit(
+        _ commit: StoreCommit, after previous: StoreHead?, by host: Int
+    ) {
+        guard let head = self.store.head else {
+            return self.checker.fail(.defect, "\(self.names[host]) commits an unreadable head")
+        }
+        self.trace.mix(head.commitNumber)
+        self.log(
+            host, "store",
+            "commit \(head.commitNumber): version \(head.version), \(head.state), "
+                + "\(commit.puts.count) puts, \(commit.deletes.count) deletes")
+        guard head.state != .restored else {
+            if self.store.generation == 0 {
+                self.checker.fail(.defect, "an intact store is marked")
+            }
+            return
+        }
+        if head.state != .uploading, let previous, previous.nonce != head.nonce {
+            self.statistics.takeovers += 1
+            self.checker.recordTakeover(head)
+        }
+        self.store.committed.ceiling = max(self.store.committed.ceiling, head.ceiling)
+        let vote = MembershipCheckerState.Vote(
+            voterIndex: 0, version: head.version, majority: 1,
+            coversAllRows: previous?.state == .uploading)
+        for row in commit.puts.compactMap({ try? RegisterRow($0) }) {
+            let known = self.store.committed.registers[row.register]?.ballot
+            if known.map({ $0 < row.accepted.ballot }) ?? true {
+                self.store.committed.registers[row.register] = row.accepted
+            }
+            self.recordAcceptance(row.register, row.accepted, by: vote)
+        }
+    }
+
+    /// Records the heartbeats that a host may acknowledge, because it has accepted no close (I7).
+    mutating func recordHeartbeats(in event: NodeEvent, at host: Int) {
+        guard self.hasExternalStore, case .received(let envelope, let sender) = event else {
+            return
+        }
+        for case .heartbeat(let heartbeat) in envelope.messages {
+            let accepted = self.hosts[host].acceptedSessions[.session(of: sender)]
+            let record = accepted.flatMap { try? SessionRecord(bytes: $0.value) }
+            let id = InvariantChecker.HeartbeatID(
+                host: sender, agentNumber: heartbeat.agentNumber, sequence: heartbeat.sequence)
+            guard record?.proves(closed: heartbeat.epoch) != true,
+                self.hosts[host].heartbeatArrivals[id] == nil
+            else { continue }
+            self.hosts[host].heartbeatArrivals[id] = self.now
+        }
+    }
+
+    /// Checks that a voter has made a commit since an acknowledged heartbeat arrived (I5, I7).
+    mutating func checkAcknowledgment(_ message: PeerMessage, by host: Int, to name: HostName) {
+        guard case .heartbeatAcknowledged(let agentNumber, let sequence, _) = message else {
+            return
+        }
+        let id = InvariantChecker.HeartbeatID(
+            host: name, agentNumber: agentNumber, sequence: sequence)
+        guard let arrival = self.hosts[host].heartbeatArrivals[id] else {
+            return self.checker.fail(
+                .noAcknowledgmentAfterClose,
+                "\(self.names[host]) acknowledges \(name) after it accepted its close")
+        }
+        guard self.store.lastCommit[host] ?? .zero < arrival else { return }
+        self.checker.fail(
+            .durableBeforeReply, "\(self.names[host]) acknowledges \(name) without a later commit")
+    }
+
+    // MARK: Faults
+
+    mutating func drawStoreFaults(of host: Int) {
+        if self.occurs(self.plan.storeCuts) {
+            self.cutFromStore(
+                host, for: self.random.duration(upTo: self.plan.maximumOutageDuration))
+        }
+        if host == 0, self.occurs(self.plan.storeOutages) {
+            let duration = self.random.duration(upTo: self.plan.maximumOutageDuration)
+            self.statistics.storeOutages += 1
+            self.log(nil, "store", "is down for \(duration)")
+            self.store.downUntil = self.now + duration
+        }
+    }
+
+    mutating func cutFromStore(_ host: Int, for duration: Duration) {
+        self.log(host, "store", "is unreachable for \(duration)")
+        self.store.cutUntil[host] = self.now + duration
+    }
+
+    /// Replaces the store with an earlier state, or with an empty one.
+    ///
+    /// Every remaining host has stored a later commit number. V7 promises no more than that.
+    mutating func loseStore() {
+        let cluster = self.chosenConfiguration?.cluster
+        let seen = self.hosts.indices.filter { self.configuration(of: $0) != nil }.map {
+            let watermark = self.hosts[$0].disk.durable.storeWatermark
+            return watermark?.cluster == cluster ? watermark?.commitNumber ?? 0 : 0
+        }
+        let candidates = self.store.earlierStates.filter { state in
+            guard let head = state.head.flatMap({ try? StoreHead(bytes: $0) }) else { return false }
+            return head.cluster == cluster && head.commitNumber < seen.min() ?? 0
+        }
+        let isEmptied = candidates.isEmpty || self.random.chance(0.25)
+        self.log(nil, "store", isEmptied ? "is empty" : "is restored")
+        self.store.restore(isEmptied ? MemoryStore() : self.random.pick(candidates))
+    }
+
+    /// Returns whether a member other than `lost` could be the voter.
+    func hasStandby(besides lost: Int?) -> Bool {
+        self.originalHosts.contains {
+            $0.index != lost && self.reachesStore($0.index) && $0.diskFaults.isUsable
+                && self.isMember($0)
+        }
+    }
+}
