@@ -35,11 +35,14 @@ final class Cluster {
         var hasStallingDisks = false
         /// Whether each host has its own loopback address for the ports of jobs.
         var hasPorts = false
+        /// The etcd cluster that stores the state, or `nil` for the built-in engine.
+        var etcd = EtcdServers.Options.fromEnvironment
     }
 
     let scratch: ScratchDirectory
     let options: Options
     let hosts: [TestHost]
+    let etcd: EtcdServers?
     private let networkSwitch: NetworkSwitch?
 
     /// Creates a cluster without starting it, passes it to `body`, and then destroys it.
@@ -89,9 +92,15 @@ final class Cluster {
         self.scratch = scratch
         self.options = options
         let names = (1...options.size).map { "h\($0)" }
+        let members = (0..<(options.etcd?.size ?? 0)).map { "e\($0 + 1)" }
         let networkSwitch =
-            options.isNetworked ? try NetworkSwitch(names, seed: TestRandom().seed) : nil
+            options.isNetworked ? try NetworkSwitch(names + members, seed: TestRandom().seed) : nil
         self.networkSwitch = networkSwitch
+        self.etcd = try options.etcd.map {
+            try EtcdServers(
+                $0, in: scratch, namespaces: networkSwitch?.namespaces.suffix($0.size) ?? [],
+                hasStallingDisks: options.hasStallingDisks)
+        }
         let ports =
             networkSwitch == nil
             ? try FreePorts.find(options.size) : [UInt16](repeating: 7411, count: options.size)
@@ -110,6 +119,7 @@ final class Cluster {
             try TestFile.write(self.configuration(of: host), to: host.configurationPath)
         }
         networkSwitch?.start()
+        try self.etcd?.create()
     }
 
     /// The switch that connects the hosts.
@@ -148,6 +158,7 @@ final class Cluster {
             lease: {\(lease.joined(separator: ", "))}
             labels: {zone: z\(host.name.dropFirst())}
             \(host.disk.map { "data: \($0.path)" } ?? "")
+            \(self.etcd.map { "engine: \($0.configuration())" } ?? "")
             \(appending)
             """
     }
@@ -197,6 +208,7 @@ final class Cluster {
         for host in self.hosts { try host.waitUntilResponding() }
         try first.api.send(EndpointRequest(.createCluster).with(.newClusterName, "test"))
         for host in self.hosts.dropFirst() { try host.join(first) }
+        guard self.etcd == nil else { return }
         let voterCount =
             self.options.voterCount ?? [7, 5, 3, 1].first { $0 <= self.hosts.count } ?? 1
         if voterCount > 3 {
@@ -217,11 +229,20 @@ final class Cluster {
         }
     }
 
+    /// The host that the first responding host knows as the voter of a cluster on etcd.
+    var voter: TestHost {
+        get throws {
+            let engine = self.hosts.lazy.compactMap { try? $0.api.send(.status).engine }.first
+            return try self[engine?.voter ?? ""]
+        }
+    }
+
     private func destroy() {
         for host in self.hosts { host.checkGuard() }
         for host in self.hosts { host.disk?.resume() }
         for host in self.hosts { host.kill() }
         for host in self.hosts { host.destroy() }
+        self.etcd?.destroy()
         self.networkSwitch?.stop()
         for host in self.hosts { host.disk?.remove() }
         let leaks = self.hosts.flatMap(\.leakedResources)

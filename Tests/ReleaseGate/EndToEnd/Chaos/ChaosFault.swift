@@ -18,6 +18,10 @@ struct ChaosFault: Sendable {
         ///
         /// Only the last host has one.
         case clock
+        /// The cluster is on the built-in engine.
+        case voters
+        /// The cluster is on an etcd of three members, each with its own network and disk.
+        case etcd
     }
 
     /// The worst effect that a fault is allowed to have.
@@ -34,6 +38,8 @@ struct ChaosFault: Sendable {
         /// The host is unavailable during the fault, and may then detect lost writes and
         /// permanently stop voting.
         case losesVote
+        /// No job on any host may execute, from the end of the injection until it is reverted.
+        case stopsStore
         /// The cluster may lose acknowledged writes.
         case losesData
 
@@ -69,5 +75,5 @@ struct ChaosFault: Sendable {
     static let all: [ChaosFault] =
         Self.processFaults + Self.networkFaults + Self.diskFaults + Self.clockFaults
         + Self.clientFaults
-        + Self.membershipFaults
+        + Self.membershipFaults + Self.etcdFaults
 }

@@ -25,11 +25,12 @@ struct ChaosRunner {
     private let jobs: ChaosJobWorkload
     private let workloads: [any ChaosWorkload]
 
-    static func options(hostCount: Int) -> Cluster.Options {
+    static func options(hostCount: Int, onEtcd: Bool) -> Cluster.Options {
         Cluster.Options(
             size: hostCount, leaseSeconds: Self.leaseSeconds,
             isNetworked: hostCount > 1 && Privileges.canCreateNetworkNamespaces,
-            hasStallingDisks: Privileges.canStallDisks)
+            hasStallingDisks: Privileges.canStallDisks,
+            etcd: onEtcd ? .init(size: 3, flags: ["--quota-backend-bytes=24000000"]) : nil)
     }
 
     /// Starts all workloads on a cluster that is already serving requests.
@@ -55,7 +56,7 @@ struct ChaosRunner {
             report.log(self.workloads.map(\.summary).joined(separator: "; "))
         }
         _ = try self.waitForRecovery(mayLoseVoter: false)
-        while MonotonicClock.now() < end {
+        while MonotonicClock.now() < end || number <= self.settings.leading.count {
             let plan = self.settings.plan(number, leaseSeconds: Self.leaseSeconds)
             number += 1
             report.startRound(number - 1, plan)
@@ -81,8 +82,10 @@ struct ChaosRunner {
         }
         MonotonicClock.sleep(plan.durationSeconds)
         let count = self.cluster.hosts.count
-        if (count - plan.unavailableHostCount) * 2 <= count,
-            plan.durationSeconds > Self.leaseSeconds
+        let hasLostMajority =
+            self.cluster.etcd == nil && (count - plan.unavailableHostCount) * 2 <= count
+        if hasLostMajority && plan.durationSeconds > Self.leaseSeconds
+            || plan.injections.contains(where: { $0.fault.impact == .stopsStore })
         {
             try self.jobs.requireAllFenced()
         }
@@ -147,7 +150,7 @@ struct ChaosRunner {
             }
             let isRolledBack = mayLoseVoter && status.voterState == "rolled-back"
             if isRolledBack { allHostsVote = false }
-            guard status.voterState == "voting" || isRolledBack else {
+            guard status.voterState == "voting" || isRolledBack || status.engine?.ok == true else {
                 return "\(host.name) does not vote: \(status.voterState)"
             }
             guard status.session.state == "open", status.quorum.ok else {

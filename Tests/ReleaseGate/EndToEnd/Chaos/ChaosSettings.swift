@@ -17,6 +17,8 @@ struct ChaosSettings {
     let hostCount: Int
     /// Whether the test checks recovery time limits in addition to safety.
     let checksTiming: Bool
+    /// The sets of faults for the first rounds, which run however long they take.
+    let leading: [[ChaosFault]]
 
     /// Returns the test duration in seconds from `HOLDFAST_CHAOS_SECONDS`, if it is set.
     ///
@@ -29,19 +31,22 @@ struct ChaosSettings {
     /// Reads the settings from the environment.
     ///
     /// Throws if `HOLDFAST_CHAOS_FAULTS` names an unknown fault.
-    init(hostCount: Int, seconds: Double, checksTiming: Bool) throws {
+    init(hostCount: Int, onEtcd: Bool, seconds: Double, checksTiming: Bool) throws {
         self.checksTiming = checksTiming
         self.seed = TestRandom().seed
         self.hostCount = hostCount
         self.seconds = Self.seconds(hostCount) ?? seconds
         self.firstRound = Self.environmentValue("HOLDFAST_CHAOS_ROUND").flatMap { Int($0) } ?? 1
-        let supported = Self.supportedFaults(hostCount)
+        let supported = Self.supportedFaults(hostCount, onEtcd: onEtcd)
         guard let text = Self.environmentValue("HOLDFAST_CHAOS_FAULTS") else {
+            // On etcd, the first rounds are for the faults of etcd.
+            let leading = supported.filter { $0.requirements.contains(.etcd) }
+            self.leading = leading.map { [$0] }
             self.faults = supported.map { [$0] }
             self.partners = supported.filter { !$0.isExclusive }
             return
         }
-        self.partners = []
+        (self.leading, self.partners) = ([], [])
         let sets = try text.split(separator: ",").map { set in
             try set.split(separator: "+").map { try Self.fault(String($0)) }
         }
@@ -52,7 +57,8 @@ struct ChaosSettings {
 
     func plan(_ number: Int, leaseSeconds: Double) -> ChaosRoundPlan {
         ChaosRoundPlan(
-            number, of: self.faults, partners: self.partners, hostCount: self.hostCount,
+            number, of: number <= self.leading.count ? self.leading : self.faults,
+            partners: self.partners, hostCount: self.hostCount,
             leaseSeconds: leaseSeconds, seed: self.seed)
     }
 
@@ -65,8 +71,8 @@ struct ChaosSettings {
         return fault
     }
 
-    private static func supportedFaults(_ hostCount: Int) -> [ChaosFault] {
-        var available: Set<ChaosFault.Requirement> = [.clock]
+    private static func supportedFaults(_ hostCount: Int, onEtcd: Bool) -> [ChaosFault] {
+        var available: Set<ChaosFault.Requirement> = [.clock, onEtcd ? .etcd : .voters]
         if hostCount > 1 { available.insert(.otherHosts) }
         if hostCount > 1, Privileges.canCreateNetworkNamespaces { available.insert(.network) }
         if Privileges.canStallDisks { available.insert(.disk) }

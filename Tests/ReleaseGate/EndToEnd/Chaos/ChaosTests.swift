@@ -37,10 +37,17 @@ extension EndToEndTests {
             try Self.run(hostCount: hostCount, checksTiming: false)
         }
 
-        private static func run(hostCount: Int, checksTiming: Bool) throws {
+        @Test("On etcd, all safety guarantees hold, also while etcd fails (V1 to V7)")
+        func onEtcd() throws {
+            try #require(Privileges.canCreateNetworkNamespaces)
+            try Self.run(hostCount: 3, onEtcd: true, checksTiming: false)
+        }
+
+        private static func run(hostCount: Int, onEtcd: Bool = false, checksTiming: Bool) throws {
             try #require(Privileges.canStallDisks, Privileges.diskRequirement)
             let settings = try ChaosSettings(
-                hostCount: hostCount, seconds: hostCount == 1 ? 45 : 200, checksTiming: checksTiming
+                hostCount: hostCount, onEtcd: onEtcd,
+                seconds: hostCount == 1 ? 45 : onEtcd ? 300 : 200, checksTiming: checksTiming
             )
             var report = ChaosReporter("chaos on \(hostCount)")
             report.log("HOLDFAST_SEED=\(settings.seed), \(settings.faults.count) kinds of faults")
@@ -51,7 +58,8 @@ extension EndToEndTests {
             var (number, failures) = (settings.firstRound, 0)
             while MonotonicClock.now() < end, failures < Self.failureLimit {
                 do {
-                    try Cluster.run(ChaosRunner.options(hostCount: hostCount)) { cluster in
+                    try Cluster.run(ChaosRunner.options(hostCount: hostCount, onEtcd: onEtcd)) {
+                        cluster in
                         cluster.hosts.last?.clock = try SteppedClock("last", in: cluster.scratch)
                         try cluster.start()
                         let runner = try ChaosRunner(cluster, settings)

@@ -19,12 +19,12 @@ final class StallingDisk {
             && [Self.mkfsPath, Self.mountPath, Self.umountPath].allSatisfy(TestFile.exists)
     }
 
-    init(_ name: String, in scratch: ScratchDirectory) throws {
+    init(_ name: String, megabytes: Int = 32, in scratch: ScratchDirectory) throws {
         let image = scratch.path + "/" + name + ".image"
         self.image = image
         self.path = scratch.path + "/disk-\(getpid())-\(name)"
         try TestFile.write("", to: image)
-        guard truncate(image, 32 << 20) == 0, mkdir(self.path, 0o755) == 0 else {
+        guard truncate(image, megabytes << 20) == 0, mkdir(self.path, 0o755) == 0 else {
             throw HarnessError("cannot make \(image)")
         }
         try Self.run([Self.mkfsPath, "-q", "-F", image], scratch.path + "/disks.log")

@@ -104,7 +104,10 @@ extension TestHost {
     /// progress.
     fileprivate var diskCheckResult: DiskCheckResult? {
         guard self.agent?.isAlive == true else { return .rejected }
-        switch try? self.api.send(.status).voterState {
+        let status = try? self.api.send(.status)
+        // On etcd, nothing depends on the local rows (V4).
+        if status?.engine != nil { return .trusted }
+        switch status?.voterState {
         case "rolled-back": return .rolledBack
         case "voting": return .trusted
         default: return nil

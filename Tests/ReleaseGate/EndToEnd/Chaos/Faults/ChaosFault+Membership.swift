@@ -10,7 +10,7 @@ extension ChaosFault {
     static let membershipFaults = [
         Self.command("leave") { _ in ["leave"] },
         Self.command("rekey") { _ in ["rekey"] },
-        Self.command("one voter") { _ in ["voters", "1"] },
+        Self.command("one voter", needs: [.voters]) { _ in ["voters", "1"] },
         Self.command("remove") { ["remove", $0.others[0].name] },
         Self.replaceHost, .recover,
     ]
@@ -20,10 +20,11 @@ extension ChaosFault {
     ]
 
     private static func command(
-        _ name: String, _ arguments: @escaping @Sendable (FaultContext) -> [String]
+        _ name: String, needs: Set<Requirement> = [],
+        _ arguments: @escaping @Sendable (FaultContext) -> [String]
     ) -> ChaosFault {
         ChaosFault(
-            name, impact: .disruptsProcesses, requirements: [.otherHosts, .network],
+            name, impact: .disruptsProcesses, requirements: needs.union([.otherHosts, .network]),
             isExclusive: true
         ) {
             try Self.interrupt(arguments($0), at: $0)
@@ -49,7 +50,8 @@ extension ChaosFault {
     ///
     /// In half of the cases, the other hosts first take over the survivor's jobs.
     private static let recover = ChaosFault(
-        "recover", impact: .losesData, requirements: [.otherHosts, .network], isExclusive: true
+        "recover", impact: .losesData, requirements: [.otherHosts, .network, .voters],
+        isExclusive: true
     ) { context in
         var generator = context.generator
         if Bool.random(using: &generator) {
@@ -154,6 +156,8 @@ extension Cluster {
                 $0.isSelf && $0.isDrained == true
             }) {
                 try host.api.send(EndpointRequest(.undrainHost, host.name))
+            } else if let engine = status.engine {
+                if engine.standbys.count == self.hosts.count - 1 { return nil }
             } else if try host.api.send(.listVoters).desiredVoterCount != self.hosts.count {
                 try host.api.send(
                     EndpointRequest(.setVoterCount).with(.voterCount, self.hosts.count))
