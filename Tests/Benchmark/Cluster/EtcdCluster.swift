@@ -49,6 +49,15 @@ final class EtcdCluster {
         }
     }
 
+    /// The revision, which counts the commits, and the size of the leader's database in bytes.
+    var usage: (revision: Double, bytes: Double) {
+        get throws {
+            let status = try self.status(self.service().ports[0])
+            let header = try ProtobufMessage(bytes: status.field(1).bytes)
+            return (Double(try header.field(3).integer), Double(try status.field(3).integer))
+        }
+    }
+
     /// Returns the cluster's service, with the current leader as its first member.
     func service() throws -> EtcdService {
         let leaders = try self.ports.filter { port in

@@ -42,9 +42,12 @@ enum FailoverBenchmark {
     }
 
     /// Returns the times from killing a host until its job runs on another host.
+    ///
+    /// The job starts on the first host.
     static func failovers(_ cluster: BenchmarkCluster, rounds: Int) throws -> LatencySample {
         cluster.startPipe.clear()
-        try cluster.createJobs(["mover"], try cluster.job())
+        try cluster.createJobs(
+            ["mover"], try cluster.job(extraFields: "hosts: {prefer: {host: h1}}"))
         var child = try cluster.startPipe.next(within: 10)
         var sample = LatencySample()
         for _ in 0..<rounds {

@@ -1,0 +1,91 @@
+import Glibc
+import HoldfastAPI
+import HoldfastCommand
+
+/// Compares a cluster on etcd with one on the built-in engine, and with a bare etcd transaction.
+enum EngineBenchmark {
+    private static let rounds = 5
+
+    static func measure(_ builtin: BenchmarkCluster, _ report: inout BenchmarkReport) throws {
+        let holder = try SpawnedProcess(["/bin/sleep", "3600"], output: "/dev/null")
+        defer { holder.kill() }
+        try EtcdCluster.run(builtin.directory + "/etcd") { etcd in
+            let ports = try etcd.service().ports
+            try BenchmarkCluster.run(
+                builtin.directory + "/stored", leaseSeconds: builtin.leaseSeconds, etcdPorts: ports
+            ) { stored in
+                let (ours, theirs) = (Self.service(stored, holder), Self.service(builtin, holder))
+                try Self.measureGrowth(etcd, ours, &report)
+                func compare(
+                    _ name: String, with peer: String = "built-in engine", isRate: Bool = false,
+                    target: Double? = nil, other: (() throws -> Double)? = nil,
+                    _ measure: (HoldfastService) throws -> Double
+                ) throws {
+                    let results = try (0..<Self.rounds).map { _ in
+                        (try measure(ours), try other?() ?? measure(theirs))
+                    }
+                    report.addComparison(
+                        "on etcd: \(name)", results.map(\.0), with: peer, results.map(\.1),
+                        isRate: isRate, target: target)
+                }
+                try compare(
+                    "repeated put", with: "transaction, JSON", target: 0.5,
+                    other: { try Self.transactionLatency(ports[0]) }
+                ) { try $0.latency(of: .put) }
+                try compare(
+                    "repeated put", with: "put, gRPC",
+                    other: { try etcd.service().latency(of: .put) }
+                ) { try $0.latency(of: .put) }
+                try compare("repeated put") { try $0.latency(of: .put) }
+                try compare("put of a new key") { try $0.latency(of: .putNewKey) }
+                try compare("linearizable read") { try $0.latency(of: .get) }
+                try compare("puts, 64 clients", isRate: true) { try $0.throughput(of: .put) }
+                try compare("lock and unlock") { try $0.lockLatency() }
+                // The job starts on the voter's host, which is the slowest case on etcd.
+                let failovers = try [stored, builtin].map {
+                    try FailoverBenchmark.failovers($0, rounds: 1).median
+                }
+                report.addComparison(
+                    "on etcd: voter killed → its job runs elsewhere", [failovers[0]],
+                    with: "built-in engine", [failovers[1]], isRate: false, target: nil)
+            }
+        }
+    }
+
+    private static func service(_ cluster: BenchmarkCluster, _ holder: SpawnedProcess)
+        -> HoldfastService
+    {
+        HoldfastService(sockets: cluster.hosts.map(\.socketPath), holder: holder.processID, job: "")
+    }
+
+    /// Measures how fast etcd grows without compaction, while the cluster is idle and with puts.
+    private static func measureGrowth(
+        _ etcd: EtcdCluster, _ service: HoldfastService, _ report: inout BenchmarkReport
+    ) throws {
+        let (seconds, start) = (120.0, try etcd.usage)
+        BenchmarkClock.sleep(seconds)
+        let idle = try etcd.usage
+        report.add("on etcd: idle commits", (idle.revision - start.revision) / seconds, "/s")
+        report.add(
+            "on etcd: idle growth", (idle.bytes - start.bytes) / seconds * 86_400 / 1e6, "MB/day")
+        for _ in 0..<10 { _ = try service.latency(of: .put) }
+        let busy = try etcd.usage
+        report.add(
+            "on etcd: growth per put", (busy.bytes - idle.bytes) / (busy.revision - idle.revision),
+            "bytes")
+    }
+
+    /// Returns the median time of a transaction that compares one key and writes two, in seconds.
+    private static func transactionLatency(_ port: UInt16) throws -> Double {
+        let connection = try BlockingHTTPConnection(port: port)
+        let puts = ["YQ==", "Yg=="].map {
+            #"{"request_put":{"key":"\#($0)","value":"MDEyMzQ1Njc="}}"#
+        }
+        let body =
+            #"{"compare":[{"key":"Yw==","target":"CREATE","create_revision":0}],"#
+            + #""success":[\#(puts.joined(separator: ","))]}"#
+        return try LatencySample.measure(500) {
+            try connection.request("POST", "/v3/kv/txn", Array(body.utf8))
+        }.median
+    }
+}
