@@ -76,7 +76,9 @@ extension Node {
     /// Broadcasts the local clock, and reschedules timers if the cluster time has changed.
     mutating func broadcastClock() {
         guard !self.calendars.isEmpty || self.outbox.timers.isSet(.drainExpiry),
-            self.clock.broadcast(self.calendars.zoneFingerprints, self.gossipPeers, &self.outbox)
+            self.clock.broadcast(
+                self.calendars.zoneFingerprints, self.gossipPeers, asking: self.clockWitnesses,
+                &self.outbox)
         else { return }
         self.updateDrains()
         self.startScan(of: .schedules)
