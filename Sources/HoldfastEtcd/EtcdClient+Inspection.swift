@@ -38,9 +38,10 @@ extension EtcdClient {
                 advice: "list the members of one cluster in 'engine.etcd.endpoints'")
             return findings + [.failure(error)]
         }
-        findings += self.accessRisks.map(StoreFinding.warning)
-        findings += members.compactMap { $0.client.checkQuota($0.status) }.prefix(1)
         let prefix = self.settings.prefix(of: cluster ?? "CLUSTER")
+        findings += self.accessRisks(isOpen: first.client.isOpenToAll(under: prefix))
+            .map(StoreFinding.warning)
+        findings += members.compactMap { $0.client.checkQuota($0.status) }.prefix(1)
         // A member that is cut off from the others reports its status, but cannot commit.
         for (client, status) in members {
             client.prefix = prefix
@@ -61,8 +62,17 @@ extension EtcdClient {
         return findings
     }
 
-    /// The ways in which others could write to the cluster's keys, and thereby run any command.
-    private var accessRisks: [StoreError] {
+    /// Returns whether a client without credentials can read the cluster's head over the network.
+    private func isOpenToAll(under prefix: String) -> Bool {
+        var anonymous = self.settings
+        (anonymous.user, anonymous.certificate, anonymous.key) = (nil, nil, nil)
+        let client = EtcdClient(anonymous, on: self.loop)
+        return self.endpoint.address != nil
+            && (try? client.perform(.readHead, under: prefix, by: Self.deadline)) != nil
+    }
+
+    /// Returns the ways in which others could write to the cluster's keys, and thereby run any command.
+    private func accessRisks(isOpen: Bool) -> [StoreError] {
         let consequence = "and whoever can write to etcd administers the cluster"
         var risks: [StoreError] = []
         if let plain = self.settings.endpoints.first(where: { !$0.usesTLS && $0.address != nil }),
@@ -72,13 +82,11 @@ extension EtcdClient {
                 StoreError(
                     "\(plain) is used without TLS, \(consequence)",
                     advice: "use 'https://' with a client certificate or a login"))
-        } else if self.settings.endpoints.contains(where: \.usesTLS), self.settings.user == nil,
-            self.settings.certificate == nil
-        {
+        } else if isOpen {
             risks.append(
                 StoreError(
-                    "etcd is used without credentials, \(consequence)",
-                    advice: "require a client certificate or a login"))
+                    "etcd accepts clients without credentials, \(consequence)",
+                    advice: "run 'etcdctl auth enable', or start it with --client-cert-auth"))
         }
         for path in [self.settings.key, self.settings.passwordFile].compactMap(\.self) {
             var status = stat()

@@ -57,9 +57,10 @@ final class StoreDriver: Sendable {
     /// Returns the place of a cluster's data, for messages.
     func location(of cluster: String) -> String { self.settings.prefix(of: cluster) }
 
-    /// Returns the quoted command that deletes a cluster's data.
+    /// Returns the quoted commands that delete a cluster's data, and nothing else below its prefix.
     func deleteCommand(for cluster: String) -> String {
-        "'etcdctl del --prefix \(self.location(of: cluster))'"
+        let prefix = self.location(of: cluster)
+        return "'etcdctl del \(prefix)head' and 'etcdctl del --prefix \(prefix).rows/'"
     }
 
     /// Performs a node's call, and passes the resulting event to `completion` on another thread.
@@ -82,8 +83,10 @@ final class StoreDriver: Sendable {
 
     /// Deletes the head and the rows of a cluster, and returns whether none of them is left.
     ///
-    /// The data of another cluster in the same place is never deleted.
-    func erase(_ cluster: ClusterConfiguration, on loop: any EventLoop) -> EventLoopFuture<Bool> {
+    /// Nothing is deleted unless the head names this cluster, and `host` as its voter.
+    func erase(_ cluster: ClusterConfiguration, as host: HostName, on loop: any EventLoop)
+        -> EventLoopFuture<Bool>
+    {
         let promise = loop.makePromise(of: Bool.self)
         self.requests.run { client in
             var (call, failureCount) = (StoreCall.readHead, 0)
@@ -96,9 +99,10 @@ final class StoreDriver: Sendable {
                     failureCount += 1
                     continue
                 }
-                guard let head = response.head,
-                    (try? StoreHead(bytes: head))?.cluster == cluster.cluster
+                guard let head = response.head, let owner = try? StoreHead(bytes: head),
+                    [cluster.cluster, cluster.origin?.cluster].contains(owner.cluster)
                 else { return promise.succeed(true) }
+                guard owner.voter.host == host else { break }
                 var commit = StoreCommit(expected: head, head: [])
                 commit.deletesAllRows = true
                 call = .commit(commit)

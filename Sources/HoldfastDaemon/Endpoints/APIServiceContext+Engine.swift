@@ -60,10 +60,13 @@ extension APIServiceContext {
         guard cluster.engine != .builtin else { return completion(nil) }
         let warning = "the cluster's data is still in \(cluster.engine)"
         guard let store = self.hostInfo.store else { return completion(warning) }
-        store.erase(cluster, on: self.node.loop).assumeIsolated().whenSuccess { isErased in
+        let erasure = store.erase(cluster, as: self.hostInfo.host, on: self.node.loop)
+        erasure.assumeIsolated().whenSuccess { isErased in
             completion(
                 isErased
-                    ? nil : "\(warning); delete it with \(store.deleteCommand(for: cluster.name))")
+                    ? nil
+                    : "\(warning); once no host uses it, delete it with "
+                        + store.deleteCommand(for: cluster.name))
         }
     }
 }

@@ -279,11 +279,13 @@ final class MembershipService {
             guard let configuration = self.cache.configuration else {
                 return completion(.failure(self.failure(.notInCluster, "cannot leave")))
             }
-            if let cluster {
+            let isRemoved = self.cache.health.isRemoved || self.wasReportedRemoved
+            // The cluster continues without a removed host, which has only its own data to discard.
+            if let cluster, !isRemoved || cluster != configuration.name {
                 if let failure = self.refusal(toDestroying: cluster, configuration) {
                     return completion(.failure(failure))
                 }
-                let isLast = self.cache.hosts.count <= 1
+                let isLast = self.cache.hosts.allSatisfy { $0 == self.hostInfo.host }
                 return self.node.releaseSession {
                     guard isLast else { return self.discardState(cluster, completion) }
                     self.context.eraseStore(of: configuration) {
@@ -291,7 +293,7 @@ final class MembershipService {
                     }
                 }
             }
-            guard !self.cache.health.isRemoved, !self.wasReportedRemoved else {
+            guard !isRemoved else {
                 return self.node.releaseSession {
                     self.finish(configuration.name, isCurrent: false, completion)
                 }

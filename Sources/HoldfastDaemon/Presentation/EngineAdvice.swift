@@ -88,7 +88,8 @@ struct EngineAdvice {
         return (
             problem.text(of: self.engine) + (effect ? ", so this host cannot take over" : ""),
             Self.hint(for: problem) + "."
-                + (self.status.quorum.isAvailable ? "" : " Jobs then resume automatically.")
+                + (self.status.quorum.isAvailable || problem == .foreign
+                    ? "" : " Jobs then resume automatically.")
         )
     }
 
@@ -124,7 +125,11 @@ struct EngineAdvice {
 
     /// A warning if the failure of the voter's host would stop the cluster.
     func faultToleranceWarning(without leaving: HostName?) -> String? {
-        guard !self.standbys.contains(where: { $0 != leaving }) else { return nil }
+        // During an outage, no host can tell which of the others reach the store.
+        guard self.status.quorum.isAvailable,
+            self.lastingProblem == nil || self.store.problem == .notConfigured,
+            !self.standbys.contains(where: { $0 != leaving })
+        else { return nil }
         return "no host failure is tolerated: there is no standby, so all jobs stop if "
             + "\(self.voter) fails. \(Self.addStandby.prefix(1).uppercased())\(Self.addStandby.dropFirst())."
     }
@@ -138,8 +143,11 @@ struct EngineAdvice {
         case .failed(let error): error.advice
         case .notConfigured: "use a host that has 'engine' in its host configuration"
         case .restored: "run 'holdfast recover'"
-        case .empty, .foreign:
+        case .empty:
             "set 'engine' to the same servers and prefix as on the other hosts, and restart the agent"
+        case .foreign:
+            "check that 'engine' names the right servers and prefix. If an old snapshot was restored "
+                + "there, 'holdfast recover' says how to replace it"
         }
     }
 }

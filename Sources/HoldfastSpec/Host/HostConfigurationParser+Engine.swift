@@ -47,11 +47,17 @@ extension HostConfigurationParser {
         settings.user = table["user"].flatMap { diagnostics.parseString($0, of: "user")?.value }
         if let prefix = table["prefix"].flatMap({ diagnostics.parseString($0, of: "prefix") }) {
             settings.prefix = prefix.value
-            if !(1...Limits.keyBytes).contains(prefix.value.utf8.count)
-                || hasControlCharacters(prefix.value)
+            // Hints put the prefix into shell commands.
+            let isPlain = prefix.value.allSatisfy {
+                $0.isASCII && ($0.isLetter || $0.isNumber || "/._-:@".contains($0))
+            }
+            if !(1...Limits.keyBytes).contains(prefix.value.utf8.count) || !isPlain
+                || prefix.value.hasPrefix("-")
             {
                 diagnostics.report(
-                    prefix.position, "'prefix' must be a key such as /holdfast/prod/")
+                    prefix.position,
+                    "'prefix' must be a key such as /holdfast/prod/, of letters, digits and '/._-:@'"
+                )
             }
         }
         for (first, second) in [("certificate", "key"), ("user", "password_file")] {
