@@ -24,8 +24,11 @@ package enum Engine: UInt8, Hashable, Sendable, CaseIterable, CustomStringConver
 package struct StoreWatermark: Hashable, Sendable {
     package var cluster: ClusterID
     package var commitNumber: UInt64
+    /// The version in the head of that commit.
+    package var version: UInt64
 
-    package init(cluster: ClusterID, commitNumber: UInt64) {
+    package init(cluster: ClusterID, commitNumber: UInt64, version: UInt64) {
+        self.version = version
         self.cluster = cluster
         self.commitNumber = commitNumber
     }

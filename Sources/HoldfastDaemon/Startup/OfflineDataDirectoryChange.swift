@@ -141,11 +141,19 @@ package enum OfflineDataDirectoryChange: Sendable {
         fflush(nil)
         try store.commit(adoption.writes, commitNumber: adoption.commitNumber)
         StoredHostName.recordMachine(in: directory)
+        let heading = "Adopted \(directory) for host \(host)."
+        guard let holds = adoption.holds else {
+            let options =
+                (others.isEmpty ? "" : " --lost \(others.joined(separator: ","))")
+                + (above.map { " --above \($0)" } ?? "")
+            return "\(heading)\nStart the agent, and run 'holdfast recover\(options)', which also "
+                + "uses the data in the external store. Nothing runs until then."
+        }
         let lines = [
-            "Adopted \(directory) for host \(host).",
+            heading,
             "When the agent starts, every run and lock ends, and jobs start with higher tokens.",
         ]
-        return (lines + RecoveryHoldNotice.lines(RecoveryHoldDocument.list(adoption.holds)))
+        return (lines + RecoveryHoldNotice.lines(RecoveryHoldDocument.list(holds)))
             .joined(separator: "\n")
     }
 

@@ -20,7 +20,7 @@ extension ExternalStore {
         self.observed = (bytes, since)
         let configuration = context.configuration
         let head = bytes.flatMap { try? StoreHead(bytes: $0) }
-        if context.isRecovering, bytes == nil || head?.state == .restored {
+        if context.isRecovering, bytes == nil || head?.state.needsRecovery == true {
             self.swapForNewCluster(configuration, over: bytes, &outbox)
             return []
         }
@@ -30,17 +30,17 @@ extension ExternalStore {
             self.record(bytes == nil ? .empty : .foreign, &outbox)
             return []
         }
-        if head.state == .restored {
+        if head.state.needsRecovery {
             self.record(.restored, &outbox)
             return []
         }
         // mutant v7OlderHeadIsMarked: false
         if self.isOlderThanKnown(head, context) {
-            var marked = head
-            marked.state = .restored
-            self.headCall = PendingCall(
-                call: .commit(StoreCommit(expected: bytes, head: marked.bytes)),
-                created: outbox.now.clocks)
+            // A standby has taken over the restored store, if the head has a voter that is unknown here.
+            let hasForked =
+                head.version > self.watermark?.version ?? 0
+                || head.version == configuration.version && configuration.voters != [head.voter]
+            self.mark(head, as: hasForked ? .diverged : .restored, outbox)
             return []
         }
         guard head.cluster == configuration.cluster else {
@@ -51,6 +51,14 @@ extension ExternalStore {
         self.takeOverIfDue(from: head, unchangedSince: since, context, &outbox)
         return self.raiseWatermark(to: head, outbox)
             + [.configuration(head.configuration(like: configuration))]
+    }
+
+    private mutating func mark(_ head: StoreHead, as state: StoreHead.State, _ outbox: Outbox) {
+        var marked = head
+        marked.state = state
+        self.headCall = PendingCall(
+            call: .commit(StoreCommit(expected: head.bytes, head: marked.bytes)),
+            created: outbox.now.clocks)
     }
 
     /// Returns whether this host has seen a later state of the store than `head` (V7).
@@ -73,8 +81,12 @@ extension ExternalStore {
         let isSilent = now.voterElapsed(since: since) >= interval
         guard !context.isDiskStalled else { return }
         if head.state == .uploading {
+            guard head.voter == self.localVoter else {
+                // The other hosts may recover again without the uploader, which resumes if it returns.
+                guard now.voterElapsed(since: since) >= self.lease.leaseDuration * 2 else { return }
+                return self.mark(head, as: .diverged, outbox)
+            }
             // An earlier agent of this host was interrupted, and has the only complete copy.
-            guard head.voter == self.localVoter else { return }
             return self.swapForNewCluster(context.configuration, over: head.bytes, &outbox)
         }
         // Each takeover postpones all failovers, so a fragmented cluster must settle on one voter.
@@ -98,7 +110,8 @@ extension ExternalStore {
             call: .commit(StoreCommit(expected: head.bytes, head: next.bytes)),
             result: Ownership(
                 head: next, version: next.version, stage: .acquired,
-                silence: isSilent ? interval : .zero), created: now)
+                silence: isSilent ? interval : .zero, replacesOther: head.voter != self.localVoter),
+            created: now)
     }
 
     /// Handles the success of a swap.
@@ -188,7 +201,8 @@ extension ExternalStore {
             // V4: the rows do not change under this head, and a page from before it is stale.
             // mutant v4PageFollowsSwap: head != nil
             let isCurrent =
-                self.ownership.map { head?.nonce == $0.head.nonce } ?? (head?.state == .restored)
+                self.ownership.map { head?.nonce == $0.head.nonce }
+                ?? (head?.state.needsRecovery == true)
             guard isCurrent, let head else {
                 self.listCall?.scheduleRetry(self.lease, outbox)
                 return []

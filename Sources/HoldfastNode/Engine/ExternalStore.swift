@@ -65,6 +65,8 @@ struct ExternalStore: Sendable {
         var stage: Stage
         /// How long the previous voter had made no commit before the takeover (V5).
         var silence = Duration.zero
+        /// Whether the previous voter was another host.
+        var replacesOther = false
     }
 
     /// A call that is repeated until it has a response (V3).
@@ -356,9 +358,11 @@ struct ExternalStore: Sendable {
 
     /// Records a head of this host's cluster, and returns the watermark to persist, if one is due (V7).
     mutating func raiseWatermark(to head: StoreHead, _ outbox: Outbox) -> [Output] {
-        self.watermark = StoreWatermark(cluster: head.cluster, commitNumber: head.commitNumber)
+        self.watermark = StoreWatermark(
+            cluster: head.cluster, commitNumber: head.commitNumber, version: head.version)
         // Only changes are persisted, so that an idle cluster writes nothing to its own disks.
-        let next = StoreWatermark(cluster: head.cluster, commitNumber: head.lastChange)
+        let next = StoreWatermark(
+            cluster: head.cluster, commitNumber: head.lastChange, version: head.version)
         guard next != self.storedWatermark, outbox.hasExpired(self.watermarkNanoseconds) else {
             return []
         }

@@ -12,7 +12,9 @@ extension Node {
         guard let configuration = self.configuration else { return nil }
         return ExternalStore.Context(
             configuration: configuration, newestVersion: self.membership.newestVersion,
-            highestCounter: self.acceptor.highestCounter, isRecovering: self.isRecovering,
+            highestCounter: self.acceptor.highestCounter,
+            // While a recovery is written, the acceptor is reset and the configuration is the old one.
+            isRecovering: self.isRecovering && !self.membership.isSealing,
             isMember: self.isMember(self.localVoter) && self.admissions.removedAt == nil,
             isDiskStalled: self.session.isDiskStalled,
             isShuttingDown: self.session.guardLink?.isShuttingDown == true,
@@ -53,7 +55,8 @@ extension Node {
                 let mark = ReplicaFreshnessMark(
                     version: head.version, floor: head.ceiling, time: self.wall)
                 self.recovery.add(
-                    storeRows: rows, mark: mark, isLast: isLast,
+                    storeRows: rows, mark: mark, hasDiverged: head.state == .diverged,
+                    isLast: isLast,
                     timeout: self.settings.requestTimeout, self.outbox)
                 self.commitRecoveryIfReady()
             case .watermark(let watermark):
@@ -124,6 +127,10 @@ extension Node {
         guard let owned = self.externalStore.ownership, owned.stage == .loaded,
             self.reconfiguration.staleRowScan == nil, !self.reconfiguration.isActivating
         else { return }
+        // V9: a host may learn of its own removal only from the rows. Its head then says `leaving`.
+        guard self.isMember(self.localVoter) || !owned.replacesOther else {
+            return self.handleRemoval(since: self.wall)
+        }
         invariant(
             owned.version == self.configuration?.version && !self.acceptor.hasStaleRows,
             "V4: a voter activates only the rows that it loaded after its swap")
@@ -165,6 +172,12 @@ extension Node {
     func canVote(_ host: HostName) -> Bool {
         self.externalStore.areDisksAuthoritative
             || self.learner.sessions[host]?.record.details?.reachesStore == true
+    }
+
+    /// The non-voters that the voter asks for their clocks, so that its own is not the only one (C7).
+    var clockWitnesses: [HostName] {
+        guard self.externalStore.ownership != nil else { return [] }
+        return Array(self.hosts.lazy.filter { !self.isSilent($0) }.prefix(7))
     }
 
     func storeHealth(at now: ClockReading) -> StoreHealth? {

@@ -16,6 +16,10 @@ package struct StoreHead: Hashable, Sendable {
         case uploading = 4
         /// The store has lost commits, so nothing is decided until a recovery (V7).
         case restored = 5
+        /// As `restored`, and the rows may be incomplete or from a history that has forked (V7, V10).
+        case diverged = 6
+
+        package var needsRecovery: Bool { self == .restored || self == .diverged }
     }
 
     package var cluster: ClusterID

@@ -8,7 +8,10 @@ package struct DirectoryAdoptionCommit: Sendable {
     /// The number of the commit (D4).
     package var commitNumber: UInt64 = 0
     /// The work that the recovery will put on hold (R8).
-    package var holds: RecoveryRecordRewriter
+    ///
+    /// It is `nil` if the recovery must be requested once the agent runs, because it also needs the
+    /// rows of an external store (V7).
+    package var holds: RecoveryRecordRewriter?
 }
 
 extension Node {
@@ -25,13 +28,18 @@ extension Node {
     package mutating func adoptCopy(above: Token?) throws(RecoveryCounterBase.ClockError)
         -> DirectoryAdoptionCommit?
     {
-        guard let configuration = self.configuration, self.survivorReport.mark != nil else {
-            return nil
+        guard let configuration = self.configuration else { return nil }
+        guard self.externalStore.areDisksAuthoritative else {
+            // The store may have been rolled back together with this directory. No head is this new.
+            let watermark = StoreWatermark(
+                cluster: configuration.cluster, commitNumber: .max, version: .max)
+            self.write([.storeWatermark(watermark)], number: self.acceptor.nextWrite())
+            return self.popAdoption(holds: nil)
         }
+        guard self.survivorReport.mark != nil else { return nil }
         let time = self.now.wall
         let preview = self.recoveryPreview
         let base = try preview.base(clock: time, above: above)
-        var adoption = DirectoryAdoptionCommit(holds: preview.holds())
         let lost = self.members.filter { $0.host != self.settings.host }.map {
             ClusterConfiguration.Voter(host: $0.host, acceptor: $0.acceptor)
         }
@@ -39,6 +47,11 @@ extension Node {
             by: self.localVoter, without: lost, nonce: self.outbox.randomness.nextIdentifier(),
             base: base, time: time)
         self.commitRecovery(as: next, adopting: SurvivorRowMerger())
+        return self.popAdoption(holds: preview.holds())
+    }
+
+    private mutating func popAdoption(holds: RecoveryRecordRewriter?) -> DirectoryAdoptionCommit {
+        var adoption = DirectoryAdoptionCommit(holds: holds)
         for case .write(let writes, let number) in self.popEffects() {
             adoption.writes += writes
             adoption.commitNumber = number

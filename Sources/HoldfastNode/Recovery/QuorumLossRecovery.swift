@@ -98,10 +98,12 @@ struct QuorumLossRecovery: Sendable {
 
     /// Adds a page of rows from a restored external store.
     mutating func add(
-        storeRows rows: [RegisterRow], mark: ReplicaFreshnessMark, isLast: Bool, timeout: Duration,
+        storeRows rows: [RegisterRow], mark: ReplicaFreshnessMark, hasDiverged: Bool, isLast: Bool,
+        timeout: Duration,
         _ outbox: Outbox
     ) {
         self.add(rows, mark: mark, ceiling: mark.floor, timeout: timeout, outbox)
+        self.collection?.rows.hasDiverged = hasDiverged
         if isLast { self.collection?.awaitsStore = false }
     }
 

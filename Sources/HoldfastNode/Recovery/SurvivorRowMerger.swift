@@ -11,6 +11,8 @@ struct SurvivorRowMerger: Sendable {
     private var newest: (version: UInt64, floor: UInt64) = (0, 0)
     /// The highest counter that any survivor has promised or accepted.
     private(set) var ceiling: UInt64 = 0
+    /// Whether the newest version may lack what an older one has chosen, so that all rows count (V7).
+    var hasDiverged = false
 
     /// Adds the rows of a host with the given completeness mark.
     ///
@@ -31,9 +33,10 @@ struct SurvivorRowMerger: Sendable {
     var merged: SortedMap<RegisterID, Accepted> {
         var merged = self.versions[self.newest.version] ?? SortedMap()
         for version in self.versions.keys.sorted() where version < self.newest.version {
+            let floor = self.hasDiverged ? 0 : self.newest.floor
             for (register, accepted) in self.versions[version] ?? SortedMap() {
                 // mutant r11OldRowsAreExcluded: true
-                guard accepted.ballot.counter > self.newest.floor else { continue }
+                guard accepted.ballot.counter > floor else { continue }
                 Self.keepNewest(accepted, register, in: &merged)
             }
         }

@@ -119,13 +119,16 @@ struct MetadataTable {
 }
 
 extension StoreWatermark {
-    var bytes: [UInt8] { self.cluster.bytes + self.commitNumber.bigEndianBytes }
+    var bytes: [UInt8] {
+        self.cluster.bytes + self.commitNumber.bigEndianBytes + self.version.bigEndianBytes
+    }
 
     fileprivate init?(bytes: [UInt8]) {
-        guard bytes.count == 24, let cluster = Identifier128(bytes: Array(bytes[..<16])),
-            let commitNumber = UInt64(bigEndianBytes: bytes[16...])
+        guard bytes.count == 32, let cluster = Identifier128(bytes: Array(bytes[..<16])),
+            let commitNumber = UInt64(bigEndianBytes: bytes[16..<24]),
+            let version = UInt64(bigEndianBytes: bytes[24...])
         else { return nil }
-        self.init(cluster: cluster, commitNumber: commitNumber)
+        self.init(cluster: cluster, commitNumber: commitNumber, version: version)
     }
 }
 

@@ -174,6 +174,60 @@ struct ExternalStoreTests {
         #expect(cluster.value(of: "x", at: b) == "1")
     }
 
+    @Test(
+        "A recovery keeps the voter's writes, although a standby took over the restored store (V7)")
+    func fork() throws {
+        var cluster = try self.cluster(standbys: 1)
+        cluster.set("x", to: "old", at: a)
+        cluster.crashAgent(b)
+        let snapshot = cluster.store
+        for key in ["x", "y"] + (1...30).map({ "z\($0)" }) { cluster.set(key, to: "new", at: a) }
+        cluster.run(for: .seconds(2))
+        cluster.crashAgent(a)
+        cluster.store = snapshot
+        cluster.start(b)
+        cluster.run(for: .seconds(2))
+        cluster.start(a)
+        cluster.run(for: .seconds(15))
+        #expect(try self.head(cluster).state == .diverged)
+        try cluster.changeMembership(.recover(lost: []), at: b)
+        cluster.run(for: .seconds(15))
+        #expect(["x", "y"].map { cluster.value(of: $0, at: c) } == ["new", "new"])
+    }
+
+    @Test("If the recovering host fails before its upload, the others recover without it (V10)")
+    func abandonedRecovery() throws {
+        var cluster = try self.cluster()
+        cluster.set("x", to: "1", at: a)
+        cluster.run(for: .seconds(2))
+        let replica = try #require(cluster.hosts[a]?.node?.replicaHost)
+        cluster.store = .init()
+        cluster.run(for: .seconds(15))
+        _ = cluster.submit(.recover(lost: []), at: a)
+        cluster.run(for: .seconds(2))
+        #expect(try self.head(cluster).state == .uploading)
+        cluster.crashMachine(a)
+        cluster.run(for: .seconds(20))
+        try cluster.changeMembership(.recover(lost: [a]), at: replica)
+        cluster.run(for: .seconds(15))
+        #expect(cluster.value(of: "x", at: replica) == "1")
+    }
+
+    @Test("A removed standby that has restarted does not serve (V9)")
+    func removedStandby() throws {
+        var cluster = try self.cluster(standbys: 1)
+        cluster.crashAgent(b)
+        cluster.run(for: .seconds(10))
+        try cluster.changeMembership(.remove(b), at: a)
+        cluster.crashAgent(a)
+        cluster.start(b)
+        cluster.run(for: .seconds(15))
+        #expect(!cluster.isServing(b) && !cluster.isServing(c))
+        cluster.start(a)
+        cluster.run(for: .seconds(15))
+        #expect(try self.head(cluster).voter.host == a && cluster.isServing(c))
+    }
+
     @Test("A recovery uses the rows of a restored store that no surviving host has (V7)")
     func salvage() throws {
         var cluster = try self.cluster()

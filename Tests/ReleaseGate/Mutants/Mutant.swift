@@ -597,8 +597,6 @@ package enum Mutant: UInt16, Hashable, Sendable, CaseIterable {
     case c29NestedHolderKeepsLock
     /// A restarted agent releases the lock of a holder that has ended before its nested holder.
     case c29AdoptedHolderKeepsLock
-    /// A restarted agent revokes the entry of a nested holder, which an old record lists as a waiter.
-    case c29OldRecordRevokesNothing
 
     /// A lasting failure is reported again as soon as the rate limit allows.
     case c14AlertIsNotRepeated

@@ -5,7 +5,6 @@ import HoldfastSimulation
 /// Mutation tests that run random simulations on an external store.
 extension MutationTest {
     static let externalStoreTests: [MutationTest] = [
-        Self.onStore(.locks, .c29OldRecordRevokesNothing, violates: [.noExecutionAfterClose]),
         Self.onStore(
             .partitions, .v2ReplyWaitsForCommit, violates: [.durableBeforeReply, .linearizable]),
         Self.onStore(

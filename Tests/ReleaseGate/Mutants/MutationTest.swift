@@ -70,6 +70,7 @@ struct MutationTest: Sendable {
         .n2HigherBallot: 17, .n4HostNumberIsReplicated: 13, .n6LostIsNotReturned: 13,
         .n9ReachableBothWays: 38,
         .p2CachedBallotOnce: 14, .p8ReadPrecedesPrepare: 19, .p8RejectionBypassesCache: 29,
+        .v5VersionRisesByTwo: 75,
     ]
 
     /// Runs the trial with the mutant enabled, seed by seed, until an invariant is violated.

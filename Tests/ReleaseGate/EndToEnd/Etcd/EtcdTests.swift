@@ -135,7 +135,9 @@ extension EndToEndTests {
                     output += try cluster.expectCommand(
                         "holdfast kv put a b", at: host, status: 69, prints: "cannot reach etcd at")
                 }
-                #expect(!output.contains("recover") && !output.contains("voters back"))
+                for advice in ["recover", "voters back", "there is no standby"] {
+                    #expect(!output.contains(advice))
+                }
                 try cluster.expectCommand("holdfast recover --name test", status: 78)
                 try etcd.start()
                 try cluster.waitUntilServing()
@@ -168,6 +170,45 @@ extension EndToEndTests {
                 _ = try cluster.waitUntilRunning("web", above: before.token ?? 0)
                 try cluster.waitUntilServing()
                 try cluster.expectCommand("holdfast kv get late", at: cluster.hosts[1], prints: "1")
+            }
+        }
+
+        @Test("A removed host cannot delete the cluster's data, and an open etcd gets a warning")
+        func removedHost() throws {
+            try Cluster.runFormed(Self.options(2)) { cluster in
+                let (etcd, host) = (try #require(cluster.etcd), cluster.hosts[1])
+                let login = "user: nobody, password_file: /dev/null"
+                try Self.reconfigure(host, engine: etcd.configuration(login))
+                try cluster.waitUntilServing()
+                try cluster.expectCommand(
+                    "holdfast doctor; true", at: host, prints: "without credentials")
+                try cluster.retryUntilSuccess(
+                    "holdfast kv put kept 1 && holdfast remove h1", at: host)
+                try cluster.retryUntilSuccess("holdfast status | grep 'was removed'")
+                try cluster.expectCommand("holdfast leave --destroy test")
+                try cluster.retryUntilSuccess("holdfast kv get kept", at: host)
+            }
+        }
+
+        @Test("A host with an older copy of its data directory recovers with the rows in etcd (V7)")
+        func adoption() throws {
+            try Cluster.runFormed(Self.options(1)) { cluster in
+                let host = cluster.hosts[0]
+                try cluster.expectCommand("holdfast kv put deleted 1")
+                host.kill()
+                try cluster.expectCommand("cp -a \(host.dataPath) old")
+                try host.start()
+                try cluster.retryUntilSuccess("holdfast kv put late 1")
+                try cluster.expectCommand("holdfast kv delete deleted")
+                host.kill()
+                try cluster.expectCommand(
+                    "rm -r \(host.dataPath) && cp -a old \(host.dataPath) && "
+                        + "\(TestPrograms.agent) --config \(host.configurationPath) --adopt-data",
+                    prints: "run 'holdfast recover'")
+                try host.start()
+                try cluster.retryUntilSuccess("holdfast recover --name test")
+                try cluster.retryUntilSuccess("holdfast kv get late")
+                try cluster.expectCommand("holdfast kv get deleted", status: 4)
             }
         }
 

@@ -1,5 +1,6 @@
 import HoldfastCore
 import HoldfastNode
+import HoldfastPaxos
 import HoldfastRecords
 import HoldfastSimulation
 import Testing
@@ -20,6 +21,18 @@ import Testing
         arguments: [707, 437, 2015, 392, 144, 259] as [UInt64])
     func scheduleSeeds(seed: UInt64) {
         var simulation = Simulation(FaultProfile.schedules.settings(seed: seed))
+        simulation.runToEnd()
+        #expect(simulation.violation == nil)
+    }
+
+    // The seeds found these bugs:
+    // - 47: The voter knew only one other clock, and followed its own, which was behind.
+    // - 57: A second recovery reserved the store for the cluster that it was replacing.
+    @Test(
+        "Seeds that once failed on an external store now pass",
+        arguments: [(FaultProfile.schedules, 47), (.recovery, 57)] as [(FaultProfile, UInt64)])
+    func storeSeeds(profile: FaultProfile, seed: UInt64) {
+        var simulation = Simulation(profile.settings(seed: seed).on(.etcd))
         simulation.runToEnd()
         #expect(simulation.violation == nil)
     }

@@ -119,8 +119,8 @@ extension Simulation {
             host, "store",
             "commit \(head.commitNumber): version \(head.version), \(head.state), "
                 + "\(commit.puts.count) puts, \(commit.deletes.count) deletes")
-        guard head.state != .restored else {
-            if self.store.generation == 0 {
+        guard !head.state.needsRecovery else {
+            if self.store.generation == 0, previous?.state != .uploading {
                 self.checker.fail(.defect, "an intact store is marked")
             }
             return
