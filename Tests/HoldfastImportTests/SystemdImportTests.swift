@@ -9,7 +9,7 @@ struct SystemdImportTests {
     @Test("The defaults of systemd are written out")
     func defaults() throws {
         try ImportFixture(service: "ExecStart=/opt/a").expectJobs(
-            "a: {command: [/opt/a], user: root, restart: never, stop: {grace: 90s}}")
+            "a: {command: [/opt/a], user: root, restart: on-host-loss, stop: {grace: 90s}}")
     }
 
     @Test("A service keeps its hooks, limits and protections")
@@ -131,7 +131,7 @@ struct SystemdImportTests {
             ]
         ).expectJobs(
             """
-            a-b: {command: [/opt/new], user: root, restart: never, stop: {grace: 90s}, nice: 3,
+            a-b: {command: [/opt/new], user: root, restart: on-host-loss, stop: {grace: 90s}, nice: 3,
               env: {B: "2"}, pid_file: /run/a.pid}
             """)
     }
@@ -194,9 +194,9 @@ struct SystemdImportTests {
             ]
         ).expectJobs(
             """
-            web: {command: [/opt/a], user: root, restart: never, stop: {grace: 90s},
+            web: {command: [/opt/a], user: root, restart: on-host-loss, stop: {grace: 90s},
               depends_on: [db, setup]}
-            db: {command: [/opt/a], user: root, restart: never, stop: {grace: 90s},
+            db: {command: [/opt/a], user: root, restart: on-host-loss, stop: {grace: 90s},
               ready: {after: 1s}}
             setup: {command: [/opt/a], user: root, restart: never, stop: {grace: 90s}}
             """, warnings: 2)

@@ -103,7 +103,7 @@ struct HostFailureTests {
                 try job.run(1, Self.missing) + job.run(1, .refused("no such user"))
                 + job.run(1, .exited(code: 0), .preStartFailed)
             #expect(Set(hosts).count == 3)
-            #expect(job.record.shouldRun == (condition != .never))
+            #expect(job.record.shouldRun == condition.coversExits)
         }
         var job = Job { $0.restart.condition = .never }
         #expect(try job.run(3) == "a", "a command that was executed is not repeated")

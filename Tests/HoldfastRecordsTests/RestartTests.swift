@@ -74,6 +74,15 @@ struct RestartTests {
             how: .signalled(9, dumpedCore: false), cause: .fenced, idleReason: .finished,
             delay: .zero),
         Row(
+            title: "C3: on-host-loss, failure", condition: .onHostLoss, how: .exited(code: 1),
+            idleReason: .finished, delay: .zero),
+        Row(
+            title: "C3: on-host-loss, host shutdown", condition: .onHostLoss, how: .exited(code: 0),
+            cause: .hostShutdown, idleReason: .none, delay: .zero),
+        Row(
+            title: "C3: on-host-loss, fenced", condition: .onHostLoss,
+            how: .signalled(9, dumpedCore: false), cause: .fenced, idleReason: .none, delay: .zero),
+        Row(
             title: "C3: always, host shutdown", condition: .always, how: .exited(code: 0),
             cause: .hostShutdown, idleReason: .none, delay: .zero),
         Row(

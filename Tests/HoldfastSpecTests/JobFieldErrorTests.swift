@@ -156,8 +156,8 @@ struct JobFieldErrorTests {
             (
                 "restart: alway",
                 [
-                    "f:5:14: 'restart' is 'alway', which is not one of always, on-failure, never "
-                        + "(did you mean 'always'?)"
+                    "f:5:14: 'restart' is 'alway', which is not one of always, on-failure, never, "
+                        + "on-host-loss (did you mean 'always'?)"
                 ]
             ),
             (

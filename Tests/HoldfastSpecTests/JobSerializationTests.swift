@@ -150,7 +150,7 @@ private struct RandomJobGenerator {
             Label(name: "l\($0)", value: self.text(allowsControl: false))
         }
         job.start = StartMode.allCases[self.next(2)]
-        job.restart.condition = RestartPolicy.Condition.allCases[self.next(3)]
+        job.restart.condition = RestartPolicy.Condition.allCases[self.next(4)]
         job.restart.delay = .milliseconds(self.next(60_000))
         if self.next(2) == 0 {
             job.restart.limit = .init(

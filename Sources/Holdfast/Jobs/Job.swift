@@ -12,6 +12,8 @@ public struct Job: Hashable, Sendable {
         case onFailure = "on-failure"
         /// Restarts the job after every exit.
         case always
+        /// Restarts the job only after its host was lost or shut down, and not after an exit.
+        case onHostLoss = "on-host-loss"
         /// Never restarts the job.
         case never
     }

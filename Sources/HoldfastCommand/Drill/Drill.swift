@@ -129,6 +129,11 @@ final class Drill {
     // MARK: Steps
 
     private func kill() throws(APIFailure) -> Step {
+        guard self.plan.isKilled else {
+            return Step(
+                action: .kill, host: self.plan.origin, result: .skipped,
+                message: DrillPlan.killSkipReason)
+        }
         let start = ContinuousClock.now
         let killed = try self.client.send(
             EndpointRequest(.signalJob, self.key).with(.signalName, "KILL"))

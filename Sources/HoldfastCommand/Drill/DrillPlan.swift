@@ -49,7 +49,7 @@ struct DrillPlan {
         {
             throw refusal(
                 "it has 'restart: never', so it runs at most once and does not fail over",
-                "set 'restart: on-failure' if the job may run again, or \(check)", .badData)
+                "set 'restart: on-host-loss' if the job may run again, or \(check)", .badData)
         }
         guard document.phase != .running || document.job == nil else { return }
         throw refusal(
@@ -101,9 +101,14 @@ struct DrillPlan {
             exitStatus: .notRunning)
     }
 
+    /// Whether the drill kills the job, which it does only if the job then restarts.
+    var isKilled: Bool { self.spec.restart.condition.coversExits }
+    static let killSkipReason = "the job does not restart after an exit (restart: on-host-loss)"
+
     /// The description that the user confirms.
     var lines: [String] {
-        var steps = ["Kill its main process with SIGKILL, and wait for the restart."]
+        var steps =
+            self.isKilled ? ["Kill its main process with SIGKILL, and wait for the restart."] : []
         if let time = self.freezeTime {
             steps.append("Freeze it for \(DurationFormat.format(time)), as on a loss of quorum.")
         }
@@ -135,7 +140,7 @@ struct DrillPlan {
     }
 
     private var notes: [String] {
-        var notes: [String] = []
+        var notes = self.isKilled ? [] : ["note: nothing is killed, because \(Self.killSkipReason)"]
         if self.freezeTime == nil {
             notes.append("note: the job is not frozen, because \(self.freezeSkipReason)")
         } else if let text = self.freezeLimitText {
@@ -149,7 +154,7 @@ struct DrillPlan {
             notes.append(
                 "warning: each step starts the job again. If it finishes, the drill ends early")
         }
-        if !self.spec.alertHooks.onFailure.isEmpty {
+        if self.isKilled, !self.spec.alertHooks.onFailure.isEmpty {
             notes.append("warning: the kill is a failure, so 'on_failure' may send an alert")
         }
         if let handoff = DaemonDelegatingCommand.find(in: self.spec.command) {

@@ -64,9 +64,10 @@ struct RunCommand: ParsableCommand {
 
     @Option(
         help: .init(
-            "The restart policy: on-failure, always or never. (default: on-failure)",
+            "The restart policy: on-failure, always, on-host-loss or never. (default: on-failure)",
             valueName: "policy"),
-        completion: .list(["on-failure", "always", "never"]), transform: Self.parseRestartCondition)
+        completion: .list(["on-failure", "always", "on-host-loss", "never"]),
+        transform: Self.parseRestartCondition)
     var restart: RestartPolicy.Condition?
 
     @Flag(help: "Run the command once, connect its input and output, and exit with its status.")
@@ -191,8 +192,9 @@ struct RunCommand: ParsableCommand {
         switch text {
         case "always": return .always
         case "on-failure": return .onFailure
+        case "on-host-loss": return .onHostLoss
         case "never": return .never
-        default: throw ValidationError("expected always, on-failure or never")
+        default: throw ValidationError("expected always, on-failure, on-host-loss or never")
         }
     }
 }

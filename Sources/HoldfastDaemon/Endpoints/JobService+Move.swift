@@ -118,7 +118,7 @@ extension JobService {
         if job.spec.restart.condition == .never {
             return Self.moveError(
                 key, why: "it runs at most once ('restart: never'), so it would not start again",
-                next: place)
+                next: "set 'restart: on-host-loss' if it may, or \(place)")
         }
         if !job.isWanted { return Self.moveError(key, why: "it is stopped", next: start) }
         guard record.idleReason == .finished else { return nil }

@@ -141,12 +141,12 @@ struct CrontabConverter {
 
     private func setSchedule(_ times: [String], of job: inout ImportedJob, _ line: InputLine) {
         guard times != ["@reboot"] else {
-            job.set("restart", "never", line)
+            job.set("restart", "on-host-loss", line)
             job.set("leftovers", "wait", line)
             return job.warn(
                 line,
-                "The job runs once when it is applied, not at every boot. To keep a program "
-                    + "running, set 'restart: always'. Leave a task for each boot in cron.")
+                "The job fails over while it runs, but once it has exited, no boot starts it "
+                    + "again. Leave a task for each boot in cron.")
         }
         let fields = times.map { field in
             guard let (low, high) = field.cut(at: "~") else { return field }

@@ -113,8 +113,10 @@ struct SupervisordProgramConverter {
         }
         let (restart, line) = self.take("autorestart") ?? ("unexpected", origin)
         let isConditional = restart.lowercased() == "unexpected"
+        // supervisord starts a program at every boot, unless it has autostart=false.
+        let once = self.job.fields["start"] == nil ? "on-host-loss" : "never"
         self.job.set(
-            "restart", isConditional ? "on-failure" : Self.isFalse(restart) ? "never" : "always",
+            "restart", isConditional ? "on-failure" : Self.isFalse(restart) ? once : "always",
             line, remark: line == origin ? "supervisord's default" : nil)
         if let (value, line) = self.take("exitcodes"), value != "0" {
             self.job.set("success_codes", .list(value.parts(separatedBy: ", ")), line)

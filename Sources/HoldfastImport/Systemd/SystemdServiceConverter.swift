@@ -21,6 +21,8 @@ final class SystemdServiceConverter {
     var isOneShot: Bool { self.type == "oneshot" }
     /// Whether the unit belongs to a user's service manager.
     private let isUserUnit: Bool
+    /// Whether `systemctl enable` makes the unit start at every boot.
+    private let isEnabled: Bool
 
     init(_ unit: SystemdUnit, _ context: ImportContext) {
         self.unit = unit
@@ -30,6 +32,9 @@ final class SystemdServiceConverter {
             origin: unit.origin)
         self.job.isTemplate = unit.isTemplate
         self.isUserUnit = context.host.absolute(unit.origin.file).contains("/systemd/user/")
+        self.isEnabled = ["WantedBy", "RequiredBy", "UpheldBy"].contains {
+            unit.peek("Install." + $0) != nil
+        }
         if self.isUserUnit { self.job.serviceManagerUser = self.managerUser }
     }
 
@@ -456,11 +461,13 @@ final class SystemdServiceConverter {
             }
             return
         }
+        // systemd starts an enabled unit at every boot, whatever its policy is.
+        let fallback = self.isOneShot && !self.isEnabled ? "never" : "on-host-loss"
         let policies = [
-            "no": "never", "always": "always", "on-failure": "on-failure",
-            "on-abnormal": "on-failure", "on-abort": "on-failure", "on-watchdog": "on-failure",
+            "always": "always", "on-failure": "on-failure", "on-abnormal": "on-failure",
+            "on-abort": "on-failure", "on-watchdog": "on-failure",
         ]
-        let policy = policies[value] ?? "never"
+        let policy = policies[value] ?? fallback
         if value != "no", policy != value {
             self.job.warn(
                 line,
@@ -468,7 +475,7 @@ final class SystemdServiceConverter {
                     + "for exit statuses that are no failure.")
         }
         var details: [(path: String, text: String, line: InputLine)] = []
-        if policy != "never" {
+        if policy != fallback {
             // systemd's delay is constant unless it has a maximum.
             self.with("Service.RestartSec") { directive throws(UnconvertibleValue) in
                 let delay = try SystemdSyntax.duration(directive.value) ?? Limits.jobDuration
@@ -490,7 +497,7 @@ final class SystemdServiceConverter {
                 details.append(("limit", text, directive.line))
             }
         }
-        let remark = self.isOneShot ? nil : "systemd's default; consider 'always'"
+        let remark = self.isOneShot ? nil : "not after an exit, as in systemd; consider 'always'"
         self.job.set(
             details.isEmpty ? "restart" : "restart.policy", policy, line,
             remark: directive == nil ? remark : nil)

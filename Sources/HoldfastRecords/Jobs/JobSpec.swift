@@ -174,7 +174,13 @@ package struct RestartPolicy: Hashable, Sendable {
         case always = 1
         /// Restarts the job unless it exited with status 0 or was stopped.
         case onFailure = 2
+        /// Runs the job at most once.
         case never = 3
+        /// Restarts the job only if its host was lost, was shut down or had no quorum.
+        case onHostLoss = 4
+
+        /// Whether a run that exits or fails by itself can be followed by another.
+        package var coversExits: Bool { self == .always || self == .onFailure }
     }
 
     package var condition: Condition

@@ -43,7 +43,7 @@ extension KeyRecord {
         if self.endTick(attempt) { return }
         guard let job = self.job else { return }
         if job.spec.schedule != nil { return self.resumeAfterUnscheduledRun(at: report.endedAt) }
-        if isRelaunched, job.spec.restart.condition == .never {
+        if isRelaunched, !job.spec.restart.condition.coversExits {
             self.delay = .zero
             return
         }
@@ -135,7 +135,7 @@ extension KeyRecord {
         let isSuccess = outcome.status == .succeeded
         // mutant c3RestartPolicyIsObeyed: .always
         switch policy.condition {
-        case .never:
+        case .never, .onHostLoss:
             self.idleReason = .finished
             return
         case .onFailure:

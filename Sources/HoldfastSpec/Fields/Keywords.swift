@@ -18,6 +18,7 @@ extension RestartPolicy.Condition {
         case .always: "always"
         case .onFailure: "on-failure"
         case .never: "never"
+        case .onHostLoss: "on-host-loss"
         }
     }
 }

@@ -19,7 +19,7 @@ extension JobsFile {
         let ambiguous = Set(
             self.jobs.filter {
                 !$0.spec.isService && $0.spec.schedule == nil
-                    && $0.spec.restart.condition == .onFailure
+                    && [.onFailure, .onHostLoss].contains($0.spec.restart.condition)
             }.map(\.key))
         var runtimeDirectoryOwners: [String: Key] = [:]
         var sequenceUsers: [IDSequenceName: [Key]] = [:]
@@ -28,6 +28,12 @@ extension JobsFile {
                 notes.insert(self.note(on: field, of: job, message))
             }
             let spec = job.spec
+            if spec.restart.condition == .never, spec.isService || spec.reload != nil {
+                add(
+                    .restart,
+                    "\(quoted(job.key.text)) looks like a service, but with 'restart: never' it "
+                        + "does not fail over and stays down after a reboot; use 'on-host-loss'")
+            }
             if !spec.plan[.state].isEmpty,
                 !spec.placement.require.contains(where: { $0.name == "host" })
             {

@@ -15,7 +15,7 @@ extension InvariantChecker {
         switch job.spec.restart.condition {
         case .always: return
         case .onFailure where code != 0: return
-        case .onFailure, .never:
+        case .onFailure, .never, .onHostLoss:
             self.fail(.restartPolicy, "\(key) ended with \(code), but will be restarted")
         }
     }

@@ -62,8 +62,9 @@ extension Simulation {
     package mutating func drawSpec() -> JobSpec {
         self.uniqueCounter += 1
         var spec = JobSpec(command: ["job", "\(self.uniqueCounter)"])
+        let once: RestartPolicy.Condition = self.settings.seed % 10 < 6 ? .never : .onHostLoss
         spec.restart = RestartPolicy(
-            condition: self.random.pick([.always, .always, .onFailure, .never]),
+            condition: self.random.pick([.always, .always, .onFailure, once]),
             delay: self.random.pick([.zero, .milliseconds(100), .seconds(1)]),
             maximumDelay: .seconds(2))
         if self.random.chance(0.2) {
