@@ -146,7 +146,8 @@ let package = Package(
             [
                 "HoldfastCore", "HoldfastAddresses", "HoldfastJSON", "HoldfastSessions",
                 "HoldfastCalendar",
-                "HoldfastRecords", "HoldfastAPI", "CCap", "CYAML", "HoldfastSystem", system,
+                "HoldfastRecords", "HoldfastAPI", "HoldfastShell", "CCap", "CYAML",
+                "HoldfastSystem", system,
             ]),
         module(
             "HoldfastImport",
@@ -198,7 +199,7 @@ let package = Package(
         module(
             "HoldfastDaemon",
             [
-                "HoldfastDashboard", "HoldfastEngine", "HoldfastEtcd",
+                "HoldfastDashboard", "HoldfastEngine", "HoldfastEtcd", "HoldfastShell",
                 "HoldfastCore", "HoldfastControllers", "HoldfastAddresses", "HoldfastPaxos",
                 "HoldfastSessions",
                 "HoldfastCalendar",

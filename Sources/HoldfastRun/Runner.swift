@@ -39,6 +39,13 @@ final class Runner {
     private var attachment: AttachServer?
     /// Whether the guard has asked the runner to stop the job.
     private var isStopRequested = false
+    /// Whether every process has had the stop signal.
+    ///
+    /// The guard would send it again to those that outlive the runner, and many programs take a
+    /// second one as a request to exit without cleaning up.
+    private var hasSignaledAll = false
+    /// Whether the job has ended, and the runner only waits for its remaining processes.
+    private var isLingering = false
     /// Whether the runner has reported itself as the run's process, because the job has exited.
     private var hasReplacedMain = false
 
@@ -200,14 +207,26 @@ final class Runner {
         case .follow(let processID): self.follow(processID)
         case .signalMain(let number):
             if let main = self.main { holdfast_pidfd_send_signal(main.pidfd, number) }
+        case .signalAll(let number):
+            let isComplete = self.membership.signalAll(number)
+            if number != SIGCONT { self.hasSignaledAll = isComplete }
         case .readPIDFile:
             let path = self.run.plan.job.pidFile ?? ""
             self.answers.append(.pidFileRead(PIDFile.read(path, self.membership)))
         case .log(let message): self.log.append(message: message)
         case .exit:
-            guard let attachment = self.attachment else { self.exit() }
-            attachment.jobDidExit()
+            self.isLingering = true
+            self.exitIfAlone()
         }
+    }
+
+    private func exitIfAlone() {
+        guard self.isLingering,
+            !self.hasSignaledAll || RunOwnershipCheck.children(of: getpid()).isEmpty
+        else { return }
+        self.isLingering = false
+        guard let attachment = self.attachment else { self.exit() }
+        attachment.jobDidExit()
     }
 
     private func exit() -> Never {
@@ -305,7 +324,7 @@ final class Runner {
     private func reapChildren() {
         for _ in 0..<256 {
             let processID = holdfast_peek_exited_child()
-            guard processID > 0 else { return }
+            guard processID > 0 else { return self.exitIfAlone() }
             // The machine must know what the process did and said before it learns of the exit.
             self.confirmExec()
             if self.machine.observes(processID) { self.receiveNotifications() }

@@ -44,6 +44,8 @@ package enum RunEffect: Hashable, Sendable {
     /// Makes this process the target of `signalMain`, and reports its exit.
     case follow(Int32)
     case signalMain(Int32)
+    /// Signals every process of the run. The runner then exits only after all of them.
+    case signalAll(Int32)
     case readPIDFile
     /// Writes a line to the job's log.
     case log(String)

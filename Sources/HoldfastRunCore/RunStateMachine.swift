@@ -204,10 +204,11 @@ package struct RunStateMachine: Sendable {
         } else if task == self.stopCommand {
             self.stopCommand = nil
             if self.phase == .finished { return self.effects.append(.exit) }
-            guard let failure else { return }
-            self.effects.append(
-                .log("stop.command failed, so the stop signal is sent: \(failure.fullText)"))
-            self.sendStopSignal()
+            if let failure {
+                self.effects.append(
+                    .log("stop.command failed, so the stop signal is sent: \(failure.fullText)"))
+            }
+            if failure != nil || self.plan.job.stopsAllProcesses { self.sendStopSignal() }
         }
     }
 
@@ -293,7 +294,9 @@ package struct RunStateMachine: Sendable {
     }
 
     private mutating func sendStopSignal() {
-        self.effects += [.signalMain(self.stopSignal), .signalMain(Self.sigcont)]
+        self.effects += [self.stopSignal, Self.sigcont].map {
+            self.plan.job.stopsAllProcesses ? .signalAll($0) : .signalMain($0)
+        }
     }
 
     /// Reports the run's first failure, unless the run is already being stopped.

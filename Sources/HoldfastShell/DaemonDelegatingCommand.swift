@@ -20,38 +20,8 @@ package struct DaemonDelegatingCommand: Hashable, Sendable {
     /// - Parameter command: The program and its arguments.
     /// - Returns: The handoff, or `nil` if the command line shows none.
     package static func find(in command: [String]) -> DaemonDelegatingCommand? {
-        Self.find(in: command[...], depth: 0)
-    }
-
-    /// The maximum nesting depth of inline scripts to search.
-    private static let depthLimit = 8
-
-    private static func find(in command: ArraySlice<String>, depth: Int) -> DaemonDelegatingCommand?
-    {
-        var words = command
-        while let path = words.popFirst() {
-            let program = String(path.split(separator: "/").last ?? "")
-            guard let wrapper = WrapperCommandSyntax.byName[program] else {
-                return Self.match(program, at: path, words)
-            }
-            switch wrapper.unwrap(words) {
-            case .command(let inner): words = inner
-            case .script(let script): return Self.find(inScript: script, depth: depth + 1)
-            }
-        }
-        return nil
-    }
-
-    private static func find(inScript script: String, depth: Int) -> DaemonDelegatingCommand? {
-        guard depth <= Self.depthLimit else { return nil }
-        let keywords: Set = ["if", "then", "elif", "else", "while", "until", "do", "!", "{"]
-        for words in ShellTokenizer.commands(in: script) {
-            let command = words.drop {
-                keywords.contains($0) || WrapperCommandSyntax.isAssignment($0)
-            }
-            if let handoff = Self.find(in: command, depth: depth) { return handoff }
-        }
-        return nil
+        InvokedCommand.all(in: command).lazy.filter { !$0.isWrapper }
+            .compactMap { Self.match($0.name, at: $0.words[0], $0.words.dropFirst()) }.first
     }
 }
 

@@ -1,13 +1,14 @@
 /// Splits a POSIX shell script into its simple commands, without performing expansions.
 ///
-/// The result is used only for warnings, so a malformed script produces a best guess instead of an
-/// error.
+/// A malformed script produces a best guess instead of an error.
 struct ShellTokenizer {
     /// The tokenizer's state for one script, subshell or command substitution.
     private struct Scope {
         /// The byte that ends the scope, or `nil` for the top-level script.
         var terminator: UInt8?
         var words: [String] = []
+        /// The byte offset at which each word begins, including the one that is being read.
+        var offsets: [Int] = []
         /// The word that is being read, or `nil` between words.
         var word: [UInt8]?
         var isInDoubleQuotes = false
@@ -26,14 +27,24 @@ struct ShellTokenizer {
     private var delimiters: [[UInt8]] = []
     /// The index in `commands` at which the current pipeline begins.
     private var pipelineStart = 0
-    private var commands: [[String]] = []
+    /// The offset of the byte that is being read.
+    private var offset = 0
+    private var followsPipe = false
+    /// The words of each command, without quotes, comments and redirections.
+    private(set) var commands: [[String]] = []
+    /// The word offsets of the last command, if the script ends by waiting for that command alone.
+    private(set) var finalOffsets: [Int]?
+    /// Whether the script defines a function, or has syntax that this type may misread.
+    private(set) var isUncertain = false
 
-    /// Returns the words of each command, without quotes, comments and redirections.
-    static func commands(in script: String) -> [[String]] {
-        var tokenizer = Self(rest: Array(script.utf8)[...])
-        while let byte = tokenizer.rest.popFirst() { tokenizer.read(byte) }
-        tokenizer.endCommand()
-        return tokenizer.commands
+    init(_ script: String) {
+        self.rest = Array(script.utf8)[...]
+        while let byte = self.rest.popFirst() {
+            self.offset = self.rest.startIndex - 1
+            self.read(byte)
+        }
+        self.endCommand()
+        if !self.enclosing.isEmpty || self.scope.isInDoubleQuotes { self.isUncertain = true }
     }
 
     private mutating func read(_ byte: UInt8) {
@@ -53,19 +64,32 @@ struct ShellTokenizer {
             self.skipArithmetic()
             self.append([byte])
         case "$" where self.skip("("): self.startSubstitution(")")
+        case "$" where self.skip("{"):
+            let inside = self.read(through: "}")
+            if inside.contains(where: "{(`'\"\\".utf8.contains) { self.isUncertain = true }
+            self.append("${".utf8 + inside + "}".utf8)
         case _ where self.scope.isInDoubleQuotes: self.append([byte])
-        case "'": self.append(self.read(through: "'"))
+        case "'":
+            if self.scope.word?.last == UInt8(ascii: "$") { self.isUncertain = true }
+            self.append(self.read(through: "'"))
         case "#" where self.scope.word == nil:
             self.rest = self.rest.drop { $0 != UInt8(ascii: "\n") }
         case " ", "\t": self.endWord()
         case "<", ">": self.redirect(byte)
-        case "|": self.endCommand()
-        case ";", "&": self.endPipeline()
+        case "|" where self.skip("|"): self.endCommand()
+        case "|":
+            self.endCommand()
+            if self.enclosing.isEmpty { self.followsPipe = true }
+        case ";", "&":
+            self.endPipeline()
+            if byte == UInt8(ascii: "&"), !self.skip("&") { self.finalOffsets = nil }
         case "\n":
             self.endPipeline()
             self.skipHereDocuments()
         case "(":
             // In a function definition, the name is not a command.
+            if self.scope.word != nil || !self.scope.words.isEmpty { self.isUncertain = true }
+            self.finalOffsets = nil
             if self.skip(")") { self.scope.word = nil } else { self.openScope(until: ")") }
         case ")" where self.scope.terminator == byte: self.closeScope()
         case ")":
@@ -77,7 +101,10 @@ struct ShellTokenizer {
     }
 
     private mutating func append(_ bytes: some Sequence<UInt8>) {
-        if self.scope.word == nil { self.scope.word = [] }
+        if self.scope.word == nil {
+            self.scope.word = []
+            self.scope.offsets = self.scope.offsets.prefix(self.scope.words.count) + [self.offset]
+        }
         self.scope.word?.append(contentsOf: bytes)
     }
 
@@ -100,6 +127,7 @@ struct ShellTokenizer {
         let digits = UInt8(ascii: "0")...UInt8(ascii: "9")
         if self.scope.word?.allSatisfy(digits.contains) == true { self.scope.word = nil }
         self.endWord()
+        self.finalOffsets = nil
         let isHereDocument = byte == UInt8(ascii: "<") && !self.skip("<<") && self.skip("<")
         _ = isHereDocument ? self.skip("-") : self.skip(">") || self.skip("&") || self.skip("|")
         self.scope.redirection = isHereDocument ? .hereDocument : .file
@@ -152,7 +180,16 @@ struct ShellTokenizer {
 
     private mutating func endCommand() {
         self.endWord()
-        if !self.scope.words.isEmpty { self.commands.append(self.scope.words) }
+        guard !self.scope.words.isEmpty else { return }
+        self.commands.append(self.scope.words)
+        if self.enclosing.isEmpty {
+            self.finalOffsets = self.followsPipe ? nil : self.scope.offsets
+            self.followsPipe = false
+        } else {
+            self.finalOffsets = nil
+            // The parenthesis of a pattern would end the scope.
+            if self.scope.words.contains("case") { self.isUncertain = true }
+        }
         self.scope.words = []
     }
 

@@ -11,9 +11,9 @@ struct ProcfileImportTests {
             others: [".env": "TOKEN=hunter2"], owner: "alice"
         ).expectJobs(
             """
-            web: {shell: exec serve -p $PORT, user: alice, directory: $DIR, env_file: $DIR/.env,
+            web: {shell: serve -p $PORT, stop: {processes: all}, user: alice, directory: $DIR, env_file: $DIR/.env,
               port: 5000, depends_on: [release]}
-            release: {shell: a && b, user: alice, directory: $DIR, env_file: $DIR/.env,
+            release: {shell: a && b, stop: {processes: all}, user: alice, directory: $DIR, env_file: $DIR/.env,
               restart: never}
             """)
     }
@@ -25,8 +25,8 @@ struct ProcfileImportTests {
         )
         .expectJobs(
             """
-            a/web: {shell: A=1 a, user: alice, directory: $DIR/a, port: 5000}
-            b/web: {shell: exec b, user: alice, directory: $DIR/b, port: 5100}
+            a/web: {shell: A=1 a, stop: {processes: all}, user: alice, directory: $DIR/a, port: 5000}
+            b/web: {shell: b, stop: {processes: all}, user: alice, directory: $DIR/b, port: 5100}
             """)
     }
 

@@ -9,7 +9,8 @@ struct SystemdImportTests {
     @Test("The defaults of systemd are written out")
     func defaults() throws {
         try ImportFixture(service: "ExecStart=/opt/a").expectJobs(
-            "a: {command: [/opt/a], user: root, restart: on-host-loss, stop: {grace: 90s}}")
+            "a: {command: [/opt/a], user: root, restart: on-host-loss, stop: {grace: 90s, processes: all}}"
+        )
     }
 
     @Test("A service keeps its hooks, limits and protections")
@@ -96,7 +97,7 @@ struct SystemdImportTests {
             ("ExecStop=-/opt/b\nExecStop=/opt/c", "{ /opt/b || true; } && /opt/c && kill -TERM"),
         ])
     func stopSignalFollows(lines: String, script: String) throws {
-        let fixture = try ImportFixture(service: "ExecStart=/opt/a\n" + lines)
+        let fixture = try ImportFixture(service: "ExecStart=/opt/a\nKillMode=mixed\n" + lines)
         let command = try fixture.job("a").plan.stopCommand
         #expect(command.last == script + " \"${MAINPID}\" 2>/dev/null")
         #expect(fixture.result.warningCount == 0, "\(fixture.text)")
@@ -131,7 +132,7 @@ struct SystemdImportTests {
             ]
         ).expectJobs(
             """
-            a-b: {command: [/opt/new], user: root, restart: on-host-loss, stop: {grace: 90s}, nice: 3,
+            a-b: {command: [/opt/new], user: root, restart: on-host-loss, stop: {grace: 90s, processes: all}, nice: 3,
               env: {B: "2"}, pid_file: /run/a.pid}
             """)
     }
@@ -148,7 +149,7 @@ struct SystemdImportTests {
         ] {
             try fixture.expectJobs(
                 """
-                a: {command: [/opt/a], user: root, stop: {grace: 90s}, leftovers: stop,
+                a: {command: [/opt/a], user: root, stop: {grace: 90s, processes: all}, leftovers: stop,
                   schedule: {calendar: "Mon 02:00", timezone: Europe/Berlin, timeout: 1h,
                     missed: {run: once, within: 365d}}}
                 """)
@@ -194,11 +195,11 @@ struct SystemdImportTests {
             ]
         ).expectJobs(
             """
-            web: {command: [/opt/a], user: root, restart: on-host-loss, stop: {grace: 90s},
+            web: {command: [/opt/a], user: root, restart: on-host-loss, stop: {grace: 90s, processes: all},
               depends_on: [db, setup]}
-            db: {command: [/opt/a], user: root, restart: on-host-loss, stop: {grace: 90s},
+            db: {command: [/opt/a], user: root, restart: on-host-loss, stop: {grace: 90s, processes: all},
               ready: {after: 1s}}
-            setup: {command: [/opt/a], user: root, restart: never, stop: {grace: 90s}}
+            setup: {command: [/opt/a], user: root, restart: never, stop: {grace: 90s, processes: all}}
             """, warnings: 2)
     }
 

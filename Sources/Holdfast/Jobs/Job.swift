@@ -59,6 +59,8 @@ public struct Job: Hashable, Sendable {
     public var stopGrace: Duration?
     /// The command that asks the job to stop instead of the stop signal, or an empty list.
     public var stopCommand: [String] = []
+    /// Whether the stop signal goes to all processes of the run, and not only to the main one.
+    public var stopsAllProcesses = false
     /// A one-line description of the job.
     public var summary: String?
     /// When the job moves to another host after failures.
@@ -155,6 +157,7 @@ public struct Job: Hashable, Sendable {
             "on_quorum_loss": self.onQuorumLoss.map { .string($0.rawValue) },
             "stop": .nonEmptyObject([
                 "command": .strings(self.stopCommand), "grace": .duration(self.stopGrace),
+                "processes": self.stopsAllProcesses ? .string("all") : nil,
             ]),
         ]
         return .object(omittingNil: fields.merging(self.supervisionFields) { $1 })

@@ -41,6 +41,9 @@ extension ByteCodec<RunPlan> {
                 16, .bool, default: false, get: { $0.hasContainerVariables },
                 set: { $0.hasContainerVariables = $1 }),
             .init(17, .integer(), get: { $0.attachOwner }, set: { $0.attachOwner = $1 }),
+            .init(
+                18, .bool, default: false, get: { $0.stopsAllProcesses },
+                set: { $0.stopsAllProcesses = $1 }),
         ], of: RunPlan())
 }
 

@@ -114,6 +114,8 @@ package struct RunPlan: Hashable, Sendable {
     package var preStart: [PreStartHook] = []
     /// The command that replaces the stop signal, or an empty list.
     @ByteEqual package var stopCommand: [String] = []
+    /// Whether the stop signal goes to every process of the run, also after `stopCommand`.
+    package var stopsAllProcesses = false
     /// The path of the file in which a daemon writes its PID.
     @ByteEqual package var pidFile: String?
     /// The directories to create, in ascending order of kind.

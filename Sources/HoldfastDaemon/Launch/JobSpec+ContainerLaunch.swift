@@ -2,6 +2,7 @@ import Glibc
 import HoldfastCore
 import HoldfastGuardCore
 import HoldfastRecords
+import HoldfastShell
 import HoldfastSpec
 
 extension JobSpec {
@@ -41,7 +42,9 @@ extension JobSpec {
         let command = self.task == nil ? container.command : self.command
         job.command =
             [try Self.runnerPath(), "container"] + options + self.portOptions(for: container)
-            + ["--", container.image] + command
+            + ["--", container.image] + ShellMainProcess(command).command
+        // The other processes on the host are those of the container runtime.
+        job.plan.stopsAllProcesses = false
         return job
     }
 

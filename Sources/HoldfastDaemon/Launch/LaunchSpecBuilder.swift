@@ -4,6 +4,7 @@ package import HoldfastGuardCore
 import HoldfastNode
 package import HoldfastRecords
 import HoldfastRunCore
+import HoldfastShell
 import HoldfastSpec
 package import NIOCore
 package import NIOPosix
@@ -145,7 +146,8 @@ package final class LaunchSpecBuilder {
             let (environment, defaultCount) = Self.environment(name, spec, number, account, host)
             let executable = try Self.executable(spec)
             var order = LaunchSpec(
-                name: name, epoch: epoch, executable: executable, arguments: spec.command,
+                name: name, epoch: epoch, executable: executable,
+                arguments: ShellMainProcess(spec.command).command,
                 environment: environment.map { "\($0.name)=\($0.value)" },
                 directory: spec.directory ?? "/", userID: account.userID,
                 groupID: account.groupID, supplementaryGroups: account.groups,

@@ -34,10 +34,8 @@ enum ProcfileConverter {
             }
             let prefix = count > 1 ? directory.fileName + "/" : ""
             var job = ImportedJob(key: prefix + name, id: "\(index) \(name)", origin: line)
-            // With `exec`, signals reach the program instead of the shell.
-            let program = command.words[0]
-            let isSimple = !command.has(anyOf: ";&|(") && !program.has("=") && program != "exec"
-            job.setCommand(.shell(isSimple ? "exec " + command : command), line)
+            job.setCommand(.shell(command), line)
+            job.set("stop.processes", "all", line, remark: "as on Heroku")
             if let user = context.options.user {
                 job.set("user", user, line)
             } else if owner != "root" {

@@ -16,7 +16,7 @@ struct SupervisordProgramConverter {
             "Holdfast keeps and rotates the output itself. Read it with 'holdfast logs'."
         ),
         ("priority", "Jobs start in any order. To wait for another job, set 'depends_on'."),
-        ("stopasgroup killasgroup", "Holdfast always stops all processes of a job."),
+        ("killasgroup", "Holdfast always kills all processes of a job."),
         ("startretries", "Holdfast retries without a limit. To give up, set 'restart.limit'."),
         ("process_name serverurl", "This setting is not needed."),
     ]
@@ -129,6 +129,9 @@ struct SupervisordProgramConverter {
         }
         if let (value, line) = self.take("stopsignal") {
             self.job.set("stop.signal", value.uppercased(), line)
+        }
+        if let (value, line) = self.take("stopasgroup"), !Self.isFalse(value) {
+            self.job.set("stop.processes", "all", line)
         }
         if let (value, line) = self.take("stopwaitsecs") {
             self.job.set("stop.grace", value + "s", line)

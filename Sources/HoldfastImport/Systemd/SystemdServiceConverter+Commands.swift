@@ -60,6 +60,8 @@ extension SystemdServiceConverter {
             guard let line = commands.first?.line else { continue }
             if commands.count == 1, let signal = commands[0].signal {
                 self.job.set(signalPath, signal, line)
+                // A signal such as QUIT may be meant only for the main process.
+                if name == "ExecStop" { self.job.fields["stop.processes"] = nil }
                 continue
             }
             if name == "ExecReload" {
@@ -76,8 +78,9 @@ extension SystemdServiceConverter {
 
     /// Returns one command that runs `commands` and then sends the stop signal, as systemd does.
     ///
-    /// Holdfast itself sends the signal only if `stop.command` fails.
+    /// Without `stop.processes: all`, Holdfast itself sends the signal only if the command fails.
     private func stopCommand(_ commands: [Command], _ line: InputLine) -> ImportedCommand {
+        guard self.job.fields["stop.processes"] == nil else { return Self.combine(commands) }
         let signal = self.job.fields["stop.signal"]?.value.texts.first ?? "TERM"
         let kill = Command(
             words: [[.text("kill")], [.text("-" + signal)], [.variable("MAINPID")]], prefixes: "",

@@ -56,6 +56,9 @@ final class SystemdServiceConverter {
         self.convertSandbox()
         self.convertSimpleDirectives()
         let schedules = self.convertTimers(timers)
+        if self.unit.peek("Service.KillMode")?.value ?? "control-group" == "control-group" {
+            self.job.set("stop.processes", "all", self.unit.origin, remark: "as in systemd")
+        }
         self.convertCommands()
         self.warnOfRootHooks()
         self.convertLifecycle(isScheduled: !schedules.isEmpty)
@@ -376,9 +379,7 @@ final class SystemdServiceConverter {
 
         if isScheduled { self.job.set("leftovers", "stop", origin, remark: "as in systemd") }
         self.with("Service.KillMode") { directive throws(UnconvertibleValue) in
-            guard directive.value == "process" || directive.value == "none" else {
-                return self.job.note(directive.line, Self.unneededAdvice)
-            }
+            guard directive.value == "process" || directive.value == "none" else { return }
             if isScheduled { self.job.fields["leftovers"] = nil }
             throw UnconvertibleValue(
                 "Holdfast stops all processes of a job, so none can outlive it. Make a process "

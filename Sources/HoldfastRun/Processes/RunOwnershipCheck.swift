@@ -56,6 +56,26 @@ struct RunOwnershipCheck {
         return children
     }
 
+    /// Signals all processes of the run but the runner, and returns whether each got the signal.
+    func signalAll(_ number: Int32) -> Bool {
+        var processes = Self.children(of: self.runnerID)
+        var index = 0
+        while index < min(processes.count, Self.walkLimit) {
+            processes += Self.children(of: processes[index])
+            index += 1
+        }
+        var isComplete = index == processes.count
+        for processID in processes {
+            let pidfd = holdfast_pidfd_open(processID)
+            guard pidfd >= 0 else { continue }
+            defer { close(pidfd) }
+            // The PID may have been reused since it was listed.
+            guard self.contains(processID) == true else { continue }
+            if holdfast_pidfd_send_signal(pidfd, number) == -EPERM { isComplete = false }
+        }
+        return isComplete
+    }
+
     /// Returns whether a cgroup is the run's or lies below it, or `nil` if that is unknown.
     func contains(cgroupID: UInt64) -> Bool? {
         // Some kernels attribute every socket to the root cgroup, whose ID is 1.

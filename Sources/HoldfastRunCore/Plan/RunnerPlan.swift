@@ -71,7 +71,7 @@ package struct RunnerPlan: Hashable, Sendable {
         self.usesNotifications || self.job.ready?.probe != nil || self.job.ready?.after != nil
             || self.job.health != nil || self.job.pidFile != nil || !self.job.stopCommand.isEmpty
             || self.listener != nil || self.isDaemon || self.hasReloadCommand
-            || self.job.attachSecret != nil
+            || self.job.attachSecret != nil || self.job.stopsAllProcesses
     }
 
     /// The addresses at which the run must listen before it is ready.

@@ -1,5 +1,6 @@
 internal import HoldfastCore
 internal import HoldfastRecords
+internal import HoldfastShell
 
 /// Warns about shell and crontab idioms that behave differently in a job definition.
 struct ShellPitfallLint {
@@ -32,6 +33,11 @@ struct ShellPitfallLint {
             warnings += LiteralVariableLint.cronVariableNotes(for: job.spec).map { (position, $0) }
         }
         warnings += Self.hookWarnings(for: job)
+        if let field = job.spec.fieldThatSignals, let problem = job.spec.mainProcessProblem,
+            let position = job.fieldPositions[.shell] ?? job.fieldPositions[.command]
+        {
+            warnings.append((position, "'\(field)' \(problem)"))
+        }
         guard let position = job.fieldPositions[.shell], let line = job.spec.command.last else {
             return warnings
         }
@@ -106,5 +112,32 @@ struct ShellPitfallLint {
         let operators: [Substring] = ["&>", "<<<", "<(", "|&", "pipefail"]
         return commands.first(where: Self.bashOnlyCommands.contains)
             ?? operators.first { token in words.contains { $0.hasPrefix(token) } }
+    }
+}
+
+extension JobSpec {
+    /// The field that signals the main process, unless that signal ends a waiting shell cleanly.
+    ///
+    /// The rest of the run gets the stop signal once the shell has died of it.
+    var fieldThatSignals: String? {
+        func usesMainProcess(_ command: [String]) -> Bool {
+            command.contains { $0.contains("MAINPID") }
+        }
+        if case .signal = self.reload { return "reload" }
+        if case .command(let command) = self.reload, usesMainProcess(command) { return "reload" }
+        guard !self.plan.stopsAllProcesses else { return nil }
+        if usesMainProcess(self.plan.stopCommand) { return "stop.command" }
+        return self.stop.signal == StopPolicy().signal ? nil : "stop.signal"
+    }
+
+    /// The reason why signals may miss the job's program, as a predicate with its remedy.
+    var mainProcessProblem: String? {
+        guard self.plan.pidFile == nil, !self.isDaemon else { return nil }
+        let remedy = "put 'exec' before the program that should get signals, as the last command"
+        return switch ShellMainProcess(self.container?.command ?? self.command).kind {
+        case .program, .script: nil
+        case .lastOfSeveral: "reaches only the last program of the script; \(remedy)"
+        case .shell: "reaches the shell and not the program; \(remedy) and outside any pipeline"
+        }
     }
 }

@@ -121,7 +121,7 @@ extension JobFieldCodec {
         Self(
             read: { node, job, diagnostics in
                 let stop = YAMLFieldTable(
-                    node, of: "stop", known: ["signal", "command", "grace"],
+                    node, of: "stop", known: ["signal", "processes", "command", "grace"],
                     rejected: ["timeout": .synonymFor("grace"), "shell": .synonymFor("command")],
                     &diagnostics)
                 if let command = stop["command"], !command.isNone {
@@ -132,18 +132,25 @@ extension JobFieldCodec {
                 ) {
                     job.spec.stop.signal = signal
                 }
+                let choices = [("main", false), ("all", true)]
+                job.spec.plan.stopsAllProcesses =
+                    stop["processes"].flatMap {
+                        diagnostics.parseChoice($0, of: "processes", among: choices)
+                    } ?? false
                 if let grace = stop["grace"].flatMap({ diagnostics.parseDuration($0, of: "grace") })
                 {
                     job.spec.stop.grace = grace.value
                 }
             },
             write: { spec, includeDefaults in
-                let command = spec.plan.stopCommand
-                guard includeDefaults || spec.stop != StopPolicy() || !command.isEmpty else {
+                let (command, isAll) = (spec.plan.stopCommand, spec.plan.stopsAllProcesses)
+                guard includeDefaults || spec.stop != StopPolicy() || !command.isEmpty || isAll
+                else {
                     return nil
                 }
                 return .mapping(omittingNil: [
                     ("signal", .plain(SignalName.text(spec.stop.signal))),
+                    ("processes", isAll ? .plain("all") : nil),
                     ("command", command.isEmpty ? nil : .command(command)),
                     ("grace", .duration(spec.stop.grace)),
                 ])

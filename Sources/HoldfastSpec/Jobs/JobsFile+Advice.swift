@@ -1,5 +1,6 @@
 internal import HoldfastCore
 internal import HoldfastRecords
+internal import HoldfastShell
 
 extension JobsFile {
     /// The time that `holdfast.service` allows for stopping all jobs (`TimeoutStopSec`).
@@ -33,6 +34,11 @@ extension JobsFile {
                     .restart,
                     "\(quoted(job.key.text)) looks like a service, but with 'restart: never' it "
                         + "does not fail over and stays down after a reboot; use 'on-host-loss'")
+            }
+            if spec.isService, spec.hasOwnProcess, spec.fieldThatSignals == nil,
+                ShellMainProcess(spec.command).kind == .shell, let problem = spec.mainProcessProblem
+            {
+                add(.shell, "'holdfast signal' \(problem)")
             }
             if !spec.plan[.state].isEmpty,
                 !spec.placement.require.contains(where: { $0.name == "host" })

@@ -173,7 +173,7 @@ extension Simulation {
             // The exec discards the requests that the runner has not read.
             self[runner: host, name] = nil
             self.notifyGuard(of: name, on: host) { .runnerClosed(slot: $0) }
-        case .signalMain(let number):
+        case .signalMain(let number), .signalAll(let number):
             if number == 15, self[runner: host, name]?.hasMain == true { self.signal(host, name) }
         case .exit:
             self[runner: host, name] = nil
