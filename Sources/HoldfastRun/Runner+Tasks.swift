@@ -1,4 +1,5 @@
 import CHoldfastLinux
+import CHoldfastRun
 import Glibc
 import HoldfastCore
 import HoldfastGuardCore
@@ -21,7 +22,18 @@ extension Runner {
             case .http(let path, let port): self.startProbe(task, port: port, path: path)
             case .tcp(let port): self.startProbe(task, port: port, path: nil)
             }
-        case .reload(let command), .stop(let command): self.startHelper(command, for: task)
+        case .reload(let command), .stop(let command):
+            do {
+                for path in try self.run.rereadEnvironmentFiles() {
+                    self.log.append(
+                        message:
+                            "cannot read env_file \(path) again, so its earlier values are used")
+                }
+                let socket = self.run.notifySocket.map { ["NOTIFY_SOCKET=" + $0.address] }
+                self.startHelper(command, for: task, adding: socket ?? [])
+            } catch {
+                self.answers.append(.taskFinished(task, error))
+            }
         }
     }
 
@@ -31,6 +43,7 @@ extension Runner {
             self.probe = nil
         }
         guard let helper = self.helpers.first(where: { $0.task == task }) else { return }
+        if task.isProbe { helper.killDescendants() }
         helper.signal(SIGKILL)
         self.retire(helper, sparingGroup: false)
     }
@@ -71,8 +84,11 @@ extension Runner {
 
     // MARK: - Commands
 
-    private func startHelper(_ arguments: [String], for task: RunTask, asRoot: Bool = false) {
-        let extra = self.machine.mainProcessID.map { ["MAINPID=\($0)"] } ?? []
+    private func startHelper(
+        _ arguments: [String], for task: RunTask, adding entries: [String] = [],
+        asRoot: Bool = false
+    ) {
+        let extra = entries + (self.machine.mainProcessID.map { ["MAINPID=\($0)"] } ?? [])
         let command = RunnableCommand(arguments, self.run, adding: extra, asRoot: asRoot)
         do {
             let helper = try RunnerChild(command, for: task, in: self.run)
@@ -126,7 +142,9 @@ extension Runner {
             )
         }
         if failure == nil, case .preStart = task {
-            do { try self.run.rereadEnvironmentFiles() } catch { failure = error }
+            self.run.startAlarm()
+            do { _ = try self.run.rereadEnvironmentFiles() } catch { failure = error }
+            holdfast_run_set_alarm(0)
         }
         self.handle(.taskFinished(task, failure))
     }
@@ -164,7 +182,7 @@ extension Runner {
 }
 
 extension RunTask {
-    fileprivate var isProbe: Bool {
+    var isProbe: Bool {
         switch self {
         case .readinessProbe, .healthProbe, .listenerCheck: true
         case .preStart, .reload, .stop: false

@@ -249,10 +249,9 @@ final class Runner {
     private func receiveNotifications() {
         guard let command = self.command, let socket = self.run.notifySocket else { return }
         self.confirmExec()
-        for notification in socket.receive(self.run, self.membership, commandID: command.processID)
-        {
-            self.handle(.notified(notification))
-        }
+        let notifications = socket.receive(
+            self.run, self.membership, commandID: command.processID, mainID: self.main?.processID)
+        for notification in notifications { self.handle(.notified(notification)) }
     }
 
     // MARK: - The job's processes

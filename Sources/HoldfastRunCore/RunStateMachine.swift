@@ -28,7 +28,6 @@ package struct RunStateMachine: Sendable {
     private static let tick = Duration.seconds(1)
     /// The delay of a wake-up above which the runner assumes that it was frozen.
     private static let gapThreshold = Duration.seconds(1)
-    private static let shortestReloadTimeout = Duration.seconds(90)
     private static let sigcont: Int32 = 18
 
     let plan: RunnerPlan
@@ -47,9 +46,11 @@ package struct RunStateMachine: Sendable {
     var hook: RunTask?
     /// The one probe or listener check that may run at a time.
     var check: TimedTask?
-    private var reload: (request: UInt64, running: TimedTask)?
+    var reload: ReloadState?
     private var stopCommand: RunTask?
     private var isFenced = false
+    /// The time until which the guard has been asked to extend the grace period.
+    private var extendedGrace = Duration.zero
 
     var processes = JobProcesses()
     var readiness: ReadinessState
@@ -86,12 +87,14 @@ package struct RunStateMachine: Sendable {
         func consider(_ deadline: Duration?) {
             if let deadline { earliest = min(earliest ?? deadline, deadline) }
         }
-        consider(self.reload?.running.deadline)
+        consider(self.reload?.nextDeadline)
         consider(self.processes.handover?.nextRead)
         consider(self.status.flatMap(self.statusLimiter.dueTime))
         if self.isSupervised {
             consider(self.check?.deadline)
-            if self.phase == .ready {
+            if let deadline = self.health.exitDeadline {
+                consider(deadline)
+            } else if self.phase == .ready {
                 consider(self.health.nextProbe)
                 consider(self.health.watchdogDeadline)
             } else {
@@ -158,9 +161,7 @@ package struct RunStateMachine: Sendable {
     }
 
     private mutating func handleTimer() {
-        if let running = self.reload?.running, self.clock >= running.deadline {
-            self.abandonReload("the command timed out after \(self.reloadTimeout.text)")
-        }
+        self.superviseReload()
         self.pollHandover()
         guard self.isSupervised else { return }
         if self.phase == .ready { self.superviseHealth() } else { self.superviseStart() }
@@ -199,8 +200,8 @@ package struct RunStateMachine: Sendable {
             if failure == nil, self.isSupervised { return self.startHook(index + 1) }
             if let failure { self.fail(.preStartFailed, failure.prefixed(self.hookPrefix(index))) }
             self.finish(failure?.status ?? .exited(code: failure == nil ? 0 : 127))
-        } else if task == self.reload?.running.task {
-            self.finishReload(failure)
+        } else if task == self.reload?.task {
+            self.reloadCommandDidExit(failure)
         } else if task == self.stopCommand {
             self.stopCommand = nil
             if self.phase == .finished { return self.effects.append(.exit) }
@@ -217,48 +218,6 @@ package struct RunStateMachine: Sendable {
         self.check = nil
     }
 
-    // MARK: - Signals and reloads
-
-    private var reloadTimeout: Duration { max(Self.shortestReloadTimeout, self.plan.readyTimeout) }
-
-    private mutating func handleControl(_ request: UInt64, _ control: RunControl) {
-        var result = RunControl.Result.refused(.unsupervised)
-        if !self.isSupervised {
-            result = .refused(.stopping)
-        } else if self.processes.main == nil {
-            result = .refused(.starting)
-        } else if case .signal(let number) = control {
-            self.effects.append(.signalMain(number))
-            result = .done
-        } else if self.phase != .ready {
-            result = .refused(.starting)
-        } else if self.reload != nil {
-            result = .refused(.busy)
-        } else if case .command(let command) = control {
-            let task = RunTask.reload(command)
-            self.reload = (
-                request, TimedTask(task: task, deadline: self.clock + self.reloadTimeout)
-            )
-            return self.effects.append(.start(task))
-        }
-        self.effects.append(.report(.controlled(request: request, result)))
-    }
-
-    private mutating func abandonReload(_ reason: String) {
-        guard let reload = self.reload else { return }
-        self.effects.append(.cancel(reload.running.task))
-        self.finishReload(RunStepFailure(reason))
-    }
-
-    private mutating func finishReload(_ failure: RunStepFailure?) {
-        guard let request = self.reload?.request else { return }
-        self.reload = nil
-        if let failure { self.effects.append(.log("reload failed: \(failure.message)")) }
-        let result: RunControl.Result =
-            failure.map { .failed(RunDetails.truncated($0.fullText)) } ?? .done
-        self.effects.append(.report(.controlled(request: request, result)))
-    }
-
     // MARK: - Ending
 
     private mutating func handleStop(isFenced: Bool) {
@@ -272,7 +231,7 @@ package struct RunStateMachine: Sendable {
         guard !self.isStopping, self.phase != .finished else { return }
         self.isStopping = true
         self.cancelCheck()
-        self.abandonReload("the job was stopped before the command finished")
+        self.abandonReload("the job was stopped before the reload finished")
         if let hook = self.hook {
             self.effects.append(.terminate(hook))
         } else if self.phase != .launching {
@@ -299,6 +258,17 @@ package struct RunStateMachine: Sendable {
         }
     }
 
+    /// Asks the guard to postpone the kill of a job that is being stopped.
+    mutating func extendGrace(by extra: Duration) {
+        guard self.isStopping, !self.isFenced, self.clock + extra > self.extendedGrace else {
+            return
+        }
+        // The extra second keeps the number of reports below the guard's rate limit.
+        let requested = min(extra + .seconds(1), DurationFormat.maximum)
+        self.extendedGrace = self.clock + requested
+        self.effects.append(.report(.extendGrace(requested)))
+    }
+
     /// Reports the run's first failure, unless the run is already being stopped.
     mutating func fail(_ cause: RunExit.Cause, _ failure: RunStepFailure) {
         guard self.isSupervised else { return }
@@ -323,7 +293,7 @@ package struct RunStateMachine: Sendable {
         self.phase = .finished
         self.processes = JobProcesses()
         self.cancelCheck()
-        self.abandonReload("the job exited before the command finished")
+        self.abandonReload("the job exited before the reload finished")
         self.effects.append(.report(.exited(status)))
         if self.stopCommand == nil { self.effects.append(.exit) }
     }

@@ -81,6 +81,44 @@ struct RunStateMachineTests {
         #expect(slow.failure?.cause == .preStartFailed)
     }
 
+    @Test("A reload lasts from RELOADING=1 until READY=1, if the job announces it")
+    func announcedReload() {
+        var run = Run { ($0.job.ready, $0.reloadSignal) = (.init(waitsForNotification: true), 1) }
+        run.notify("READY=1")
+        let done = RunEffect.report(.controlled(request: 7, .done))
+        #expect(run.send(.request(.control(request: 7, .signal(1)))) == [.signalMain(1)])
+        var silent = run
+        silent.wait(.seconds(1))
+        #expect(silent.effects.last == done)
+        run.notify("RELOADING=1\nEXTEND_TIMEOUT_USEC=100000000")
+        run.wait(.seconds(99))
+        var stuck = run
+        stuck.wait(.seconds(1))
+        #expect(
+            stuck.effects.contains(.log("reload failed: the job has not sent READY=1 after 1m30s")))
+        #expect(!run.effects.contains(done))
+        run.notify("READY=1")
+        #expect(run.effects.last == done)
+    }
+
+    @Test("STOPPING=1 replaces the watchdog with the grace period, which the job can extend")
+    func announcedStop() {
+        var run = Run { $0.job.ready = ReadinessCheck(waitsForNotification: true) }
+        run.notify("READY=1\nWATCHDOG_USEC=1000000")
+        var stopped = run
+        run.notify("STOPPING=1")
+        run.wait(.seconds(9))
+        run.notify("EXTEND_TIMEOUT_USEC=5000000")
+        run.wait(.seconds(4))
+        #expect(run.failure == nil)
+        run.wait(.seconds(1))
+        #expect(run.failure?.cause == .unhealthy)
+
+        stopped.send(.request(.stop(isFenced: false)))
+        for _ in 0..<100 { stopped.notify("EXTEND_TIMEOUT_USEC=5000000") }
+        #expect(stopped.effects.count { $0 == .report(.extendGrace(.seconds(6))) } == 1)
+    }
+
     @Test("C15: An exec that hangs does not count as a run that never started")
     func hangingExec() {
         var run = Run(executes: false) { $0.listener = .port(80) }
@@ -256,6 +294,7 @@ struct RunStateMachineTests {
         run.wait(.seconds(90))
         run.send(.request(.control(request: 4, .command(["r"]))))
         run.send(.taskFinished(.reload(["r"]), nil))
+        run.wait(.milliseconds(500))
         var answers: [UInt64: RunControl.Result] = [:]
         for case .report(.controlled(let request, let result)) in run.effects {
             #expect(answers.updateValue(result, forKey: request) == nil)

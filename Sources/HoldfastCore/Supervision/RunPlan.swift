@@ -84,6 +84,11 @@ package struct RunPlan: Hashable, Sendable {
         package var milliCPUs: UInt32?
         /// The maximum number of processes and threads.
         package var pids: UInt32?
+        /// The highest value of `pids.max` (`PID_MAX_LIMIT`), which removes the host's default.
+        package static let unlimitedPIDs: UInt32 = 1 << 22
+
+        /// Whether the limit on processes is one that needs the cgroup controller.
+        package var restrictsPIDs: Bool { self.pids ?? .max < Self.unlimitedPIDs }
 
         package init(memoryBytes: UInt64? = nil, milliCPUs: UInt32? = nil, pids: UInt32? = nil) {
             self.memoryBytes = memoryBytes

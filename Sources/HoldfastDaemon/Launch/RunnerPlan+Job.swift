@@ -43,6 +43,8 @@ extension RunnerPlan {
         self.isService = spec.schedule == nil && spec.task == nil
         self.isDaemon = spec.isDaemon
         if case .command = spec.reload { self.hasReloadCommand = true }
+        if case .signal(let number) = spec.reload { self.reloadSignal = UInt8(clamping: number) }
+        self.stopGrace = spec.stop.grace
         self.successCodes = spec.successCodes
         self.startsInStateDirectory = spec.directory == nil
         self.userName = account.name

@@ -23,6 +23,8 @@ package enum RunnerReport: Hashable, Sendable {
     ///
     /// From now on the command may have run, even if the runner dies before its next report (C15).
     case forking
+    /// The job needs this much more time to stop (`EXTEND_TIMEOUT_USEC=`).
+    case extendGrace(Duration)
 
     /// The maximum size of an encoded report.
     package static let byteLimit = 1024
@@ -46,6 +48,9 @@ package enum RunnerReport: Hashable, Sendable {
             ByteCodec.controlResult.write(&writer, result)
         case .executing: writer.write(UInt8(5))
         case .forking: writer.write(UInt8(6))
+        case .extendGrace(let extra):
+            writer.write(UInt8(7))
+            writer.write(extra)
         }
         return writer.bytes
     }
@@ -66,6 +71,7 @@ package enum RunnerReport: Hashable, Sendable {
                 request: try reader.integer(), try ByteCodec.controlResult.read(&reader))
         case 5: self = .executing
         case 6: self = .forking
+        case 7: self = .extendGrace(try reader.configuredDuration())
         default: throw .unknown
         }
         try reader.finish()

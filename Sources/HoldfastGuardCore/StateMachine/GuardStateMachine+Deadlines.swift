@@ -213,7 +213,7 @@ extension GuardRun {
 }
 
 extension ClockReading {
-    fileprivate func latest(_ other: ClockReading) -> ClockReading {
+    func latest(_ other: ClockReading) -> ClockReading {
         ClockReading(
             boot: max(self.bootNanoseconds, other.bootNanoseconds),
             monotonic: max(self.monotonicNanoseconds, other.monotonicNanoseconds),

@@ -25,7 +25,12 @@ enum CgroupLimits {
             try Self.write("\(quota) \(period)", controller: "cpu", field: "cpus", to: cgroup)
         }
         if let count = limits.pids {
-            try Self.write("\(count)", controller: "pids", field: "pids", to: cgroup)
+            do {
+                try Self.write("\(count)", controller: "pids", field: "pids", to: cgroup)
+            } catch {
+                // Without the controller, there is no default limit to remove.
+                if limits.restrictsPIDs { throw error }
+            }
         }
     }
 

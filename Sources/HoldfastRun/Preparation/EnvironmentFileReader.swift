@@ -35,8 +35,8 @@ struct EnvironmentFileReader {
                 let others = contents.ignoredLines.count - 1
                 JobLogPipeWriter.write(
                     "ignoring line \(line)\(others > 0 ? " and \(others) more" : "") of env_file "
-                        + "\(path): expected NAME=value, without 'export' and without the prefix "
-                        + "HOLDFAST_")
+                        + "\(path): expected NAME=value, where the name has no blanks (as after "
+                        + "'export'), no shell syntax and not the prefix HOLDFAST_")
             }
             return .init(contents, isTrusted: isTrusted)
         case .failed(ENOENT), .failed(ENOTDIR):

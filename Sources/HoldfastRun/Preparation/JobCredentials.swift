@@ -120,7 +120,7 @@ struct JobCredentials {
     ///
     /// The real and saved user stay root, so the job's user cannot signal or trace the runner.
     func withFileAccess(_ body: () throws(RunStepFailure) -> Void) throws(RunStepFailure) {
-        guard self.isRunnerRoot, self.userID != 0 else { return try body() }
+        guard self.isRunnerRoot, self.userID != 0, !self.isAssumed else { return try body() }
         let (parent, group) = (getppid(), getegid())
         defer {
             if seteuid(0) < 0 || setegid(group) < 0 || setgroups(0, nil) < 0 { _exit(127) }

@@ -9,34 +9,32 @@ import HoldfastRunCore
 struct JobUlimits {
     private var limits: [RunPlan.Ulimit] = []
 
-    /// Raises the runner's limits to at least the given ones.
+    /// Raises the runner's limits to at least the given ones, as far as it can and may.
     ///
-    /// - Throws: `RunStepFailure` if a hard limit exceeds the guard's and cannot or may not be
-    ///   raised.
-    init(_ requested: [RunPlan.Ulimit], mayRaise: Bool) throws(RunStepFailure) {
+    /// Like systemd, it lowers a limit that the host cannot grant.
+    init(_ requested: [RunPlan.Ulimit], mayRaise: Bool) {
         for var limit in requested {
             let (resource, name) = Self.describe(limit.resource)
             var current = rlimit()
             getrlimit(resource, &current)
-            let available = UInt64(current.rlim_max)
-            // The kernel has no unlimited number of open files.
-            if limit.resource == .nofile, limit.hard == .max {
+            var highest = limit.hard
+            if limit.resource == .nofile, highest > current.rlim_max {
                 let text = System.text(ofFile: "/proc/sys/fs/nr_open")?.fields(separatedBy: "\n")
-                let highest = text?.first.flatMap { UInt64($0) } ?? available
-                var trial = rlimit(rlim_cur: current.rlim_cur, rlim_max: rlim_t(highest))
-                limit.hard = mayRaise && setrlimit(resource, &trial) == 0 ? highest : available
+                highest = min(highest, text?.first.flatMap { UInt64($0) } ?? .max)
             }
+            var raised = rlimit(rlim_cur: current.rlim_cur, rlim_max: rlim_t(highest))
+            if highest > current.rlim_max, mayRaise, setrlimit(resource, &raised) == 0 {
+                current = raised
+            }
+            if limit.hard > current.rlim_max, limit.hard != .max || limit.resource != .nofile {
+                JobLogPipeWriter.write(
+                    "'ulimits.\(name)' is lowered to \(current.rlim_max), the most that this host "
+                        + "grants the job; raise Limit\(name.uppercased())= in holdfast.service")
+            }
+            limit.hard = min(limit.hard, UInt64(current.rlim_max))
             limit.soft = min(limit.soft, limit.hard)
-            let problem = "'ulimits.\(name)' exceeds the guard's hard limit of \(available)"
-            let advice = "lower it, or raise Limit\(name.uppercased())= in holdfast.service"
-            guard limit.hard <= available || mayRaise else {
-                throw RunStepFailure("\(problem), and the job may not run as root; \(advice)")
-            }
             current.rlim_cur = max(current.rlim_cur, rlim_t(limit.soft))
-            current.rlim_max = max(current.rlim_max, rlim_t(limit.hard))
-            guard setrlimit(resource, &current) == 0 else {
-                throw RunStepFailure("\(problem), which the kernel refuses to raise; \(advice)")
-            }
+            setrlimit(resource, &current)
             self.limits.append(limit)
         }
     }

@@ -31,7 +31,7 @@ struct PreparedRun {
         self.sharesProcessGroup = sharesProcessGroup
         self.directory = spec.directory
         self.identity = try JobCredentials(spec, plan)
-        self.ulimits = try JobUlimits(plan.job.ulimits, mayRaise: spec.allowsRoot)
+        self.ulimits = JobUlimits(plan.job.ulimits, mayRaise: spec.allowsRoot)
         self.environment = RunEnvironment(
             spec.environment, defaultCount: Int(plan.defaultVariableCount))
         self.environment.isInert = plan.job.hasContainerVariables
@@ -46,6 +46,9 @@ struct PreparedRun {
         }
         try CgroupLimits.apply(plan.job.limits, to: cgroup)
         try self.makeDirectories()
+        if let path = plan.job.pidFile {
+            try self.identity.withFileAccess { PIDFile.removeIfStale(path) }
+        }
         for file in plan.job.environmentFiles {
             let reader = self.reader(of: file)
             self.environment.files.append(try reader.read())
@@ -80,15 +83,19 @@ struct PreparedRun {
         }
     }
 
-    /// Reads the environment files again, because a hook may have written them.
+    /// Reads the environment files again, because a hook or an operator may have changed them.
     ///
-    /// A file that is gone, or that `protect` now hides, keeps its earlier variables.
-    mutating func rereadEnvironmentFiles() throws(RunStepFailure) {
-        self.startAlarm()
-        defer { holdfast_run_set_alarm(0) }
+    /// - Returns: The paths of the files that keep their earlier variables, because they are gone,
+    ///   `protect` hides them, or the runner no longer has the rights to read them.
+    mutating func rereadEnvironmentFiles() throws(RunStepFailure) -> [String] {
+        var unreadable: [String] = []
         for (index, file) in self.plan.job.environmentFiles.enumerated() {
-            let reader = self.reader(of: file)
-            if let contents = try reader.reread() { self.environment.files[index] = contents }
+            if let contents = try self.reader(of: file).reread() {
+                self.environment.replaceFile(at: index, with: contents)
+            } else if !self.environment.files[index].contents.variables.isEmpty {
+                unreadable.append(file.path)
+            }
         }
+        return unreadable
     }
 }

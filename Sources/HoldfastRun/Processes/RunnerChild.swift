@@ -41,6 +41,8 @@ final class RunnerChild {
         }
         if result == 0 {
             if !run.sharesProcessGroup { setpgid(0, 0) }
+            // The orphans of a probe stay below it, so that `killDescendants` finds them.
+            if task?.isProbe == true { _ = holdfast_become_subreaper() }
             holdfast_run_block_signals(false)
             if task != nil {
                 dup2(open("/dev/null", O_RDONLY | O_CLOEXEC), 0)
@@ -83,6 +85,26 @@ final class RunnerChild {
     /// The child must not have been reaped.
     func signal(_ number: Int32) {
         kill(self.hasOwnGroup ? -self.processID : self.processID, number)
+    }
+
+    /// Stops a probe's process, and kills all below it, in whichever process group they are.
+    ///
+    /// A stopped process reaps no child, so no PID is reused in the meantime.
+    func killDescendants() {
+        func state(of processID: Int32) -> UInt8 {
+            RunOwnershipCheck.process(processID).map { UInt8(clamping: $0.state) }
+                ?? UInt8(ascii: "Z")
+        }
+        kill(self.processID, SIGSTOP)
+        for _ in 0..<200 {
+            let isStopped = "TtZ".utf8.contains(state(of: self.processID))
+            let live = RunOwnershipCheck.children(of: self.processID).filter {
+                state(of: $0) != UInt8(ascii: "Z")
+            }
+            if isStopped, live.isEmpty { return }
+            for child in live where isStopped { kill(child, SIGKILL) }
+            usleep(1000)
+        }
     }
 
     /// Closes the kill switch, which kills what is left of the process group unless it is spared.

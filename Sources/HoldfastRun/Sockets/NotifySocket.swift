@@ -24,9 +24,10 @@ struct NotifySocket {
 
     /// Returns the waiting messages that processes of the run have sent, up to a bound.
     ///
-    /// Only the process `commandID` can report that it has not started its container (C30).
+    /// Only the process `commandID` can report that it has not started its container (C30), and
+    /// only the process `mainID` that the job is stopping.
     func receive(
-        _ run: PreparedRun, _ membership: RunOwnershipCheck, commandID: Int32
+        _ run: PreparedRun, _ membership: RunOwnershipCheck, commandID: Int32, mainID: Int32?
     ) -> [SdNotifyMessage] {
         var notifications: [SdNotifyMessage] = []
         for _ in 0..<64 {
@@ -51,6 +52,7 @@ struct NotifySocket {
                 notification.mainProcessID = nil
             }
             if sender.process != commandID { notification.containerError = nil }
+            if sender.process != mainID { notification.isStopping = false }
             notification.status = notification.status.map {
                 run.environment.masked(Array($0.utf8)) ?? ""
             }

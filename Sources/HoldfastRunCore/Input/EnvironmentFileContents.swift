@@ -56,12 +56,12 @@ package struct EnvironmentFileContents: Hashable, Sendable {
             Variable(name: String(decoding: name, as: UTF8.self), value: text, line: line))
     }
 
+    /// Returns whether a name has only printable ASCII, and none that suggests a line of a script.
+    ///
+    /// Unlike systemd, this accepts names such as `node.role`, as `env` and container runtimes do.
     private static func isValid(_ name: [UInt8]) -> Bool {
-        func isDigit(_ byte: UInt8) -> Bool { byte >= 0x30 && byte <= 0x39 }
-        guard let first = name.first, !isDigit(first) else { return false }
-        return name.allSatisfy { byte in
-            isDigit(byte) || byte == UInt8(ascii: "_") || (0x61...0x7A).contains(byte | 0x20)
-        }
+        !name.isEmpty && name.last != UInt8(ascii: "+")
+            && name.allSatisfy { $0 > 0x20 && $0 < 0x7F && !"\"'`$(){};&|<>\\".utf8.contains($0) }
     }
 
     private struct Scanner {

@@ -4,6 +4,10 @@
 package struct SdNotifyMessage: Hashable, Sendable {
     /// `READY=1`.
     package var isReady = false
+    /// `RELOADING=1`.
+    package var isReloading = false
+    /// `STOPPING=1`.
+    package var isStopping = false
     /// The value of `STATUS=`, which clears the status if it is empty.
     package var status: String?
     /// `MAINPID=`.
@@ -26,6 +30,10 @@ package struct SdNotifyMessage: Hashable, Sendable {
         for line in String(decoding: bytes, as: UTF8.self).fields(separatedBy: "\n") {
             if line == "READY=1" {
                 self.isReady = true
+            } else if line == "RELOADING=1" {
+                self.isReloading = true
+            } else if line == "STOPPING=1" {
+                self.isStopping = true
             } else if line == "WATCHDOG=1" {
                 self.resetsWatchdog = true
             } else if line == "WATCHDOG=trigger" {

@@ -27,6 +27,8 @@ package struct RunEnvironment: Sendable {
     private let launchEntries: [String]
     private let defaultCount: Int
     package var files: [File] = []
+    /// The variables that the files no longer have, whose values the job may still print.
+    private var earlierVariables: [EnvironmentFileContents.Variable] = []
     /// Whether every process gets the job's variables only under `JobVariable.inertPrefix`.
     package var isInert = false
     /// The runner's entries for all processes, such as `RUNTIME_DIRECTORY`.
@@ -36,6 +38,14 @@ package struct RunEnvironment: Sendable {
     package init(_ launchEntries: [String], defaultCount: Int) {
         self.launchEntries = launchEntries
         self.defaultCount = min(defaultCount, launchEntries.count)
+    }
+
+    package mutating func replaceFile(at index: Int, with file: File) {
+        let values = file.contents.variables.map(\.value)
+        self.earlierVariables += self.files[index].contents.variables.filter {
+            !values.contains($0.value)
+        }
+        self.files[index] = file
     }
 
     /// Returns the environment of one process.
@@ -133,11 +143,9 @@ package struct RunEnvironment: Sendable {
     /// - Returns: A text of at most `Limits.runMessageBytes`, or `nil` if it would be empty.
     package func masked(_ line: [UInt8], isCut: Bool = false) -> String? {
         var isSecret = [Bool](repeating: false, count: line.count)
-        for file in self.files {
-            for variable in file.contents.variables {
-                for part in variable.value.fields(separatedBy: "\n") {
-                    Self.mark(Self.trimmed(Array(part.utf8)), in: line, isCut: isCut, &isSecret)
-                }
+        for variable in self.files.flatMap(\.contents.variables) + self.earlierVariables {
+            for part in variable.value.fields(separatedBy: "\n") {
+                Self.mark(Self.trimmed(Array(part.utf8)), in: line, isCut: isCut, &isSecret)
             }
         }
         var bytes: [UInt8] = []

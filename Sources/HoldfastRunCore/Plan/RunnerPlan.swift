@@ -38,6 +38,10 @@ package struct RunnerPlan: Hashable, Sendable {
     /// Whether the processes that the command leaves behind are the job.
     package var isDaemon = false
     package var hasReloadCommand = false
+    /// The signal of `holdfast reload`, or 0 if the job has none.
+    package var reloadSignal: UInt8 = 0
+    /// The time in which the job must exit after it has sent `STOPPING=1`.
+    package var stopGrace = Duration.seconds(10)
     /// Whether the command is `holdfast-run container`.
     package var isContainer = false
     /// The time allowed for the `pre_start` hooks and for becoming ready.
@@ -115,6 +119,8 @@ extension RunnerPlan {
         writer.write(self.isService)
         writer.write(self.isDaemon)
         writer.write(self.hasReloadCommand)
+        writer.write(self.reloadSignal)
+        writer.write(self.stopGrace)
         writer.write(self.isContainer)
         writer.write(self.readyTimeout)
         writer.write(self.successCodes)
@@ -150,6 +156,8 @@ extension RunnerPlan {
         self.isService = try reader.bool()
         self.isDaemon = try reader.bool()
         self.hasReloadCommand = try reader.bool()
+        self.reloadSignal = try reader.byte()
+        self.stopGrace = try reader.configuredDuration()
         self.isContainer = try reader.bool()
         self.readyTimeout = try reader.configuredDuration()
         self.successCodes = try reader.blob(limit: 256)

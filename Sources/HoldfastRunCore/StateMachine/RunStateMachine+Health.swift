@@ -9,6 +9,10 @@ struct HealthState {
     var nextProbe: Duration?
     /// The number of consecutive probes that have failed.
     var misses: UInt32 = 0
+    /// The time by which a job that has sent `STOPPING=1` must exit.
+    ///
+    /// It suspends all checks.
+    var exitDeadline: Duration?
 }
 
 extension RunStateMachine {
@@ -16,6 +20,11 @@ extension RunStateMachine {
     private static let probeSlotCount: Int64 = 40
 
     mutating func superviseHealth() {
+        if let deadline = self.health.exitDeadline {
+            guard self.clock >= deadline else { return }
+            return self.fail(
+                .unhealthy, RunStepFailure("the job sent STOPPING=1, but did not exit in time"))
+        }
         if let deadline = self.health.watchdogDeadline, let period = self.health.watchdog,
             self.clock >= deadline
         {
@@ -55,6 +64,21 @@ extension RunStateMachine {
         let due = (self.lastEventAt ?? .zero) + interval
         let excess = due.wholeNanoseconds % (interval.wholeNanoseconds / Self.probeSlotCount)
         self.health.nextProbe = self.clock + interval - .nanoseconds(excess)
+    }
+
+    mutating func awaitExit() {
+        guard self.phase == .ready, self.isSupervised, self.health.exitDeadline == nil else {
+            return
+        }
+        self.cancelCheck()
+        self.health.exitDeadline = self.clock + self.plan.stopGrace
+    }
+
+    /// Resumes the checks, because the job continues although it has sent `STOPPING=1`.
+    mutating func resumeHealthChecks() {
+        guard self.health.exitDeadline.take() != nil else { return }
+        self.scheduleHealthProbe()
+        self.resetWatchdog()
     }
 
     mutating func resetWatchdog() {

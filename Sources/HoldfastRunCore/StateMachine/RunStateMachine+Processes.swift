@@ -51,6 +51,7 @@ extension RunStateMachine {
         self.processes.isDetached = processID != self.processes.first
         self.processes.handover = nil
         self.effects.append(.follow(processID))
+        self.resumeHealthChecks()
     }
 
     mutating func handleExit(of processID: Int32, _ status: RunExit.Status?, survivor: Int32?) {

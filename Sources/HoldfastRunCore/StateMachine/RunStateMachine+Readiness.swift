@@ -109,7 +109,11 @@ extension RunStateMachine {
     }
 
     mutating func handleNotification(_ notification: SdNotifyMessage) {
+        if let extra = notification.timeoutExtension { self.extendGrace(by: extra) }
         guard self.phase == .starting || self.phase == .ready else { return }
+        self.advanceReload(with: notification)
+        if notification.isStopping { self.awaitExit() }
+        if notification.isReady { self.resumeHealthChecks() }
         if let text = notification.status {
             self.statusText = text.isEmpty ? nil : RunDetails.truncated(text)
         }
@@ -125,6 +129,7 @@ extension RunStateMachine {
             let deadline = self.clock + extra
             self.readiness.deadline = max(self.readiness.deadline, deadline)
             self.health.watchdogDeadline = self.health.watchdogDeadline.map { max($0, deadline) }
+            self.health.exitDeadline = self.health.exitDeadline.map { max($0, deadline) }
         }
         // mutant c30JobCannotDenyItsStart: true
         let isFromLauncher = self.plan.isContainer

@@ -5,8 +5,7 @@ internal import HoldfastRecords
 extension JobFieldCodec {
     /// The words for "no limit" in a jobs file, systemd, cgroups and Compose.
     private static let unlimitedWords = ["unlimited", "infinity", "max", "-1"]
-    /// The highest value of `pids.max` (`PID_MAX_LIMIT`), which stands for `pids: unlimited`.
-    private static let unlimitedPIDs: UInt32 = 1 << 22
+    private static let unlimitedPIDs = RunPlan.ResourceLimits.unlimitedPIDs
 
     private static func isUnlimited(_ node: YAMLNode) -> Bool {
         guard case .scalar(let text, _) = node.content else { return false }

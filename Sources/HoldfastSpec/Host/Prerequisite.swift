@@ -52,7 +52,7 @@ extension JobSpec {
         }
         if plan.limits.memoryBytes != nil { add(.controller("memory"), .limits) }
         if plan.limits.milliCPUs != nil { add(.controller("cpu"), .limits) }
-        if plan.limits.pids != nil { add(.controller("pids"), .limits) }
+        if plan.limits.restrictsPIDs { add(.controller("pids"), .limits) }
         // Hooks run in the working directory, so they cannot create it.
         if let directory = self.directory, !self.isInManagedDirectory(directory) {
             add(.directory(directory), .directory)

@@ -65,5 +65,51 @@ extension EndToEndTests {
                     "echo $(cat a b c).", prints: "started HUP USR1 INT started TERM started TERM.")
             }
         }
+
+        @Test("A stale PID file is removed, but not the file of a live process or another file")
+        func stalePIDFile() throws {
+            try Cluster.runFormed(.init(size: 1)) { cluster in
+                try cluster.expectCommand(
+                    "echo 'test ! -e $1 || exit; sleep 1000 & echo $! > $1' > daemon; "
+                        + "echo \(getpid()) > live; echo text > other; "
+                        + Self.apply(
+                            ["a", "live", "other"].map {
+                                "\($0): {command: [sh, daemon, \($0)], pid_file: $PWD/\($0)}"
+                            }.joined(separator: ", ")), status: 1)
+                let before = try cluster.waitUntilRunning("a")
+                try cluster.expectCommand("kill -KILL $(cat a)")
+                _ = try cluster.waitUntilRunning("a", above: before.token ?? 0)
+                try cluster.expectCommand("cat live other", prints: "\(getpid())\ntext")
+            }
+        }
+
+        @Test(
+            "A reload reads the environment file again, and limits that cannot apply start the job")
+        func environmentAndLimits() throws {
+            try Cluster.runFormed(.init(size: 1)) { cluster in
+                try cluster.expectCommand(
+                    "echo node.role=old > env; "
+                        + Self.apply(
+                            "a: {command: [sleep, '1000'], env_file: $PWD/env, limits: {pids: unlimited}, "
+                                + "ulimits: {nofile: 2000000000}, reload: [printenv, node.role]}"))
+                try cluster.expectCommand("echo node.role=new > env; holdfast reload a")
+                try cluster.retryUntilSuccess("holdfast logs a | grep -x new")
+                try cluster.expectCommand("holdfast logs a", prints: "'ulimits.nofile' is lowered")
+            }
+        }
+
+        @Test("All processes of a probe that timed out are killed")
+        func probeTimeout() throws {
+            try Cluster.runFormed(.init(size: 1)) { cluster in
+                try cluster.expectCommand(
+                    "echo 'echo $$ >> pids; exec sleep 1000' > client; "
+                        + Self.apply(
+                            "a: {command: [sleep, '1000'], health: {interval: 100ms, timeout: 500ms, "
+                                + "retries: 100, command: 'setsid -f sh client; timeout 99 sh client | cat'}}"
+                        ))
+                try cluster.retryUntilSuccess("test $(wc -l < pids) -ge 8")
+                try cluster.expectCommand("! ps -p $(head -n 6 pids | paste -sd ,)")
+            }
+        }
     }
 }
