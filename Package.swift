@@ -154,7 +154,7 @@ let package = Package(
             [
                 "HoldfastShell",
                 "HoldfastCore", "HoldfastJSON", "HoldfastRecords", "HoldfastSpec", "HoldfastSystem",
-                system,
+                "HoldfastRunCore", system,
             ]),
         module(
             "HoldfastStorage",

@@ -131,6 +131,9 @@ final class ImportContext {
 
     func finish() -> JobImporter.Conversion {
         ImportedDependency.resolve(in: &self.jobs)
+        var jobs = self.jobs
+        SharedMachineCheck.apply(to: &jobs, self)
+        self.jobs = jobs
         ImportValidator.repair(&self.jobs)
         if self.jobs.isEmpty, !self.comments.contains(where: \.isWarning) {
             self.warn(

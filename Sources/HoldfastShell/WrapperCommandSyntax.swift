@@ -67,10 +67,18 @@ struct WrapperCommandSyntax {
             "time": Self(shortValueOptions: "fo", longValueOptions: ["format", "output"]),
             "xargs": Self(
                 shortValueOptions: "adEILnPs", longValueOptions: ["max-args", "max-procs"]),
+            "chpst": Self(shortValueOptions: "uUbe/CnlLmdopfc"),
+            "systemd-cat": Self(shortValueOptions: "tp"),
             "sshpass": Self(shortValueOptions: "dfpP"),
         ]
-        for name in ["nohup", "setsid", "chronic", "tini", "dumb-init", "busybox"] {
+        for name in [
+            "nohup", "setsid", "chronic", "cronic", "run-one", "tini", "dumb-init", "busybox",
+        ] {
             wrappers[name] = Self()
+        }
+        for name in ["gosu", "su-exec", "setuidgid", "envdir", "setlock", "with-lock-ex", "chroot"]
+        {
+            wrappers[name] = Self(style: .command(after: 1))
         }
         for name in ["sh", "ash", "bash", "dash", "ksh", "zsh"] {
             wrappers[name] = Self(style: .shell, shortValueOptions: "oO")

@@ -92,4 +92,52 @@ struct CrontabImportTests {
         #expect(fixture.result.warningCount == 1)
         #expect(fixture.text.contains("/tab:2: " + line))
     }
+
+    @Test(
+        "A job is named after its real program",
+        arguments: [
+            "set -a; . /etc/env; python3.11 /opt/report.py", "sudo -u shop nice -n 5 /opt/report x",
+            "flock -w 5 /run/a -c 'cd /x && php8.2 -f report.php'", "timeout 1h sh /opt/report.sh",
+            "/opt/run-with-lockfile -n /srv/index.lock /opt/report", "A=1 cronic poetry run report",
+        ])
+    func names(command: String) throws {
+        #expect(
+            try ImportFixture(.crontab, ["-": "@daily " + command]) { $0.user = "root" }.keys == [
+                "report"
+            ])
+    }
+
+    @Test("Entries that share a plain flock get a cluster-wide lock")
+    func sharedFlock() throws {
+        let fixture = try ImportFixture(
+            .crontab, ["-": "@daily flock -n /run/db /opt/a\n@daily flock /run/db /opt/b >x"])
+        #expect(
+            fixture.jobs.map(\.spec.command.last) == [
+                "holdfast lock files/run/db --wait 0 -- flock -n /run/db /opt/a",
+                "holdfast lock files/run/db -- flock /run/db /opt/b >x",
+            ])
+        #expect(fixture.result.warningCount == 0)
+    }
+
+    @Test(
+        "Entries that relied on one machine, or on cron's mail, get warnings",
+        arguments: [
+            ("/opt/with-lockfile /srv/x.lock /opt/a", "/opt/with-lockfile /srv/x.lock /opt/b", 2),
+            ("/opt/with-lockfile /srv/x.lock /opt/a", "/opt/with-lockfile /srv/y.lock /opt/b", 0),
+            ("flock -s /run/db.lock /opt/a", "(flock 9 && /opt/b) 9>/run/db.lock", 2),
+            ("cd /x && flock /run/db /opt/a", "flock /run/db /opt/b", 2),
+            ("/opt/a -o /var/backups/db/a.gz", "rsync /var/backups/db/ b:", 2),
+            ("/opt/a >/dev/null", "cd /srv && /opt/b >>/var/log/b.log", 0),
+            ("curl http://localhost/a", "pkill -HUP b", 2),
+            ("/opt/a || echo failed", "/opt/b; /opt/c", 2),
+            ("/opt/a | mail -s a b", "/opt/b || /opt/c >/dev/null 2>&1", 0),
+        ])
+    func oneMachine(first: String, second: String, warnings: Int) throws {
+        let fixture = try ImportFixture(
+            .crontab, ["-": "MAILTO=ops\n@daily \(first)\n@daily \(second)"]
+        ) {
+            $0.user = "root"
+        }
+        #expect(fixture.result.warningCount == warnings, "\(fixture.text)")
+    }
 }

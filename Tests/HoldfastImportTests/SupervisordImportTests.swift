@@ -5,6 +5,17 @@ import Testing
 
 @Suite("Import of supervisord configurations")
 struct SupervisordImportTests {
+    @Test("Programs inherit the directory of a supervisord that becomes a daemon")
+    func directory() throws {
+        for (option, suffix) in [("", "/app"), ("nodaemon=true", nil)] {
+            let fixture = try ImportFixture(
+                .supervisord,
+                ["main": "[supervisord]\ndirectory=%(here)s/app\n\(option)\n[include]\nfiles=d/*"],
+                others: ["d/a": "[program:a]\ncommand=a"])
+            #expect(try fixture.job("a").directory == suffix.map { fixture.directory + $0 })
+        }
+    }
+
     @Test("Included programs get their groups, instances and global settings")
     func programs() throws {
         let main = """

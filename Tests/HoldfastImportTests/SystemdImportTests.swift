@@ -70,7 +70,7 @@ struct SystemdImportTests {
               limits: {memory: 1536M, cpus: 0.5}
               capabilities: [net_bind_service]
               protect: [tmp]
-            """, warnings: 1)
+            """, warnings: 2)
     }
 
     @Test(
@@ -92,9 +92,12 @@ struct SystemdImportTests {
     @Test(
         "The stop signal follows the commands of ExecStop=",
         arguments: [
-            ("ExecStop=/opt/b", "/opt/b && kill -TERM"),
-            ("ExecStop=-/opt/b\nKillSignal=SIGINT", "/opt/b && kill -INT"),
-            ("ExecStop=-/opt/b\nExecStop=/opt/c", "{ /opt/b || true; } && /opt/c && kill -TERM"),
+            ("ExecStop=/opt/b stop", "/opt/b stop && kill -TERM"),
+            ("ExecStop=-/opt/stop\nKillSignal=SIGINT", "/opt/stop && kill -INT"),
+            (
+                "ExecStop=-/opt/quit\nExecStop=/opt/stop",
+                "{ /opt/quit || true; } && /opt/stop && kill -TERM"
+            ),
         ])
     func stopSignalFollows(lines: String, script: String) throws {
         let fixture = try ImportFixture(service: "ExecStart=/opt/a\nKillMode=mixed\n" + lines)
@@ -183,24 +186,36 @@ struct SystemdImportTests {
         }
     }
 
-    @Test("Dependencies exist only among the imported jobs, and never form a cycle")
+    @Test("Only a required unit becomes a dependency, and never one that forms a cycle")
     func dependencies() throws {
         let start = "\n[Service]\nExecStart=/opt/a"
-        try ImportFixture(
+        let fixture = try ImportFixture(
             .systemd,
             [
-                "web.service": "[Unit]\nAfter=network.target db.service other.service" + start,
-                "db.service": "[Unit]\nAfter=web.service\nRequires=other.service" + start,
-                "setup.service": "[Unit]\nBefore=web.service" + start + "\nType=oneshot",
-            ]
-        ).expectJobs(
-            """
-            web: {command: [/opt/a], user: root, restart: on-host-loss, stop: {grace: 90s, processes: all},
-              depends_on: [db, setup]}
-            db: {command: [/opt/a], user: root, restart: on-host-loss, stop: {grace: 90s, processes: all},
-              ready: {after: 1s}}
-            setup: {command: [/opt/a], user: root, restart: never, stop: {grace: 90s, processes: all}}
-            """, warnings: 2)
+                "web.service":
+                    "[Unit]\nAfter=network.target db.service cache.service other.service\n"
+                    + "Requires=db.service\nWants=cache.service" + start,
+                "db.service": "[Unit]\nRequires=web.service other.service" + start,
+                "cache.service": start,
+                "setup.service": start + "\nType=oneshot\n[Install]\nRequiredBy=web.service",
+            ])
+        #expect(try fixture.job("web").dependencies.map(\.text) == ["db", "setup"])
+        #expect(try fixture.job("db").dependencies == [] && fixture.job("db").isService)
+        for text in ["form a cycle", "start in any order", "ran at every boot"] {
+            #expect(fixture.text.contains(text), "\(fixture.text)")
+        }
+        #expect(fixture.result.warningCount == 4, "\(fixture.text)")
+    }
+
+    @Test("An environment file is read as the runner reads it")
+    func environmentFile() throws {
+        let service = "EnvironmentFile=$DIR/env\nExecStart=/opt/a $A"
+        for (text, warnings) in [
+            ("A=\"-a \\\n -b\"", 0), ("A='-a \"b c\"'", 1), ("B=localhost:1", 1),
+        ] {
+            let fixture = try ImportFixture(service: service, others: ["env": text])
+            #expect(fixture.result.warningCount == warnings, "\(fixture.text)")
+        }
     }
 
     @Test(
@@ -209,7 +224,10 @@ struct SystemdImportTests {
             "ProtectSystem=strict", "SystemCallFilter=@system-service", "ExecStopPost=/opt/b",
             "Restart=on-abort", "MemoryMax=50%", "Nice=99", "KillMode=process", "Unheard=of",
             "CapabilityBoundingSet=~CAP_SYS_ADMIN", "RuntimeMaxSec=1h", "Environment=A=%m",
-            "ExecReload=+/opt/b", "SendSIGKILL=no", "ProtectHome=read-only",
+            "ExecReload=+/opt/b", "SendSIGKILL=no", "ExecStop=/opt/cleanup",
+            "AmbientCapabilities=CAP_NET_RAW",
+            "Environment=DB=redis://127.0.0.1/0", "ExecStartPre=/opt/b --socket /run/b.sock",
+            "ProtectHome=read-only",
         ])
     func warnings(line: String) throws {
         let fixture = try ImportFixture(service: "User=shop\nExecStart=/opt/a\n" + line)

@@ -1,16 +1,21 @@
+internal import HoldfastShell
+
 /// Converts a crontab to one job for each entry.
 ///
 /// Source: crontab(5) of Debian's cron, with `CRON_TZ`, `RANDOM_DELAY` and `~` of cronie.
 struct CrontabConverter {
-    /// Words that precede the program that a job is named after.
-    private static let wrappers = Set(
+    /// The programs that run the script or tool after which a job is named.
+    private static let launchers = Set(
         """
         if then else elif do ! exec env nice ionice nohup setsid time timeout flock chronic sudo \
-        run-one sh bash php python python3 perl ruby node bundle
+        run-one sh bash php python perl ruby node bundle java poetry pipenv uv npm npx yarn run
         """.words)
     /// Commands that only prepare for another command.
     private static let preparations = Set(
-        "[ [[ test command which cd . source export umask sleep fi done true :".words)
+        """
+        [ [[ test command which cd . source export set unset umask ulimit eval trap mkdir sleep fi \
+        done true : } for
+        """.words)
 
     private let context: ImportContext
     /// The variables that earlier lines have set.
@@ -66,7 +71,7 @@ struct CrontabConverter {
         if path.hasPrefix("/var/spool/cron/") { return path.fileName }
 
         func isProgram(_ word: String) -> Bool {
-            Self.wrappers.contains(word) || Self.preparations.contains(word)
+            Self.launchers.contains(word) || Self.preparations.contains(word)
                 || ["/usr/bin/", "/usr/local/bin/", "/bin/"].contains { host.exists($0 + word) }
         }
         let rows = entries.prefix(100).map(\.words)
@@ -110,6 +115,7 @@ struct CrontabConverter {
         self.setSchedule(times, of: &job, line)
         self.setVariables(of: &job)
         Self.comment(on: script, of: &job, line)
+        self.warnOfLostMail(from: script, of: &job, line)
 
         let shell = self.variables["SHELL"]?.value ?? "/bin/sh"
         if let home = self.variables["HOME"] {
@@ -205,11 +211,28 @@ struct CrontabConverter {
         if ["[", "test", "command"].contains(words.first), words.contains("&&") {
             job.note(line, "If the test at the start of the command is false, the run has failed.")
         }
-        if words.contains(where: { ["flock", "run-one", "lockrun"].contains($0.fileName) }) {
-            job.note(
-                line,
-                "Runs of one job never overlap. Remove the lock unless another program shares it.")
+    }
+
+    /// Warns of an entry whose output is its only alert, because it succeeds after a failure.
+    private func warnOfLostMail(from script: String, of job: inout ImportedJob, _ line: InputLine) {
+        let recipients = self.variables["MAILTO"]?.value
+        let names = InvokedCommand.all(in: ["sh", "-c", script]).filter { $0.depth > 0 }.map(\.name)
+        let last = script.parts(separatedBy: ";|").last ?? ""
+        let isDiscarded =
+            last.contains("&>") || last.contains("2>&1") && last.count { $0 == ">" } > 1
+        guard recipients != "", !isDiscarded, !names.contains(where: { $0.contains("mail") }) else {
+            return
         }
+        let prints = names.contains { $0 == "echo" || $0 == "printf" } && !last.has(">")
+        let steps = names.filter { !Self.preparations.contains($0) && !Self.launchers.contains($0) }
+        let hidesFailure = steps.count > 1 && script.has(anyOf: ";|") || script.contains("|| true")
+        guard recipients == nil ? prints && script.contains("||") : prints || hidesFailure else {
+            return
+        }
+        job.warn(
+            line,
+            "Cron mails this command's output, but Holdfast sends an alert only if it fails. Make it "
+                + "exit with another status than 0 and set 'on_failure', or pipe it to 'mail'.")
     }
 
     /// Splits a command at its first unescaped `%` into the script and the lines of its input.
@@ -232,18 +255,20 @@ struct CrontabConverter {
 
     /// Returns the name of the first program in a script that is not a test or a wrapper.
     private static func programName(in script: String) -> String {
-        for command in script.parts(separatedBy: ";&|{}") {
-            var words = command.words[...]
-            while let word = words.popFirst() {
-                let name = word.parts(separatedBy: "\"'()").joined().fileName
-                if Self.preparations.contains(name) || word == "-e" || word.has(">") { break }
-                if name == "flock" {
-                    words = words.drop { $0.hasPrefix("-") || Int($0) != nil }.dropFirst()
-                }
-                guard !Self.wrappers.contains(name), !word.has("="), !word.hasPrefix("-"),
+        for command in InvokedCommand.all(in: ["sh", "-c", script])
+        where !command.isWrapper && !Self.preparations.contains(command.name) {
+            // A wrapper of the site's own takes options and a lock file before its command.
+            let words = command.words.dropFirst(command.appearsToLock ? 1 : 0)
+                .filter { !command.appearsToLock || !SharedMachineCheck.mentionsLock($0) }
+            for word in words + [command.name] {
+                if word == "-e" { break }
+                let name = word.fileName.cut(at: ".")?.0 ?? word.fileName
+                // An interpreter's name can end with its version, as in python3.11.
+                let stem = String(utf8: name.utf8.reversed().drop(while: \.isDigit).reversed())
+                guard !Self.launchers.contains(stem), !word.has("="), !word.hasPrefix("-"),
                     name.utf8.first?.isLetter == true
                 else { continue }
-                return name.cut(at: ".")?.0 ?? name
+                return name
             }
         }
         return "cron"

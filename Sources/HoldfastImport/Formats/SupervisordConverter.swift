@@ -8,7 +8,15 @@ enum SupervisordConverter {
         }
         func settings(of title: String) -> [String: SupervisordSection.Setting] {
             sections.filter { $0.title == title }.reduce(into: [:]) {
-                $0.merge($1.settings) { $1 }
+                // The settings are expanded later, with the directory of a program's own file.
+                let here = $1.directory.substituting("%", with: "%%")
+                let own = $1.settings.mapValues { setting in
+                    SupervisordSection.Setting(
+                        value: title == "DEFAULT"
+                            ? setting.value : setting.value.replacing("%(here)s", with: here),
+                        line: setting.line)
+                }
+                $0.merge(own) { $1 }
             }
         }
         let (global, defaults) = (settings(of: "supervisord"), settings(of: "DEFAULT"))
@@ -41,7 +49,7 @@ enum SupervisordConverter {
                 context.note(
                     section.line,
                     "Settings of supervisord itself are not needed. Jobs get only its user, "
-                        + "environment, umask and minfds.")
+                        + "directory, environment, umask and minfds.")
             case "eventlistener":
                 context.warn(
                     section.line,

@@ -81,7 +81,10 @@ struct SupervisordProgramConverter {
 
     private mutating func convert(global: [String: Setting]) {
         let origin = self.section.line
-        for name in ["user", "umask"] where self.settings[name] == nil {
+        // supervisord changes its directory only when it becomes a daemon.
+        let isDaemon = global["nodaemon"].map { Self.isFalse($0.value) } ?? true
+        for name in ["user", "umask"] + (isDaemon ? ["directory"] : [])
+        where self.settings[name] == nil {
             self.settings[name] = global[name]
         }
         if let (value, line) = self.take("user", isEssential: true) {
@@ -121,6 +124,10 @@ struct SupervisordProgramConverter {
         if let (value, line) = self.take("exitcodes"), value != "0" {
             self.job.set("success_codes", .list(value.parts(separatedBy: ", ")), line)
         }
+        // This is the usual way to run a command once.
+        self.job.ranAtBoot =
+            self.settings["startsecs"]?.value == "0" && self.job.fields["start"] == nil
+            && (isConditional || Self.isFalse(restart))
         if let (value, line) = self.take("startsecs"), value != "0" {
             self.job.set("ready.after", value + "s", line)
             if let seconds = Int32(value), seconds > 60 {

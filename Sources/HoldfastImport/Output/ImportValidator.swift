@@ -64,7 +64,7 @@ enum ImportValidator {
         for definition in file.jobs {
             guard let client = DaemonDelegatingCommand.find(in: definition.spec.command),
                 let index = writer.owners[definition.position.line]?.job,
-                let field = jobs[index].fields["command"] ?? jobs[index].fields["shell"]
+                let field = jobs[index].command
             else { continue }
             jobs[index].warn(
                 field.line, "\(client.warning) To fix that, \(client.destination.hint)")

@@ -1,4 +1,4 @@
-/// A start order between two services, which becomes `depends_on` if both are imported.
+/// A start order between two services, which becomes `depends_on` if one requires the other.
 struct ImportedDependency {
     /// The `id` of the other job.
     var other: String
@@ -7,14 +7,19 @@ struct ImportedDependency {
     var isReversed = false
     /// Whether the job cannot work without the other one.
     var isRequired = false
+    /// Whether systemd started the other one along with this one, on the same machine.
+    var isUnit = false
 
     /// Sets `depends_on` in all jobs, and comments on each dependency that it cannot express.
     static func resolve(in jobs: inout [ImportedJob]) {
         let enabled = jobs.indices.filter { !jobs[$0].isDisabled }
         let indices = Dictionary(enabled.map { (jobs[$0].id, $0) }, uniquingKeysWith: min)
         var edges: [Int: [Int]] = [:]
-        for index in enabled {
-            for dependency in jobs[index].dependencies {
+        // A required dependency also settles a mere order between the same jobs.
+        for isRequired in [true, false] {
+            for (index, dependency) in enabled.flatMap({ index in
+                jobs[index].dependencies.filter { $0.isRequired == isRequired }.map { (index, $0) }
+            }) {
                 let line = dependency.line
                 let other = indices[dependency.other]
                 let (from, to) = dependency.isReversed ? (other, Optional(index)) : (index, other)
@@ -33,6 +38,14 @@ struct ImportedDependency {
                     continue
                 }
                 guard !edges[from, default: []].contains(to) else { continue }
+                if dependency.isUnit, !jobs[to].isLongRunning { jobs[to].ranAtBoot = true }
+                guard isRequired else {
+                    jobs[index].warn(
+                        line,
+                        "The jobs now start in any order, because 'depends_on' would also keep one "
+                            + "from starting if the other fails. Add it if that is acceptable.")
+                    continue
+                }
                 guard !Self.hasPath(from: to, to: from, in: edges) else {
                     jobs[index].warn(
                         line, "This dependency would form a cycle. Choose an order in 'depends_on'."

@@ -1,3 +1,5 @@
+internal import HoldfastShell
+
 /// A job that a converter builds, with the input line of each field.
 struct ImportedJob {
     enum Value {
@@ -39,6 +41,8 @@ struct ImportedJob {
     var instances: [String] = []
     /// Whether the job keeps running, so that its dependents must not wait for it to finish.
     var isLongRunning = false
+    /// Whether the job ran once at each boot, so that it may have prepared the machine.
+    var ranAtBoot = false
     /// Whether the job is printed as a comment, because it would not do what the original does.
     var isDisabled = false
     /// The user whose own service manager ran the original, which could not exceed that user's rights.
@@ -58,6 +62,16 @@ struct ImportedJob {
 
     var isScheduled: Bool {
         ["schedule.cron", "schedule.calendar", "schedule.every"].contains { self.fields[$0] != nil }
+    }
+
+    /// The field `command` or `shell`.
+    var command: Field? { self.fields["command"] ?? self.fields["shell"] }
+
+    /// The programs that the job's command runs.
+    var invokedCommands: [InvokedCommand] {
+        guard case .command(let command)? = self.command?.value else { return [] }
+        let shell = if case .shell = command { ["sh", "-c"] } else { [String]() }
+        return InvokedCommand.all(in: shell + command.texts)
     }
 
     /// The approximate size of the job in the jobs file.

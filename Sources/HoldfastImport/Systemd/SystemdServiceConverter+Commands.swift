@@ -68,11 +68,29 @@ extension SystemdServiceConverter {
                 self.job.fields["reload"] = nil
                 self.job.set(commandPath, .command(Self.combine(commands)), line)
             } else {
+                self.commentOnStop(commands)
                 // The stop continues even if its last command fails.
                 commands[commands.count - 1].prefixes.removeAll { $0 == "-" }
                 self.job.set(commandPath, .command(self.stopCommand(commands, line)), line)
             }
             self.warnOfPrivileges(commands.filter { hooksAreRoot || $0.isPrivileged })
+        }
+    }
+
+    /// Says that a stop command no longer runs after an exit, which matters if it cleans up.
+    private func commentOnStop(_ commands: [Command]) {
+        let verbs: Set = ["stop", "shutdown", "quit", "graceful", "kill", "terminate", "mainpid"]
+        for command in commands {
+            let words = ImportedCommand.shellLine(command.words).lowercased()
+                .parts(separatedBy: " /-_.=\"'${}")
+            let advice =
+                "Unlike in systemd, the command does not run if the service exits by itself."
+            if words.contains(where: verbs.contains) {
+                self.job.note(command.line, advice)
+            } else {
+                self.job.warn(
+                    command.line, advice + " If it cleans up, also add it to 'pre_start'.")
+            }
         }
     }
 
@@ -224,7 +242,7 @@ extension SystemdServiceConverter {
                 return try SystemdSyntax.words(value).map { [.text($0.text)] }
             }
             if !value.has(anyOf: "\"'\\") { return [[.splitVariable(name)]] }
-        } else if self.fileVariables[name]?.unquoted.has(anyOf: "\"'") != true {
+        } else if self.fileVariables[name]?.has(anyOf: "\"'\\") != true {
             if self.hasUnknownVariables, name != "MAINPID" {
                 self.job.note(
                     line,

@@ -283,12 +283,13 @@ extension SystemdServiceConverter {
             let line = (ambient.last ?? bounding.last)?.line
         else { return }
         self.job.set("capabilities", .list(result.sorted()), line)
-        if let limit, limit != result, let line = bounding.last?.line {
-            self.job.note(
-                line,
-                "The job cannot gain further capabilities from a program file. If it needs them, "
-                    + "add them to 'capabilities'.")
-        }
+        guard limit != result,
+            self.job.fields["protect"]?.value.texts.contains("privileges") != true
+        else { return }
+        self.job.warn(
+            line,
+            "The job has only these capabilities, so setuid programs such as sudo, and programs with "
+                + "file capabilities, gain no others. If it runs none, nothing changes.")
     }
 
     func commentOnRemainingDirectives(of unit: SystemdUnit) {

@@ -1,4 +1,5 @@
 internal import HoldfastCore
+internal import HoldfastRunCore
 internal import HoldfastSpec
 
 /// Converts one systemd service, with its timers, to a job.
@@ -12,7 +13,7 @@ final class SystemdServiceConverter {
     private(set) var type = "simple"
     /// The job's user, or `nil` for the default user of the host.
     private(set) var user: String?
-    /// The variables that the environment files on this machine set, with their unparsed values.
+    /// The variables that the environment files on this machine set, with their values.
     private(set) var fileVariables: [String: String] = [:]
     /// Whether the job has an environment file that could not be read here.
     private(set) var hasUnknownVariables = false
@@ -47,6 +48,7 @@ final class SystemdServiceConverter {
                 "The job is ready as soon as it starts. To wait for more, set 'ready'.")
         }
         self.job.isLongRunning = !self.isOneShot
+        self.job.ranAtBoot = self.isOneShot && self.isEnabled
         self.convertIdentity()
         self.convertEnvironment()
         self.convertDependencies()
@@ -265,9 +267,12 @@ final class SystemdServiceConverter {
                     "The file cannot be read, so variables that it overrides may remain in 'env'. "
                         + "Import again as root.")
             }
-            for line in InputText(JobImporter.Input(path: path, bytes: bytes)).contentLines {
-                guard let (name, value) = line.text.cut(at: "=") else { continue }
-                self.fileVariables[name.trimmed] = value.trimmed
+            guard let contents = try? EnvironmentFileContents(bytes) else {
+                throw UnconvertibleValue(
+                    "The file is not text, or has too many variables. Correct it.")
+            }
+            for variable in contents.variables {
+                self.fileVariables[variable.name] = variable.value
             }
         }
         self.each(self.unit.takeAll("Service.Environment")) {
@@ -294,15 +299,21 @@ final class SystemdServiceConverter {
     // MARK: Other units
 
     private func convertDependencies() {
-        for kind in SystemdUnit.dependencies {
-            self.each(self.unit.takeAll("Unit." + kind)) { directive throws(UnconvertibleValue) in
+        // Wants= only starts the other unit too, and every job is started.
+        for directive in self.unit.takeAll("Unit.Wants")
+        where !directive.value.words.allSatisfy({ $0.hasSuffix(".target") }) {
+            self.job.note(directive.line, Self.unneededAdvice)
+        }
+        for kind in SystemdUnit.dependencies + ["RequiredBy"] {
+            let section = kind == "RequiredBy" ? "Install." : "Unit."
+            self.each(self.unit.takeAll(section + kind)) { directive throws(UnconvertibleValue) in
                 // Targets, such as network.target, are stages of the boot.
                 for name in directive.value.words where !name.hasSuffix(".target") {
                     self.job.dependencies.append(
                         ImportedDependency(
                             other: try self.expand(name, directive.line), line: directive.line,
-                            isReversed: kind == "Before",
-                            isRequired: ["Requires", "Requisite", "BindsTo"].contains(kind)))
+                            isReversed: kind == "Before" || kind == "RequiredBy",
+                            isRequired: kind != "After" && kind != "Before", isUnit: true))
                     guard kind == "BindsTo" else { continue }
                     self.job.warn(
                         directive.line,
@@ -402,10 +413,7 @@ final class SystemdServiceConverter {
         self.convertRestart(isScheduled: isScheduled)
     }
 
-    /// The line of the main command.
-    private var startLine: InputLine? {
-        (self.job.fields["command"] ?? self.job.fields["shell"])?.line
-    }
+    private var startLine: InputLine? { self.job.command?.line }
 
     private func convertRunTimeouts(isScheduled: Bool) {
         let hasHooks = self.job.fields.keys.contains { $0.hasPrefix("pre_start.") }
