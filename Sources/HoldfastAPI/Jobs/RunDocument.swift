@@ -79,6 +79,8 @@ public struct RunDocument: Codable, Hashable, Sendable {
     ///
     /// The progress of such a run is unknown.
     public var interrupted: Bool?
+    /// Set if the run ended soon after a signal from `holdfast signal`, `reload` or `drill`.
+    public var afterSignal: Bool?
     /// The time at which the run ended, in RFC 3339 format with milliseconds.
     public var at: String
     /// The duration of the run in seconds.
@@ -117,6 +119,7 @@ public struct RunDocument: Codable, Hashable, Sendable {
         case cause, code, signal
         case message = "message"
         case failed, interrupted, at
+        case afterSignal = "after_signal"
         case durationSeconds = "duration_seconds"
         case leftovers
         case killedAfterGrace = "killed_after_grace"

@@ -39,7 +39,7 @@ struct ApplyCommand: ParsableCommand {
               # Apply a directory, and delete the jobs that were removed from it.
               holdfast apply jobs/ --prune --yes
 
-              # Roll back the jobs that fail to start.
+              # Roll back all changes if a job fails to start.
               holdfast apply jobs.yaml --auto-revert
             """)
 
@@ -48,7 +48,7 @@ struct ApplyCommand: ParsableCommand {
     @Flag(name: .shortAndLong, help: "With --prune, do not ask for confirmation.")
     var yes = false
 
-    @Flag(help: "Roll back the changed jobs that fail, and delete the new jobs that fail.")
+    @Flag(help: "If a job fails, roll back all changed jobs, and delete all new ones.")
     var autoRevert = false
 
     @OptionGroup var options: ApplyOptions

@@ -4,7 +4,7 @@ internal import HoldfastCore
 internal import HoldfastRecords
 internal import HoldfastSpec
 
-/// Rolls back the changed jobs of a failed rollout, and deletes the new ones, for
+/// Rolls back all changed jobs of a failed rollout, and deletes all new ones, for
 /// `apply --auto-revert`.
 ///
 /// Each change names the revision that the rollout created, so a newer one is never replaced (C25).
@@ -14,12 +14,17 @@ struct AutoRevert {
     let options: ApplyOptions
     let client: HoldfastClient
 
-    /// Reverts the jobs that failed in `result`, and sets `reverted` for each of them.
+    /// Reverts every job that the command changed if one of them failed, and sets `reverted` for each.
     func run(_ result: inout ApplyResult, of jobs: [ApplyRequest.Job]) {
+        // The jobs of one command belong to one release, so none keeps the new one alone.
+        let hasFailed = result.results.contains {
+            $0.isModified && $0.runs == false || $0.error != nil
+        }
         // The rollback has its own timeout, unless the agent has stopped responding.
         if !CommandDeadline.isOverdue { CommandDeadline.restart() }
         var (restored, created) = ([ApplyRequest.Job](), [JobRemovalPlan.Job]())
-        for (row, job) in zip(result.results, jobs) where row.runs == false {
+        for (row, job) in zip(result.results, jobs)
+        where row.runs == false || hasFailed && row.isModified {
             Self.attempt([row.key]) {
                 guard row.isModified else { throw Obstacle("this command did not change the job") }
                 guard let revision = row.revision else { throw Obstacle(Self.changedText) }
@@ -36,7 +41,7 @@ struct AutoRevert {
         Self.attempt(restored.map(\.key)) { reverted += try self.restore(restored) }
         Self.attempt(created.map(\.key)) { try self.delete(created, deleted: &reverted) }
         let keys = Set(reverted.map(ByteEqualString.init))
-        for (index, row) in result.results.enumerated() where row.isModified && row.runs == false {
+        for (index, row) in result.results.enumerated() where row.isModified && hasFailed {
             result.results[index].reverted = keys.contains(ByteEqualString(row.key))
         }
     }

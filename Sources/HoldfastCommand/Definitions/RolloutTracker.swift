@@ -47,6 +47,8 @@ package struct RolloutTracker {
         /// The latest failure of a new run, after which another host may still succeed.
         var failure: RunDocument?
         var reason: String?
+        /// The tokens of the new runs that their host or an operator has ended.
+        var excused: [UInt64] = []
     }
 
     private let minHealthyTime: Duration
@@ -186,12 +188,18 @@ package struct RolloutTracker {
                 text: "ran on \(run.host) until its idle timeout")
         }
         let wasWatched = entry.ready.map { run.token >= $0.token } ?? false
+        // These ends are no fault of the job, so its next run is watched instead, if there is one.
+        let isExcused = run.interrupted == true || run.afterSignal == true && run.failed
+        if run.cause == .moved || isExcused && ![.failed, .finished].contains(document.phase) {
+            if wasWatched { entry.ready = nil }
+            // A revision that takes its host down must still fail.
+            guard run.cause != .moved, run.token != entry.excused.last else { return nil }
+            entry.excused.append(run.token)
+            guard entry.excused.count < 3 else { return Self.failed(entry.job.key, run) }
+            return nil
+        }
         guard run.failed else {
-            // A drain or a rebalance is no fault of the job, so the next run is watched instead.
-            guard wasWatched, !run.hasSucceeded, run.cause != .moved else {
-                if run.cause == .moved, wasWatched { entry.ready = nil }
-                return nil
-            }
+            guard wasWatched, !run.hasSucceeded else { return nil }
             return Self.failed(entry.job.key, run)
         }
         let isRetried =

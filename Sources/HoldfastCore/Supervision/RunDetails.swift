@@ -20,6 +20,8 @@ package struct RunDetails: Hashable, Sendable {
     ///
     /// A code other than 0 is then a success, and 0 is a failure.
     package var isExitCodeOverridden = false
+    /// Whether the run ended within its grace period after a signal that an operator requested.
+    package var followsSignal = false
 
     package init(orphanCount: UInt32 = 0, message: String? = nil, lastLine: String? = nil) {
         self.orphanCount = orphanCount
@@ -47,7 +49,7 @@ extension ByteWriter {
         let flags = [
             details.cpuMilliseconds != nil, details.peakMemoryBytes != nil, details.message != nil,
             details.lastLine != nil, details.orphanCount > 0, details.wasKilledAfterGrace,
-            details.isExitCodeOverridden,
+            details.isExitCodeOverridden, details.followsSignal,
         ]
         self.write(flags.reversed().reduce(UInt8(0)) { $0 << 1 | ($1 ? 1 : 0) })
         if let time = details.cpuMilliseconds { self.writeVarint(time) }
@@ -64,7 +66,6 @@ extension ByteReader {
     /// - Throws: `WireFormatError` if they are malformed or too large.
     package mutating func runDetails() throws(WireFormatError) -> RunDetails {
         let flags = try self.byte()
-        guard flags < 1 << 7 else { throw .unknown }
         func has(_ bit: UInt8) -> Bool { flags >> bit & 1 == 1 }
         var details = RunDetails()
         if has(0) { details.cpuMilliseconds = try self.varint() }
@@ -77,6 +78,7 @@ extension ByteReader {
         }
         details.wasKilledAfterGrace = has(5)
         details.isExitCodeOverridden = has(6)
+        details.followsSignal = has(7)
         return details
     }
 

@@ -41,6 +41,7 @@ extension RunDocument {
         self.failed = run.status == .failed
         if run.status == .interrupted { self.interrupted = true }
         if run.details.wasKilledAfterGrace { self.killedAfterGrace = true }
+        if run.details.followsSignal { self.afterSignal = true }
         if run.details.orphanCount > 0 { self.leftovers = run.details.orphanCount }
         self.cpuSeconds = run.details.cpuSeconds
         self.peakMemoryBytes = run.details.peakMemoryBytes

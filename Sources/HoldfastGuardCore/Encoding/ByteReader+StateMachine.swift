@@ -70,6 +70,7 @@ extension ByteReader {
         }
         run.cause = try self.value(.cause)
         run.details = try self.runDetails()
+        if try self.bool() { run.signaledAt = try self.clockReading() }
         run.ranOutOfMemory = try self.bool()
         run.mustStayInForeground = try self.bool()
         if try self.bool() { run.runner = try self.runnerState() }

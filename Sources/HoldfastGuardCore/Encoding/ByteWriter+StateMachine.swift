@@ -75,6 +75,8 @@ extension ByteWriter {
         }
         self.write(run.cause.rawValue)
         self.write(run.details)
+        self.write(run.signaledAt != nil)
+        if let moment = run.signaledAt { try self.clockReading(moment) }
         self.write(run.ranOutOfMemory)
         self.write(run.mustStayInForeground)
         self.write(run.runner != nil)

@@ -60,6 +60,8 @@ struct GuardRun: Hashable, Sendable {
     var cause = RunExit.Cause.natural
     /// The details of the exit that are known so far.
     var details = RunDetails()
+    /// When an operator last requested a signal for the run.
+    var signaledAt: ClockReading?
     /// Whether the kernel's OOM killer has killed a process of the run.
     var ranOutOfMemory = false
     /// The state of the runner, or `nil` for a launch without a plan.
@@ -145,6 +147,10 @@ struct GuardRun: Hashable, Sendable {
         _ processStatus: RunExit.Status, orphanCount: UInt32, at now: ClockReading
     ) {
         let status = self.runner?.jobExit ?? processStatus
+        if let signaledAt = self.signaledAt {
+            self.details.followsSignal =
+                now.holderElapsed(since: signaledAt) <= self.stopGrace + .seconds(1)
+        }
         if self.stopState == .notRequested {
             self.details.orphanCount = orphanCount
             let age = now.holderElapsed(since: self.runner?.commandStartedAt ?? self.launchedAt)

@@ -109,6 +109,7 @@ extension GuardStateMachine {
         var signal: Int32?
         switch control {
         case .signal(let number):
+            self.runs[slot]?.signaledAt = now
             guard run.hasRunner else { return [.sendSignal(slot: slot, number)] + respond(.done) }
             signal = number
         case .command:

@@ -23,7 +23,9 @@ package struct DefinitionRuns: Hashable, Sendable {
     mutating func add(_ run: RunOutcome, wasReady: Bool) {
         // Only a ready run is stopped for being idle.
         if run.status == .succeeded || run.cause == .idle { self.hasSucceeded = true }
-        if run.status == .failed { self.hasFailed = true }
+        // A kill that an operator requested, as in a drill, says nothing about the definition.
+        let isFailure = run.status == .failed && !run.details.followsSignal
+        if isFailure { self.hasFailed = true }
         let isLost = run.termination == .lost
         guard !run.failedBeforeCommand, run.cause != .notReady, run.termination != .neverStarted,
             wasReady || !isLost
@@ -31,7 +33,7 @@ package struct DefinitionRuns: Hashable, Sendable {
         let duration = run.duration - (isLost ? Self.maxDetectionTime : .zero)
         let bounded = min(max(duration, .zero), .milliseconds(UInt32.max))
         let milliseconds = UInt32(bounded.wholeNanoseconds / 1_000_000)
-        if run.status == .failed {
+        if isFailure {
             self.longestCrashMilliseconds = max(self.longestCrashMilliseconds, milliseconds)
         } else {
             self.longestOtherRunMilliseconds = max(self.longestOtherRunMilliseconds, milliseconds)

@@ -53,6 +53,28 @@ struct RolloutTrackerTests {
         #expect(Self.firstOutcome(Array(running.prefix(9)) + next).after == 19)
     }
 
+    @Test(
+        "A lost host or a requested kill fails a rollout only the third time",
+        arguments: [true, false])
+    func excusedEnds(isLost: Bool) {
+        let documents = (5...7).map { token in
+            var document = Self.document(.running, token: UInt64(token) + 1)
+            document.last = Self.finishedRun(
+                UInt64(token), isLost ? .lost : .signaled, failed: !isLost)
+            if isLost {
+                document.last?.interrupted = true
+            } else {
+                document.last?.afterSignal = true
+            }
+            return document
+        }
+        let first = [Self.document(.running, token: 5)]
+        #expect(
+            Self.firstOutcome(first + Array(repeating: documents[0], count: 20)).0?.isSuccess
+                == true)
+        #expect(Self.firstOutcome(first + documents).0?.isSuccess == false)
+    }
+
     @Test("A run that is stopped for being idle is a success, unlike one that a user stops")
     func idleTimeout() {
         var stopped = Self.document(.stopped)

@@ -185,7 +185,8 @@ extension EndToEndTests {
                 try cluster.expectCommand(
                     apply(broken, "--auto-revert --min-healthy-time 3s"), status: 1,
                     prints: "3 jobs failed, and 2 were reverted", "once was not reverted")
-                try cluster.expectCommand("holdfast get web fine once", prints: "sleep 1001")
+                try cluster.expectCommand("holdfast get web once", prints: "sleep 1001")
+                try cluster.expectCommand("holdfast get fine", status: 4)
                 try cluster.expectCommand("holdfast get new", status: 4)
                 try cluster.expectCommand(apply("once: {shell: exit 0, restart: never}"))
                 let migration = try cluster.expectCommand(

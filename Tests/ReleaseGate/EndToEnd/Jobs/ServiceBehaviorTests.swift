@@ -111,5 +111,28 @@ extension EndToEndTests {
                 try cluster.expectCommand("! ps -p $(head -n 6 pids | paste -sd ,)")
             }
         }
+
+        @Test(
+            "A requested kill does not fail a revision, and --auto-revert reverts the whole command"
+        )
+        func rollback() throws {
+            try Cluster.runFormed(.init(size: 1)) { cluster in
+                func jobs(_ web: String, _ version: Int) -> String {
+                    "web: {shell: \(web)}, worker: {shell: sleep 100\(version)}, "
+                        + "nightly: {shell: echo \(version), schedule: {cron: '@yearly'}}"
+                }
+                try cluster.expectCommand(Self.apply(jobs("sleep 1000", 1)))
+                let before = try cluster.waitUntilRunning("web")
+                try cluster.expectCommand("holdfast signal web KILL")
+                _ = try cluster.waitUntilRunning("web", above: before.token ?? 0)
+                try cluster.expectCommand("! holdfast revisions web | grep failed")
+                try cluster.expectCommand(
+                    Self.apply(jobs("exit 1", 2) + ", new: {shell: sleep 1000}", "--auto-revert"),
+                    status: 1)
+                try cluster.expectCommand(
+                    "holdfast get worker && holdfast get nightly && ! holdfast get new",
+                    prints: "sleep 1001", "echo 1")
+            }
+        }
     }
 }
