@@ -43,6 +43,21 @@ package struct InvokedCommand: Hashable, Sendable {
         return found
     }
 
+    /// Returns the index of the word that contains the command's inline script, if it has one.
+    package static func scriptIndex(in command: [String]) -> Int? {
+        var words = command[...]
+        while let program = words.popFirst() {
+            let name = String(program.split(separator: "/").last ?? "")
+            switch WrapperCommandSyntax.byName[name]?.unwrap(words) {
+            case nil: return nil
+            case .command(let wrapped): words = wrapped
+            case .script(let script):
+                return words.firstIndex(of: script) ?? words.firstIndex { $0.hasSuffix(script) }
+            }
+        }
+        return nil
+    }
+
     /// Removes the keywords and assignments that precede the program of a simple command.
     static func withoutPrefixes(_ words: [String]) -> ArraySlice<String> {
         words.drop { Self.keywords.contains($0) || WrapperCommandSyntax.isAssignment($0) }

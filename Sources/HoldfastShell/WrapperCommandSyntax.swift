@@ -81,7 +81,8 @@ struct WrapperCommandSyntax {
             wrappers[name] = Self(style: .command(after: 1))
         }
         for name in ["sh", "ash", "bash", "dash", "ksh", "zsh"] {
-            wrappers[name] = Self(style: .shell, shortValueOptions: "oO")
+            wrappers[name] = Self(
+                style: .shell, shortValueOptions: "oO", longValueOptions: ["rcfile", "init-file"])
         }
         return wrappers
     }()
@@ -117,7 +118,9 @@ struct WrapperCommandSyntax {
     /// - Returns: The name of each option without its dashes, and its value if it has one.
     func popOptions(from words: inout ArraySlice<String>) -> [(name: String, value: String?)] {
         var options: [(name: String, value: String?)] = []
-        while let word = words.first, word.hasPrefix("-") {
+        // A shell turns an option off with `+`.
+        let isShell = if case .shell = self.style { true } else { false }
+        while let word = words.first, word.hasPrefix("-") || isShell && word.hasPrefix("+") {
             words.removeFirst()
             if word == "--" { break }
             if word.hasPrefix("--") {
@@ -133,9 +136,10 @@ struct WrapperCommandSyntax {
                     options.append((String(letter), nil))
                     continue
                 }
-                options.append(
-                    (String(letter), letters.isEmpty ? words.popFirst() : String(letters)))
-                break
+                // In `bash -oc pipefail SCRIPT`, the value is the next word.
+                let isNext = letters.isEmpty || isShell
+                options.append((String(letter), isNext ? words.popFirst() : String(letters)))
+                if !isShell { break }
             }
         }
         return options

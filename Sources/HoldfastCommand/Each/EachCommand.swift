@@ -18,7 +18,7 @@ struct EachCommand: TimeLimitedCommand, Sendable {
             In the command, {} is replaced by the line, {.} by the line without its extension, \
             {/} by its file name, {//} by its directory, {/.} by its file name without the \
             extension, {#} by its number, and {%} by its slot on the host, from 1 to -j. Without \
-            a placeholder, the line is appended as the last argument.
+            a placeholder, the line is appended as the last argument. For a literal {}, write {{}}.
 
             No shell is involved unless you name one. In the script of 'sh -c SCRIPT', a \
             placeholder is inserted as data. Any other interpreter, such as 'python -c', 'eval' \
@@ -145,6 +145,11 @@ struct EachCommand: TimeLimitedCommand, Sendable {
         for (option, count) in [("-j", self.jobs), ("--max-running", self.maxRunning)]
         where !(1...Self.maxConcurrency).contains(count) {
             throw ValidationError("\(option) must be between 1 and \(Self.maxConcurrency)")
+        }
+        guard !EachTemplate(self.command).executesLine else {
+            throw ValidationError(
+                "a placeholder in a nested script, in 'eval' or in arithmetic would execute the "
+                    + "line; pass it as an argument, as in: sh -c 'COMMAND \"$1\"' sh {}")
         }
         guard self.timeout != .zero else {
             throw ValidationError("--timeout must be greater than 0")

@@ -1,3 +1,5 @@
+internal import HoldfastShell
+
 /// The command of `holdfast each`, in which placeholders are replaced by parts of an input line.
 ///
 /// It works on bytes, so that a combining character in a line cannot hide a separator.
@@ -42,17 +44,34 @@ struct EachTemplate {
 
     init(_ words: [String]) {
         self.words = words
-        let shell = words.firstIndex { Self.shells.contains($0.split(separator: "/").last ?? "") }
-        let option = words.indices.dropFirst(shell ?? words.count).first {
-            words[$0].hasPrefix("-") && !words[$0].hasPrefix("--") && words[$0].contains("c")
-        }
-        let script = words.indices.dropFirst(option ?? words.count).first {
-            // The value of an option follows `-o`, as in `-co pipefail`.
-            !words[$0].hasPrefix("-")
-                && !(words[$0 - 1].hasPrefix("-") && words[$0 - 1].hasSuffix("o"))
+        var script = InvokedCommand.scriptIndex(in: words)
+        if script == nil {
+            // An unknown program, such as `docker exec`, may run a shell among its arguments. A
+            // placeholder by itself is more likely a file, as in `grep bash -c {/}`.
+            script = words.indices.dropFirst().lazy
+                .filter { Self.shells.contains(words[$0].split(separator: "/").last ?? "") }
+                .compactMap { start in
+                    InvokedCommand.scriptIndex(in: Array(words[start...])).map { $0 + start }
+                }
+                .first { Placeholder(rawValue: words[$0]) == nil }
         }
         // With `sh -c {}`, each line is meant to be a script.
         self.scriptIndex = script.flatMap { words[$0] == Placeholder.line.rawValue ? nil : $0 }
+    }
+
+    /// Whether a line would become part of a script that cannot take it as data.
+    ///
+    /// That is a script inside a script, arithmetic, or a script that shares its word with an option.
+    var executesLine: Bool {
+        guard let index = self.scriptIndex else { return false }
+        let marker = "holdfast_line"
+        let command = self.command(for: "\(marker)/\(marker)", number: 1)
+        let isInArithmetic = command[index].split(separator: "((", omittingEmptySubsequences: false)
+            .dropFirst().contains { $0.split(separator: "))").first?.contains(marker) == true }
+        return isInArithmetic || command[index].hasPrefix("-") && command[index].contains(marker)
+            || InvokedCommand.all(in: ["sh", "-c", command[index]]).contains {
+                $0.depth > 1 && $0.words.contains { $0.contains(marker) }
+            }
     }
 
     /// GNU parallel's placeholder for the first column, if the command has it and no other.
@@ -71,6 +90,14 @@ struct EachTemplate {
         let words = self.words.enumerated().map { index, word in
             var (rest, result, script) = (Bytes(word.utf8), [UInt8](), ShellScript())
             while let byte = rest.first {
+                if byte == UInt8(ascii: "{"),
+                    let inner = Placeholder.at(rest.dropFirst())?.rawValue.utf8,
+                    rest.dropFirst(inner.count + 1).first == UInt8(ascii: "}")
+                {
+                    result += inner
+                    rest = rest.dropFirst(inner.count + 2)
+                    continue
+                }
                 guard let placeholder = Placeholder.at(rest) else {
                     script.scan(byte)
                     result.append(rest.removeFirst())

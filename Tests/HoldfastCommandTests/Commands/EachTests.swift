@@ -17,6 +17,31 @@ struct EachTests {
         #expect(EachTemplate(["a", "{x}"]).command(for: line, number: 7) == ["a", "{x}", line])
     }
 
+    @Test(
+        "Only the script of a shell is quoted, and doubled braces are literal",
+        arguments: [
+            ("bash a.sh -c {/}", "a b"), ("bash a.sh -recursive x{}", "xa b"),
+            ("grep bash -c {/}", "a b"),
+            ("sh -c : sh {/}", "a b"), ("jq {{}}{{#}}{}", "{}{#}a b"),
+            ("bash +e -o pipefail -c :{}", #"holdfast_1='a b'; :"${holdfast_1}""#),
+            ("flock f -c :{}", #"holdfast_1='a b'; :"${holdfast_1}""#),
+            ("docker exec c sh -c :{}", #"holdfast_1='a b'; :"${holdfast_1}""#),
+        ])
+    func scriptPosition(words: String, last: String) {
+        let template = EachTemplate(words.split(separator: " ").map(String.init))
+        #expect(template.command(for: "a b", number: 1).last == last)
+    }
+
+    @Test(
+        "A placeholder that a script would execute is rejected",
+        arguments: [
+            ("eval cat {}", true), ("sh -c 'cat {}'", true), ("echo $(({} + 1))", true),
+            ("echo $((1 + {#})) {}", false), (#"sh -c 'cat "$1"' sh {}"#, false),
+        ])
+    func executedLine(script: String, isExecuted: Bool) {
+        #expect(EachTemplate(["sh", "-c", script]).executesLine == isExecuted)
+    }
+
     @Test("The forms of GNU parallel work, or are reported")
     func parallelForms() throws {
         #expect(EachTemplate(["a", "{%}"]).command(for: "x", number: 7, slot: 2) == ["a", "2"])
