@@ -2,6 +2,7 @@ internal import ArgumentParser
 internal import Glibc
 internal import Holdfast
 internal import HoldfastAPI
+internal import HoldfastCalendar
 internal import HoldfastCore
 
 /// `holdfast run-now`: runs a scheduled job once, outside of its schedule.
@@ -70,12 +71,14 @@ struct RunNowCommand: ParsableCommand {
                 summary: "job '\(self.key)' did not run", why: "another request canceled the run",
                 next: "see 'holdfast history \(self.quotedKey)'", exitStatus: .negative)
         }
+        // The times are in the job's zone, like those of 'history'.
+        let formatter = RelativeTimeFormatter.of(zone: timer.timeZone)
         let tick = try TerminalWaitNotice.during("\(self.key) to finish") {
-            try self.waitForOutcome(of: time, client)
+            try self.waitForOutcome(of: time, formatter, client)
         }
         let status = Self.exitStatus(of: tick)
         if self.json { try Output.json(tick) }
-        let text = "job '\(self.key)' \(Formatting.localizingTimes(tick.text))"
+        let text = "job '\(self.key)' " + formatter.replacingTimestamps(in: tick.text)
         guard status != 0 else {
             if !self.json { Output.line(TerminalSanitizer.sanitize(text)) }
             return
@@ -89,7 +92,9 @@ struct RunNowCommand: ParsableCommand {
     }
 
     /// Waits until the manual run that was requested at `time` has an outcome.
-    private func waitForOutcome(of time: String, _ client: HoldfastClient) throws(APIFailure)
+    private func waitForOutcome(
+        of time: String, _ formatter: RelativeTimeFormatter, _ client: HoldfastClient
+    ) throws(APIFailure)
         -> ScheduleTickDocument
     {
         var (answeredAt, state) = (ContinuousClock.now, "")
@@ -102,7 +107,11 @@ struct RunNowCommand: ParsableCommand {
                     break
                 }
                 guard [.pending, .running].contains(tick.outcome) else { return tick }
-                (answeredAt, state) = (.now, "it is " + Formatting.localizingTimes(tick.text))
+                (answeredAt, state) = (
+                    .now,
+                    "it is "
+                        + TerminalSanitizer.sanitize(formatter.replacingTimestamps(in: tick.text))
+                )
             } catch {
                 state = "\(error.summary): \(error.why)"
                 // The run continues while the agent restarts.
