@@ -207,6 +207,8 @@ final class JobPortProxyController {
 
     /// Locates a job that has clients, and starts it if it is an on-demand job with waiting
     /// clients.
+    ///
+    /// It refuses those of a job that only an operator can start.
     private func serveClients(of key: Key, hasWaitingClients: Bool) {
         func start() {
             guard hasWaitingClients, let record = self.node.cache.keys[key]?.record,
@@ -214,9 +216,22 @@ final class JobPortProxyController {
             else { return }
             self.node.request(.change(key, .automatic(.startForConnection))) { _ in }
         }
-        guard !self.isVoter else { return start() }
+        func isDown() -> Bool {
+            guard hasWaitingClients, let record = self.node.cache.keys[key]?.record else {
+                return false
+            }
+            return record.holder == nil && !record.shouldRun && !record.isScheduled
+                && !AutomaticJobChange.startForConnection.affects(record)
+        }
+        // Only a fresh record may turn clients away.
+        guard !self.isVoter || isDown() else { return start() }
         self.node.request(.read(key)) { response in
             guard response.isChosen else { return }
+            if isDown() {
+                self.portListeners.eventLoop.execute { [box = self.portListeners] in
+                    box.value?.proxy.refuseWaitingClients(of: key)
+                }
+            }
             self.keysWithClients.insert(key)
             start()
             self.scheduleUpdate()

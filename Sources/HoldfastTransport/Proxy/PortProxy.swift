@@ -187,6 +187,14 @@ package final class PortProxy {
         }
     }
 
+    /// Resets the clients that wait for a job, because nothing will start it.
+    package func refuseWaitingClients(of key: Key) {
+        guard let job = self.jobs[key], job.route.host == nil else { return }
+        for queue in job.queues.values {
+            while let client = queue.waiting.popFirst() { client.reset() }
+        }
+    }
+
     // MARK: Clients
 
     /// Counts a socket against the file descriptor budget until it closes.

@@ -134,5 +134,38 @@ extension EndToEndTests {
                     prints: "sleep 1001", "echo 1")
             }
         }
+
+        @Test("A client of a stopped job is refused without waiting for the port's timeout")
+        func stoppedPort() throws {
+            try Cluster.runFormed(.init(size: 1, hasPorts: true)) { cluster in
+                let port = Int.random(in: 10_000..<11_990)
+                try cluster.expectCommand(
+                    Self.apply(
+                        "web: {command: [\(TestPrograms.peer), serve], port: {listen: \(port), timeout: 1h}}"
+                    ))
+                try cluster.expectCommand(
+                    "holdfast stop web && { timeout 30 holdfast connect web < /dev/null; test $? != 124; }"
+                )
+            }
+        }
+
+        @Test("The list of alerts and 'run-now' agree with what was reported and recorded")
+        func reports() throws {
+            try Cluster.runFormed(.init(size: 1)) { cluster in
+                try cluster.expectCommand(
+                    "echo 'exit 1' > script; "
+                        + Self.apply(
+                            "a: {shell: . ./script, schedule: {cron: '@yearly'}, on_failure: touch sent}"
+                        ))
+                try cluster.expectCommand("holdfast run-now a")
+                try cluster.retryUntilSuccess("test -e sent")
+                try cluster.expectCommand(
+                    """
+                    echo 'exit 2' > script; export TZ=Asia/Kolkata
+                    time=$(holdfast run-now a --wait 2>&1 | grep -oE '[0-9]{2}:[0-9]{2}' | head -n 1)
+                    holdfast history a | grep ${time:?} && holdfast alert list
+                    """, prints: "status 1")
+            }
+        }
     }
 }
