@@ -43,19 +43,20 @@ extension HoldfastClient {
     ///
     /// `address` is the `HOST:PORT` of a member, and overrides the addresses in the invitation.
     /// `replaced` names a permanently failed host to replace. Without an invitation, the host
-    /// reconnects to its own cluster at `address`.
+    /// reconnects to its own cluster at `address`. A witness votes and never runs a job.
     ///
     /// - Throws: ``HoldfastError/Code/invalidRequest`` if the invitation is malformed;
     ///   ``HoldfastError/Code/conflict`` or ``HoldfastError/Code/busy`` if the cluster does not
     ///   admit the host.
     @discardableResult
     public func join(
-        _ invitation: String? = nil, at address: String? = nil, replacing replaced: String? = nil
+        _ invitation: String? = nil, at address: String? = nil, replacing replaced: String? = nil,
+        asWitness: Bool = false
     ) async throws(HoldfastError) -> MembershipDocument {
         try await self.call(
             EndpointRequest(.join).with(.invitation, text: invitation).with(
                 .memberAddress, text: address
-            ).with(.replacedHost, text: replaced))
+            ).with(.replacedHost, text: replaced).with(.witness, asWitness))
     }
 
     /// Rotates the local host's key.

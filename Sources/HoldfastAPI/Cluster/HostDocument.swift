@@ -39,6 +39,8 @@ public struct HostDocument: Codable, Hashable, Sendable {
     public var isReplica: Bool?
     /// `true` if the host can take the voter's place at an external store, and absent otherwise.
     public var isStandby: Bool?
+    /// `true` if the host only votes and never runs a job, and absent otherwise.
+    public var isWitness: Bool?
     /// The version of the host's agent, if known.
     public var version: String?
     /// The fingerprint of the host key, as 32 hexadecimal digits.
@@ -82,6 +84,7 @@ public struct HostDocument: Codable, Hashable, Sendable {
         case version, key
         case isReplica = "is_replica"
         case isStandby = "is_standby"
+        case isWitness = "is_witness"
         case isDrained = "is_drained"
         case drainedUntil = "drained_until"
         case removedAt = "removed_at"

@@ -52,7 +52,7 @@ extension AnyEndpoint {
     package static let join = Endpoint(
         .post, "/v1/cluster/join", permission: .administer,
         summary: "Join a cluster, or reconnect to it at a new address.",
-        parameters: [.invitation, .memberAddress, .replacedHost],
+        parameters: [.invitation, .memberAddress, .replacedHost, .witness],
         response: .json(MembershipDocument.self), extraTime: reconfigurationTime,
         clientTimeout: .seconds(60),
         checkWith: "holdfast hosts")
@@ -147,6 +147,7 @@ extension AnyParameter {
     package static let replacementDelay = duration(
         "after", upTo: .seconds(366 * 86_400), "How long a voter can be down before it is replaced."
     )
+    package static let witness = flag("witness", "Join as a host that votes and never runs a job.")
     package static let neverReplace = flag("off", "Never replace a voter automatically.")
 
     /// Parses a host name or a cluster name, which follow the same rules.

@@ -156,6 +156,9 @@ struct JoinCommand: ParsableCommand {
 
               # Take the place of the failed host h3.
               holdfast join --replace h3
+
+              # Give two servers the third vote that they need to fail over.
+              holdfast join --witness
             """)
 
     private static let retryDelayMicroseconds: useconds_t = 1_000_000
@@ -174,6 +177,9 @@ struct JoinCommand: ParsableCommand {
             """, valueName: "host"))
     var replace: String?
 
+    @Flag(help: "Vote, but never run a job. A host that replaces a witness becomes one too.")
+    var witness = false
+
     @Flag(help: "Retry until the cluster admits this host.")
     var wait = false
 
@@ -186,7 +192,8 @@ struct JoinCommand: ParsableCommand {
         while true {
             do {
                 let document = try client.wait {
-                    try await $0.join(invitation, at: self.at, replacing: self.replace)
+                    try await $0.join(
+                        invitation, at: self.at, replacing: self.replace, asWitness: self.witness)
                 }
                 return try self.options.show(document)
             } catch let failure as APIFailure

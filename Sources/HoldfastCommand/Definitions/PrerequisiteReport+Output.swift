@@ -100,7 +100,9 @@ extension JobsFile {
             Output.error("holdfast: \(report.missing.count - shown.count) more; see --all-notes")
         }
         if let notice = report.uncheckedNotice { Output.error("warning: \(notice)") }
-        let hosts = try client.send(.listHosts).hosts.filter { $0.state != .removed }
+        let hosts = try client.send(.listHosts).hosts.filter {
+            $0.state != .removed && $0.isWitness != true
+        }
         let skipped = hosts.filter { $0.state != .up || $0.isDrained == true }.map(\.host)
         if !skipped.isEmpty {
             Output.error(

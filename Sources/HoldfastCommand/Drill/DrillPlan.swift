@@ -80,7 +80,9 @@ struct DrillPlan {
                 })
             let candidate = PlacementOrder.Candidate(
                 host: try HostName(host.host), labels: host.labels.map(Label.init))
-            guard PlacementOrder.isEligible(candidate, placement) else { continue }
+            guard host.isWitness != true, PlacementOrder.isEligible(candidate, placement) else {
+                continue
+            }
             if host.host == self.origin {
                 self.canReturn = host.isDrained != true
             } else if !isUp || host.isDrained == true {

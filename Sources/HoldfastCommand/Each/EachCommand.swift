@@ -186,7 +186,7 @@ struct EachCommand: TimeLimitedCommand, Sendable {
     /// Returns the names of the hosts that can run the commands.
     func eligibleHosts(_ list: HostList) -> [String] {
         list.hosts.filter { host in
-            host.state == .up && host.isDrained != true
+            host.state == .up && host.isDrained != true && host.isWitness != true
                 && self.require.allSatisfy {
                     ($0.name == "host" ? host.host : host.labels[$0.name]) == $0.value
                 }

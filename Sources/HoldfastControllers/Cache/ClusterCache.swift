@@ -153,11 +153,19 @@ package struct ClusterCache: Sendable {
 
     package var configuration: ClusterConfiguration? { self.health.status.configuration }
 
-    /// Returns the members that have an open session and are not drained.
+    /// Returns whether a member only votes, and never runs a job (M18).
+    package func isWitness(_ host: HostName) -> Bool {
+        self.hostRecords[host]?.isWitness
+            ?? self.members.contains { $0.host == host && $0.isWitness }
+    }
+
+    /// Returns the members that have an open session and accept jobs.
     package func candidates(at now: EventTime) -> [PlacementOrder.Candidate] {
         let time = self.clusterTime(at: now)
         return self.hosts.compactMap { host in
-            guard self.hostRecords[host]?.isDrained(at: time) != true else { return nil }
+            guard self.hostRecords[host]?.isDrained(at: time) != true, !self.isWitness(host) else {
+                return nil
+            }
             guard let details = self.sessions[host]?.record.details else { return nil }
             let labels = details.labels.map { Label(name: $0.name, value: $0.value) }
             return PlacementOrder.Candidate(host: host, labels: labels)

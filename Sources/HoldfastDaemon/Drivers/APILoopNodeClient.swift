@@ -276,7 +276,8 @@ package final class APILoopNodeClient {
         }
         return FaultToleranceCheck.warning(
             hostCount: hosts.count, voters: voters, unavailable: self.diagnosis.unavailableVoters,
-            nonVoter: nonVoter, delay: cache.configuration?.replacementDelay)
+            nonVoter: nonVoter, delay: cache.configuration?.replacementDelay,
+            hasWitness: hosts.contains(where: cache.isWitness))
     }
 
     /// Returns all cached keys in sorted order.

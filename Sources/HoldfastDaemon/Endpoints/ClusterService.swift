@@ -70,6 +70,7 @@ final class ClusterService {
             running: running)
         document.key = cache.members.first { $0.host == host }.map { "\($0.key ?? $0.acceptor)" }
         document.isVoter = cache.configuration?.voter(host) != nil
+        if cache.isWitness(host) { document.isWitness = true }
         if cache.health.status.replica == host { document.isReplica = true }
         document.version =
             host == self.hostInfo.host ? self.hostInfo.version : record?.details?.release

@@ -85,6 +85,8 @@ extension JobService {
         let (why, next): (String, String) =
             if !cache.hosts.contains(host) {
                 ("'\(host)' is not a member of this cluster", "run 'holdfast hosts' to list them")
+            } else if cache.isWitness(host) {
+                ("\(host) is a witness, which never runs jobs", "choose another host")
             } else if cache.hostRecords[host]?.isDrained(at: cache.clusterTime(at: now)) == true {
                 ("\(host) is drained", "choose another host, or run 'holdfast undrain \(host)'")
             } else if !available.contains(where: { $0.host == host }) {

@@ -128,6 +128,10 @@ extension LockService {
                 .temporary)
         case .shuttingDown:
             return fail(503, "this host is shutting down", "use another host", .unavailable)
+        case .drained where self.node.cache.isWitness(self.node.host):
+            return fail(
+                409, "this host is a witness, which holds no locks", "use another host",
+                .configuration)
         case .drained:
             return fail(
                 503, "this host is draining and accepts no new locks",

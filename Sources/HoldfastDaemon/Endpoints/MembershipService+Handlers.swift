@@ -29,14 +29,15 @@ extension MembershipService {
         router.handle(.join) { request in
             let join = JoinParameters(
                 address: request[.memberAddress], invitation: request[.invitation],
-                replaces: request[.replacedHost])
+                replaces: request[.replacedHost], isWitness: request[.witness])
             guard join.address != nil || join.invitation != nil else {
                 throw APIFailure.badRequest(
                     "cannot join", why: "the request has neither an invitation nor an address",
                     next: "run 'holdfast invite' on a host of the cluster")
             }
+            let action = join.isWitness ? "join --witness" : "join"
             self.join(
-                join, request.auditedSteps("join" + Self.option("replace", join.replaces?.text)))
+                join, request.auditedSteps(action + Self.option("replace", join.replaces?.text)))
         }
         router.handle(.rotateKey) { self.rekey($0.auditedSteps("rekey")) }
         router.handle(.leave) {

@@ -112,11 +112,17 @@ extension MembershipService {
                         "run 'holdfast invite' on a member, then 'holdfast join' here",
                     .notPermitted)
             }
+            let host = self.hostInfo.host
+            guard !request.isWitness || configuration == nil || self.cache.isWitness(host) else {
+                return fail(
+                    "\(host) is already a member of \(self.clusterName), and is not a witness",
+                    next: "run 'holdfast leave', then join with a new invitation", .configuration)
+            }
             let joinRequest = PeerJoinRequest(
                 admission: AdmissionRequest(
                     host: self.hostInfo.host, acceptor: self.hostInfo.acceptor,
                     address: self.node.addresses.map { "\($0.advertised)" } ?? "",
-                    replaces: request.replaces),
+                    replaces: request.replaces, isWitness: request.isWitness),
                 leaseDuration: self.hostInfo.lease.leaseDuration, cluster: configuration?.cluster)
             self.sendJoinRequest(
                 joinRequest, at: addresses[...], with: security, by: request.invitation
@@ -330,10 +336,12 @@ extension MembershipService {
                                 of: quorum.total,
                                 next: next)))
                 }
+                let role = self.cache.isWitness(self.hostInfo.host) ? "witness" : "member"
                 completion(
                     .success(
                         self.document(
-                            "\(self.hostInfo.host) is a member of \(self.clusterName)", counts: true
+                            "\(self.hostInfo.host) is a \(role) of \(self.clusterName)",
+                            counts: true
                         )))
             }
         }

@@ -240,7 +240,10 @@ final class MembershipService {
     func undrain(_ host: HostName, _ completion: @escaping ReplyHandler<MembershipDocument>) {
         self.request(.drain(host, nil), "cannot undrain \(host)") { result in
             if case .failure(let failure) = result { return completion(.failure(failure)) }
-            self.node.refresh { completion(.success(self.document("\(host) accepts jobs"))) }
+            self.node.refresh {
+                let state = self.cache.isWitness(host) ? "is no longer draining" : "accepts jobs"
+                completion(.success(self.document("\(host) \(state)")))
+            }
         }
     }
 
@@ -331,6 +334,9 @@ final class MembershipService {
     private func refusal(toLeaving configuration: ClusterConfiguration) -> MembershipRefusal? {
         let (host, status) = (self.hostInfo.host, self.cache.health.status)
         guard self.cache.hosts.count > 1 else { return .lastHost(host) }
+        guard self.cache.hosts.filter({ !self.cache.isWitness($0) }) != [host] else {
+            return .lastServer(host)
+        }
         guard configuration.voter(host) != nil else { return nil }
         if EngineAdvice(status)?.standbys.isEmpty == true {
             return .noStandby(host, configuration.engine)

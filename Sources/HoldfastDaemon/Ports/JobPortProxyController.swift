@@ -258,7 +258,8 @@ final class JobPortProxyController {
             self.routes[key] = route
             changes.append((key, route))
         }
-        let offers = self.offers(for: ports)
+        // A witness is often in another network, where nobody expects the ports of the jobs.
+        let offers = self.offers(for: cache.isWitness(self.node.host) ? [:] : ports)
         self.updatePeers()
         var leaseEnd = NIODeadline.distantPast
         if case .serving(_, let left?) = cache.health.status.session, !cache.health.status.isFenced

@@ -12,10 +12,11 @@ package enum FaultToleranceCheck {
     ///   - nonVoter: A live non-voter that could be promoted.
     ///   - delay: How long a voter may be down before a non-voter replaces it. `nil` disables
     ///     replacement.
+    ///   - hasWitness: Whether one of the members is a witness.
     /// - Returns: A description of the risk and the commands that remove it.
     package static func warning(
         hostCount: Int, voters: [HostName], unavailable: [HostName], nonVoter: HostName?,
-        delay: Duration?
+        delay: Duration?, hasWitness: Bool = false
     ) -> String? {
         guard let first = voters.first, voters.count - unavailable.count == voters.count / 2 + 1
         else { return nil }
@@ -35,9 +36,12 @@ package enum FaultToleranceCheck {
         }
         let risk = "no host failure is tolerated: all jobs stop if \(first) fails."
         guard hostCount < 3 else { return risk + " Run 'holdfast voters 3' to tolerate one." }
+        let suggestsWitness = hostCount == 2 && !hasWitness
         return risk
             + " Add \(hostCount == 2 ? "one host" : "two hosts") with 'holdfast invite' and "
-            + "'holdfast join'. With three hosts, replace a failed one with "
+            + "'holdfast join'."
+            + (suggestsWitness ? " A small witness is enough: 'holdfast join --witness'." : "")
+            + " With three hosts, replace a failed one with "
             + "'holdfast join --replace HOST' instead of removing it."
     }
 }

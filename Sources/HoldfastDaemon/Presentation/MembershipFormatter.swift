@@ -123,6 +123,21 @@ enum MembershipFormatter {
                 "\(host) is the last host of \(cluster) and holds all of its jobs and data",
                 next: "to delete the cluster and its data, run 'holdfast leave --destroy "
                     + "\(cluster)'", .notPermitted)
+        case .lastServer(let host):
+            return refused(
+                "\(host) is the only host of \(cluster) that is not a witness, and a witness can "
+                    + "neither run jobs nor be the only voter",
+                next: "add another host first. To delete the cluster, remove the witness first",
+                .notPermitted)
+        case .isWitness(let host):
+            return refused(
+                "\(host) is a witness, which never runs jobs and is never the only voter",
+                next: "to change its role, run 'holdfast leave' there, and join again without "
+                    + "--witness", .configuration)
+        case .needsNoWitness(let engine):
+            return refused(
+                "\(cluster) keeps its state in \(engine), so two hosts fail over without a witness",
+                next: "join without --witness if this host should run jobs", .configuration)
         case .tooFewHosts(let voterCount, let hosts):
             return refused(
                 "\(voterCount) voters were requested, but only \(Self.count(hosts, "host")) "

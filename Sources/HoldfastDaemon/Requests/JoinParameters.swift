@@ -8,4 +8,6 @@ struct JoinParameters: Hashable, Sendable {
     var invitation: Invitation?
     /// The existing host that the joining host replaces.
     var replaces: HostName?
+    /// Whether the host joins only to vote.
+    var isWitness = false
 }

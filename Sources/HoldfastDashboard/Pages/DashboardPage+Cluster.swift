@@ -31,7 +31,7 @@ extension DashboardPage {
         let busiest = self.cluster.hosts.hosts.map(\.running).max() ?? 0
         let other =
             host.isStandby == true ? "standby" : host.isReplica == true ? "replica" : "non-voter"
-        let role = host.isVoter ? "voter" : other
+        let role = (host.isVoter ? "voter" : other) + (host.isWitness == true ? ", witness" : "")
         return badge + [
             "host": host.host, "running": host.running, "address": host.address,
             "note": isDrained ? "drained" + (until ?? " until undrained") : "",

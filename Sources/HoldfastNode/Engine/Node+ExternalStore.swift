@@ -175,7 +175,7 @@ extension Node {
     }
 
     /// The non-voters that the voter asks for their clocks, so that its own is not the only one (C7).
-    var clockWitnesses: [HostName] {
+    var clockSources: [HostName] {
         guard self.externalStore.ownership != nil else { return [] }
         return Array(self.hosts.lazy.filter { !self.isSilent($0) }.prefix(7))
     }

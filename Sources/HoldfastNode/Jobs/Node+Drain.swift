@@ -9,8 +9,11 @@ extension Node {
     private static let clockRetryMilliseconds: Int64 = 100
     private static let drainStepInterval = Duration.milliseconds(100)
 
-    /// Whether this host is drained and accepts no new work.
-    var isDrained: Bool { self.drainedHosts.contains(self.settings.host) }
+    /// Whether this host accepts no new work, because it is drained or is a witness.
+    var isDrained: Bool { self.drainedHosts.contains(self.settings.host) || self.isWitness }
+
+    /// Whether this host only votes, and never runs a job (M18).
+    var isWitness: Bool { self.membership.witnesses.contains(self.settings.host) }
 
     /// Drains a host, or ends its drain if `drain` is `nil`.
     mutating func drain(_ host: HostName, _ drain: HostRecord.Drain?, _ id: RequestID) {
@@ -26,6 +29,12 @@ extension Node {
             self.membership.record(of: host)?.isMember != false
         else {
             return self.refuse(id, .unknownHost(host))
+        }
+        // A witness can be drained before it is shut down, which suppresses the alert.
+        if drain == nil, self.membership.witnesses.contains(host),
+            self.membership.record(of: host)?.drain == nil
+        {
+            return self.refuse(id, .isWitness(host))
         }
         self.submit(
             .host(
@@ -175,7 +184,7 @@ extension Node {
     /// Returns whether a service may restart on this drained host, because it has run before and
     /// matches no other host.
     func mayRestartWhileDrained(_ record: KeyRecord, last: RunOutcome?) -> Bool {
-        guard self.isDrained, record.isMovable, last != nil,
+        guard self.isDrained, !self.isWitness, record.isMovable, last != nil,
             let placement = record.job?.spec.placement
         else { return false }
         return self.matchesLocalHost(placement) && !self.hasAlternativeHost(for: placement)

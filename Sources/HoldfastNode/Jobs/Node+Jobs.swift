@@ -167,11 +167,12 @@ extension Node {
         return self.mayRestartWhileDrained(record, last: last) ? Self.rankLimit : nil
     }
 
-    /// The members whose session is known to be open, with their labels.
+    /// The members whose session is known to be open, with their labels, except for witnesses.
     private var liveHosts: [PlacementOrder.Candidate] {
         self.hosts.compactMap { host in
             guard let details = self.learner.sessions[host]?.record.details,
-                self.membership.record(of: host)?.isMember ?? true
+                self.membership.record(of: host)?.isMember ?? true,
+                !self.membership.witnesses.contains(host)
             else { return nil }
             let labels = details.labels.map { Label(name: $0.name, value: $0.value) }
             return PlacementOrder.Candidate(host: host, labels: labels)

@@ -16,6 +16,8 @@ package struct Member: Hashable, Sendable {
     /// It still has a vote or rows that other hosts need, or it must be notified that a recovery
     /// excluded it.
     package var isLeaving: Bool
+    /// Whether the host only votes, and never runs a job (M18).
+    package var isWitness = false
 
     package init(
         host: HostName, acceptor: AcceptorID, key: Identifier128? = nil, address: String,
@@ -30,7 +32,7 @@ package struct Member: Hashable, Sendable {
 }
 
 extension Member {
-    private static let format: UInt8 = 2
+    private static let format: UInt8 = 3
 
     /// Encodes a member list for storage, as a format byte followed by the members.
     static func bytes(of members: [Member]) -> [UInt8] {
@@ -42,6 +44,7 @@ extension Member {
             $0.write($1.address)
             $0.write($1.isLeaving)
             $0.write($1.key) { $0.write($1) }
+            $0.write($1.isWitness)
         }
         return out.bytes
     }
@@ -58,6 +61,7 @@ extension Member {
                 host: try r.hostName(), acceptor: try r.identifier(),
                 address: try r.text(limit: Limits.textBytes), isLeaving: try r.bool())
             member.key = try r.optional { (r) throws(WireFormatError) in try r.identifier() }
+            member.isWitness = try r.bool()
             return member
         }
         try input.finish()

@@ -27,6 +27,8 @@ struct Membership: Sendable {
     private(set) var revision: UInt64 = 0
     /// The names of the members.
     private(set) var hosts: [HostName] = []
+    /// The names of the members that never run a job (M18).
+    private(set) var witnesses: Set<HostName> = []
     private var acceptors: [HostName: AcceptorID] = [:]
     /// The chosen host records that this host has learned.
     private var records: [HostName: HostRecord] = [:]
@@ -118,13 +120,17 @@ struct Membership: Sendable {
                 isLeaving: self.records[voter.host] != nil || !before.isEmpty)
         }
         for (host, member) in members {
-            let known = before[host].flatMap { $0.acceptor == member.acceptor ? $0.address : nil }
-            guard let address = addresses[host] ?? known, !address.isEmpty else { continue }
+            let known = before[host].flatMap { $0.acceptor == member.acceptor ? $0 : nil }
+            members[host]?.isWitness = self.records[host]?.isWitness ?? known?.isWitness ?? false
+            guard let address = addresses[host] ?? known?.address, !address.isEmpty else {
+                continue
+            }
             members[host]?.address = address
         }
         self.members = members.values.sorted { $0.host < $1.host }
         self.revision += 1
         self.hosts = self.members.map(\.host)
+        self.witnesses = Set(self.members.filter(\.isWitness).map(\.host))
         self.acceptors = members.mapValues(\.acceptor)
     }
 

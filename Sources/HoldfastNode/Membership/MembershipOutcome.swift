@@ -12,14 +12,20 @@ package struct AdmissionRequest: Hashable, Sendable {
     ///
     /// It may have the same name.
     package var replaces: HostName?
+    /// Whether the host asks to be a witness (M18).
+    ///
+    /// A host that replaces a witness becomes one in any case.
+    package var isWitness: Bool
 
     package init(
-        host: HostName, acceptor: AcceptorID, address: String, replaces: HostName? = nil
+        host: HostName, acceptor: AcceptorID, address: String, replaces: HostName? = nil,
+        isWitness: Bool = false
     ) {
         self.host = host
         self.acceptor = acceptor
         self.address = address
         self.replaces = replaces
+        self.isWitness = isWitness
     }
 }
 
@@ -66,6 +72,12 @@ package enum MembershipRefusal: Hashable, Sendable {
     case losesMajority(HostName, down: [HostName], reachable: Int, of: Int)
     /// The last host of a cluster cannot be removed.
     case lastHost(HostName)
+    /// The given host is the only one that is not a witness.
+    case lastServer(HostName)
+    /// The given host is a witness, so it can neither accept jobs nor be the sole voter (M18).
+    case isWitness(HostName)
+    /// A witness has no use, because the hosts of a cluster on an external store do not vote.
+    case needsNoWitness(Engine)
     case tooFewHosts(voters: Int, hosts: Int)
     /// A host that would remain a voter sends messages to this host, but does not respond to it.
     case notResponding(HostName, to: HostName)

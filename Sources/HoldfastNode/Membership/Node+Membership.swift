@@ -175,6 +175,9 @@ extension Node {
 
     /// Returns the reason why a host cannot be admitted, according to the local state.
     func refusal(toAdmit admission: AdmissionRequest) -> MembershipRefusal? {
+        if admission.isWitness, let engine = self.configuration?.engine, engine != .builtin {
+            return .needsNoWitness(engine)
+        }
         // The founder of a cluster has no host record that would reserve its name.
         let present = self.membership.acceptor(of: admission.host) ?? admission.acceptor
         guard
@@ -214,6 +217,8 @@ extension Node {
                 .admit(
                     admission.acceptor, address: admission.address,
                     replaces: isReplacement ? self.membership.acceptor(of: admission.host) : nil,
+                    isWitness: admission.isWitness
+                        || admission.replaces.map(self.membership.witnesses.contains) == true,
                     request: self.outbox.randomness.nextIdentifier(), at: self.wall)),
             to: .host(admission.host), for: .hostRequest(id), within: self.requestTimeout)
     }
@@ -256,13 +261,14 @@ extension Node {
     /// Returns the reason why a host cannot be removed, such as the loss of the majority.
     private func refusal(toRemove host: HostName) -> MembershipRefusal? {
         guard let configuration = self.configuration else { return .notInCluster }
-        guard self.membership.members.contains(where: { $0.host != host && !$0.isLeaving }) else {
-            return .lastHost(host)
+        let others = self.members.filter { $0.host != host && !$0.isLeaving }.map(\.host)
+        guard !others.isEmpty else { return .lastHost(host) }
+        let witnesses = self.membership.witnesses
+        guard witnesses.contains(host) || !others.allSatisfy(witnesses.contains) else {
+            return .lastServer(host)
         }
         guard configuration.voter(host) != nil else { return nil }
         guard self.knowsPeerLiveness else { return .hasJustStarted }
-        let others = self.membership.members.filter { $0.host != host && !$0.isLeaving }
-            .map(\.host)
         let up = others.filter { self.isUp($0) }
         if !up.isEmpty, !up.contains(where: self.canVote) {
             return .noStandby(host, configuration.engine)
@@ -314,6 +320,9 @@ extension Node {
         guard voters.count == count else {
             return self.refuse(
                 id, .tooFewHosts(voters: count, hosts: candidates.count(where: \.isUp)))
+        }
+        if count == 1, self.membership.witnesses.contains(voters[0].host) {
+            return self.refuse(id, .isWitness(voters[0].host))
         }
         if let voter = voters.first(where: {
             self.isReachable($0.host) && self.hasStoppedResponding($0.host)

@@ -177,6 +177,7 @@ extension Node {
             candidate.isOverdue = self.voterChange.isOverdue(
                 voter, after: self.configuration?.replacementDelay)
             candidate.isDrained = record?.isDrained(at: self.wall) ?? false
+            candidate.isWitness = member.isWitness
             return candidate
         }
     }

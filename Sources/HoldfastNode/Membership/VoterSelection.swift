@@ -20,6 +20,8 @@ package enum VoterSelection {
         ///
         /// A drained host is probably about to shut down, so other non-voters are preferred.
         package var isDrained = false
+        /// Whether the host only votes (M18).
+        package var isWitness = false
         /// Whether the host has joined recently and may be up soon.
         package var isJoining: Bool
         /// The host's failure domain, or `nil` if it is unknown.
@@ -39,7 +41,8 @@ package enum VoterSelection {
     /// Computes the desired set of voters.
     ///
     /// A voter that is down keeps its slot until it is overdue and a non-voter is up (M13). A voter
-    /// that is no longer a member loses its slot.
+    /// that is no longer a member loses its slot. Witnesses have priority for a minority of the
+    /// slots, and are never the sole voter (M18).
     ///
     /// - Parameters:
     ///   - voters: The current voters.
@@ -66,7 +69,6 @@ package enum VoterSelection {
         guard size > 0, size >= min(voters.count, targetCount) || !isHostJoining else {
             return voters
         }
-        var chosen: [Candidate] = []
         let intact = present.filter { !$0.isAmnesic }
         let (up, down) = (intact.filter(\.isUp), intact.filter { !$0.isUp })
         let (drained, ready) = (nonVoters.filter(\.isDrained), nonVoters.filter { !$0.isDrained })
@@ -74,13 +76,17 @@ package enum VoterSelection {
             isRequested
             ? [up + ready, drained, down]
             : [up, down.filter { !$0.isOverdue }, ready, drained, down.filter(\.isOverdue)]
+        // The last group of each list consists of voters that should be replaced.
+        let witnesses = groups.dropLast().joined().filter(\.isWitness)
+        var chosen = Array(witnesses.prefix(size / 2))
         for group in groups + [present.filter(\.isAmnesic)] {
-            var remaining = group
+            var remaining = group.filter { !chosen.contains($0) && (size > 1 || !$0.isWitness) }
             while chosen.count < size, let next = Self.best(of: remaining, given: chosen) {
                 chosen.append(next)
                 remaining.removeAll { $0 == next }
             }
         }
+        guard !chosen.isEmpty else { return voters }
         return chosen.map(\.voter).sorted { $0.host < $1.host }
     }
 

@@ -3,7 +3,7 @@ import HoldfastPaxos
 
 /// The request that a joining host sends to a cluster member.
 package struct PeerJoinRequest: Hashable, Sendable {
-    private static let format: UInt8 = 1
+    private static let format: UInt8 = 2
 
     package var admission: AdmissionRequest
     /// The joining host's lease duration T, which must be the same on all hosts of a cluster.
@@ -25,6 +25,7 @@ package struct PeerJoinRequest: Hashable, Sendable {
         out.write(self.admission.acceptor)
         out.write(self.admission.address)
         out.write(self.admission.replaces) { $0.write($1.text) }
+        out.write(self.admission.isWitness)
         out.write(self.leaseDuration)
         out.write(self.cluster) { $0.write($1) }
         return out.bytes
@@ -40,7 +41,8 @@ package struct PeerJoinRequest: Hashable, Sendable {
         let admission = AdmissionRequest(
             host: try input.hostName(), acceptor: try input.identifier(),
             address: try input.text(limit: Limits.textBytes),
-            replaces: try input.optional { (r) throws(WireFormatError) in try r.hostName() })
+            replaces: try input.optional { (r) throws(WireFormatError) in try r.hostName() },
+            isWitness: try input.bool())
         self.init(
             admission: admission, leaseDuration: try input.leaseDuration(),
             cluster: try input.optional { (r) throws(WireFormatError) in try r.identifier() })

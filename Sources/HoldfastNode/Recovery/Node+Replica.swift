@@ -63,7 +63,8 @@ extension Node {
         let before = self.configuration?.previousVoters ?? []
         func rank(_ host: VoterSelection.Candidate) -> Int {
             // A former voter already has nearly all rows on its disk.
-            (host.isDrained ? 4 : 0) + (zone != nil && host.zone == zone ? 2 : 0)
+            (host.isWitness ? 8 : 0) + (host.isDrained ? 4 : 0)
+                + (zone != nil && host.zone == zone ? 2 : 0)
                 + (before.contains(host.voter) ? 0 : 1)
         }
         let candidates = self.voterCandidates

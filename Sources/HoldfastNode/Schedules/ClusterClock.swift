@@ -133,18 +133,18 @@ struct ClusterClock: Sendable {
         self.sendClock(zones, hosts, wantsResponse: true, &outbox)
     }
 
-    /// Sends the local wall clock to `hosts`, asks `witnesses` for theirs, and schedules the next
+    /// Sends the local wall clock to `hosts`, asks `sources` for theirs, and schedules the next
     /// broadcast.
     ///
     /// - Returns: Whether the cluster time has changed enough to reschedule existing timers.
     mutating func broadcast(
-        _ zones: [TimeZoneFingerprint], _ hosts: [HostName], asking witnesses: [HostName],
+        _ zones: [TimeZoneFingerprint], _ hosts: [HostName], asking sources: [HostName],
         _ outbox: inout Outbox
     ) -> Bool {
         outbox.setTimer(.clockBroadcast, after: Self.broadcastInterval)
         self.sendClock(
-            zones, hosts.filter { !witnesses.contains($0) }, wantsResponse: false, &outbox)
-        self.sendClock(zones, witnesses, wantsResponse: true, &outbox)
+            zones, hosts.filter { !sources.contains($0) }, wantsResponse: false, &outbox)
+        self.sendClock(zones, sources, wantsResponse: true, &outbox)
         let offsetMilliseconds = self.offsetMilliseconds(at: outbox.now)
         // A timer may have been set during a brief change of the cluster time.
         guard let used = self.timerOffsetsMilliseconds,

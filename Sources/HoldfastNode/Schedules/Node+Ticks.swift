@@ -77,7 +77,7 @@ extension Node {
     mutating func broadcastClock() {
         guard !self.calendars.isEmpty || self.outbox.timers.isSet(.drainExpiry),
             self.clock.broadcast(
-                self.calendars.zoneFingerprints, self.gossipPeers, asking: self.clockWitnesses,
+                self.calendars.zoneFingerprints, self.gossipPeers, asking: self.clockSources,
                 &self.outbox)
         else { return }
         self.updateDrains()

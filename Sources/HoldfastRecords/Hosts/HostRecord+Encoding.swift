@@ -1,7 +1,7 @@
 package import HoldfastCore
 
 extension HostRecord {
-    private static let format: UInt8 = 2
+    private static let format: UInt8 = 3
 
     /// The encoded host record: a format version, followed by the fields in order.
     package var bytes: [UInt8] {
@@ -15,6 +15,7 @@ extension HostRecord {
         out.write(self.lastRequest)
         out.write(self.key) { $0.write($1) }
         out.write(list: self.formerDirectories) { $0.write($1) }
+        out.write(self.isWitness)
         return out.bytes
     }
 
@@ -37,6 +38,7 @@ extension HostRecord {
             (r) throws(WireFormatError) in
             try r.identifier()
         }
+        self.isWitness = try input.bool()
         try input.finish()
     }
 }

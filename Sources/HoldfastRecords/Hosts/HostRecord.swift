@@ -32,6 +32,8 @@ package struct HostRecord: Hashable, Sendable {
     package var since: WallTime
     /// The host's drain, or `nil` if the host accepts jobs.
     package var drain: Drain?
+    /// Whether the host only votes, and never runs a job (M18).
+    package var isWitness = false
     /// The nonce of the latest change, which lets a retry detect that it already succeeded (P9).
     package var lastRequest: Nonce
     /// The data directories that previously used this host name, oldest first.

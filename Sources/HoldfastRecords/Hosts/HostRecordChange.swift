@@ -5,7 +5,9 @@ package enum HostRecordChange: Hashable, Sendable {
     /// Admits a data directory, which represents this host from now on.
     ///
     /// - Parameter replaces: The only member directory that the new directory may replace (M15).
-    case admit(AcceptorID, address: String, replaces: AcceptorID?, request: Nonce, at: WallTime)
+    case admit(
+        AcceptorID, address: String, replaces: AcceptorID?, isWitness: Bool = false,
+        request: Nonce, at: WallTime)
     case remove(AcceptorID, request: Nonce, at: WallTime)
     /// Starts a drain of the host, or ends it if the drain is `nil`.
     case drain(AcceptorID, HostRecord.Drain?, request: Nonce, at: WallTime)
@@ -30,7 +32,7 @@ package enum HostRecordChange: Hashable, Sendable {
 
     package var request: Nonce {
         switch self {
-        case .admit(_, _, _, let request, _), .remove(_, let request, _),
+        case .admit(_, _, _, _, let request, _), .remove(_, let request, _),
             .drain(_, _, let request, _), .rekey(_, _, let request, _):
             request
         }
@@ -42,7 +44,7 @@ package enum HostRecordChange: Hashable, Sendable {
     /// - Returns: The record to propose, or the reason why the register stays unchanged.
     package func apply(to record: HostRecord?) -> Result {
         switch self {
-        case .admit(let acceptor, let address, let replaces, let request, let now):
+        case .admit(let acceptor, let address, let replaces, let isWitness, let request, let now):
             if let record {
                 guard !record.hasRetired(acceptor) else { return .keep(.wasRemoved) }
                 guard record.acceptor != acceptor else { return .keep(.already) }
@@ -53,6 +55,7 @@ package enum HostRecordChange: Hashable, Sendable {
             var next = HostRecord(
                 acceptor: acceptor, status: .member, address: address, since: now,
                 lastRequest: request)
+            next.isWitness = isWitness
             // The host that created the cluster may have no record.
             let former =
                 record.map { $0.formerDirectories + [$0.acceptor] } ?? replaces.map { [$0] } ?? []

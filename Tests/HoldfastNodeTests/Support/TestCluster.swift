@@ -171,11 +171,13 @@ struct TestCluster {
 
     /// Asks `member` to admit `host`, and then makes `host` join the cluster.
     mutating func join(
-        _ host: HostName, through member: HostName, replacing replaced: HostName? = nil
+        _ host: HostName, through member: HostName, replacing replaced: HostName? = nil,
+        asWitness: Bool = false
     ) {
         let acceptor = self.hosts[host]?.disk.acceptor ?? Identifier128(high: 0, low: 0)
         let admission = AdmissionRequest(
-            host: host, acceptor: acceptor, address: "\(host):1", replaces: replaced)
+            host: host, acceptor: acceptor, address: "\(host):1", replaces: replaced,
+            isWitness: asWitness)
         let response = self.perform(.admit(admission), at: member)
         guard case .membership(.admitted(let grant)) = response else {
             Issue.record("\(host) was not admitted: \(String(describing: response))")

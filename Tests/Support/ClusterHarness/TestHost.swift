@@ -77,10 +77,12 @@ final class TestHost {
 
     /// Joins the cluster of `member`, using a new invitation from `member`.
     @discardableResult
-    func join(_ member: TestHost, replacing host: String? = nil) throws -> MembershipDocument {
+    func join(_ member: TestHost, replacing host: String? = nil, asWitness: Bool = false) throws
+        -> MembershipDocument
+    {
         try self.api.send(
             EndpointRequest(.join).with(.invitation, text: member.api.send(.invite).invitation)
-                .with(.replacedHost, text: host))
+                .with(.replacedHost, text: host).with(.witness, asWitness))
     }
 
     /// Starts the guard and then the agent, which would otherwise wait for the guard.

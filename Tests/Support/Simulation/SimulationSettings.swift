@@ -11,6 +11,10 @@ package struct SimulationSettings: Sendable {
     /// The other hosts join later, and any host may be removed or replaced. With 1, even `init`
     /// runs under faults. With `nil`, all hosts are members and the membership never changes.
     package var initialMemberCount: Int?
+    /// Whether the third host joins as a witness (M18).
+    ///
+    /// It has no effect on an external store.
+    package var hasWitness = false
     package var keyCount: Int
     /// The number of key-value entries that clients put, get and delete.
     package var entryCount = 0

@@ -13,6 +13,9 @@ struct SimulationOptions: ParsableArguments {
     @Option(help: "The engine: builtin, or etcd for a simulated external store.")
     var engine = Engine.builtin
 
+    @Flag(help: "Let the third host join as a witness.")
+    var witness = false
+
     func validate() throws {
         guard (1...86_400).contains(self.seconds) else {
             throw ValidationError("--seconds must be 1 to 86400, not \(self.seconds)")
@@ -22,6 +25,7 @@ struct SimulationOptions: ParsableArguments {
     func settings(seed: UInt64) -> SimulationSettings {
         var settings = self.profile.settings(seed: seed)
         if self.profile == .mixed { settings.faultPhase = .seconds(self.seconds) }
+        settings.hasWitness = self.witness
         return settings.on(self.engine)
     }
 
@@ -31,6 +35,7 @@ struct SimulationOptions: ParsableArguments {
             + (self.profile == .mixed
                 ? "--seconds \(self.seconds)" : "--profile \(self.profile)")
             + (self.engine == .builtin ? "" : " --engine \(self.engine)")
+            + (self.witness ? " --witness" : "")
     }
 }
 

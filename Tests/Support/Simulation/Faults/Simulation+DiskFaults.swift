@@ -247,7 +247,7 @@ extension Simulation {
         let placement = self.chosen(key)?.job?.spec.placement
         return self.originalHosts.contains {
             self.isInCluster($0) && $0.satisfies(placement)
-                && self.chosenHost($0.name)?.drain == nil
+                && self.chosenHost($0.name)?.drain == nil && !self.isWitness($0)
         }
     }
 

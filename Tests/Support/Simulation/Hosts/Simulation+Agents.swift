@@ -263,6 +263,9 @@ extension Simulation {
     private mutating func launch(_ host: Int, _ name: RunID, _ epoch: Epoch, _ spec: JobSpec) {
         self.checker.tasks.recordLaunchRequest(name, spec)
         self.checker.checkDependencies(of: name, spec)
+        if self.isWitness(self.hosts[host]), self.isMember(self.hosts[host]) {
+            self.checker.fail(.launchRequiresClaim, "the witness launches \(name)")
+        }
         let delay = self.preparationDelay()
         if !self.haveFaultsEnded, self.random.chance(self.plan.failedPreparations) {
             let incarnation = self.hosts[host].agentIncarnation

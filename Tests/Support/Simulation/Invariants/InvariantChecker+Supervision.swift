@@ -99,6 +99,7 @@ extension Simulation {
         }
         return self.hosts.contains {
             behavior.defect(on: $0.index) == nil && $0.satisfies(spec.placement)
+                && !self.isWitness($0)
         }
     }
 

@@ -84,6 +84,8 @@ extension Simulation {
         self.checker.registers[.host(host)]?.newest.flatMap { try? HostRecord(bytes: $0.value) }
     }
 
+    func isWitness(_ host: SimulatedHost) -> Bool { self.chosenHost(host.name)?.isWitness == true }
+
     /// Returns whether a host's data directory is the one that the cluster records for that member.
     func isMember(_ host: SimulatedHost) -> Bool {
         let disk = host.disk.durable
@@ -176,7 +178,8 @@ extension Simulation {
             .admit(
                 AdmissionRequest(
                     host: self.names[host], acceptor: self.hosts[host].disk.durable.acceptor,
-                    address: "\(self.names[host]):7000", replaces: pending.replaces)),
+                    address: "\(self.names[host]):7000", replaces: pending.replaces,
+                    isWitness: self.settings.hasWitness && !self.hasExternalStore && host == 2)),
             on: self.random.pick(members).index)
         self.membershipOperator.pendingJoins[host] = pending
     }
