@@ -16,6 +16,13 @@ struct ShellTokenizer {
         var redirection: Redirection?
     }
 
+    /// How the shell would read text that follows a script.
+    enum Quoting {
+        case unquoted, singleQuotes, doubleQuotes
+        /// The text would be evaluated, or is somewhere that has no certain way to refer to a variable.
+        case unsafe
+    }
+
     private enum Redirection {
         case file, hereDocument
     }
@@ -36,12 +43,22 @@ struct ShellTokenizer {
     private(set) var finalOffsets: [Int]?
     /// Whether the script defines a function, or has syntax that this type may misread.
     private(set) var isUncertain = false
+    /// The quoting at the end of the script, which may be incomplete.
+    private(set) var quoting = Quoting.unquoted
 
     init(_ script: String) {
         self.rest = Array(script.utf8)[...]
         while let byte = self.rest.popFirst() {
             self.offset = self.rest.startIndex - 1
             self.read(byte)
+        }
+        if self.quoting == .unquoted, self.scope.isInDoubleQuotes { self.quoting = .doubleQuotes }
+        // Bash evaluates an array subscript, and what follows `$[`.
+        if let word = self.scope.word, let open = word.lastIndex(of: UInt8(ascii: "[")),
+            !word[open...].contains(UInt8(ascii: "]")),
+            self.quoting == .unquoted || word[..<open].last == UInt8(ascii: "$")
+        {
+            self.quoting = .unsafe
         }
         self.endCommand()
         if !self.enclosing.isEmpty || self.scope.isInDoubleQuotes { self.isUncertain = true }
@@ -50,6 +67,7 @@ struct ShellTokenizer {
     private mutating func read(_ byte: UInt8) {
         switch Unicode.Scalar(byte) {
         case "\\":
+            if self.rest.isEmpty { self.quoting = .unsafe }
             if let next = self.rest.popFirst(), next != UInt8(ascii: "\n") { self.append([next]) }
         case "\"":
             self.scope.isInDoubleQuotes.toggle()
@@ -65,13 +83,13 @@ struct ShellTokenizer {
             self.append([byte])
         case "$" where self.skip("("): self.startSubstitution(")")
         case "$" where self.skip("{"):
-            let inside = self.read(through: "}")
+            let inside = self.read(through: "}", within: .unsafe)
             if inside.contains(where: "{(`'\"\\".utf8.contains) { self.isUncertain = true }
             self.append("${".utf8 + inside + "}".utf8)
         case _ where self.scope.isInDoubleQuotes: self.append([byte])
         case "'":
             if self.scope.word?.last == UInt8(ascii: "$") { self.isUncertain = true }
-            self.append(self.read(through: "'"))
+            self.append(self.read(through: "'", within: .singleQuotes))
         case "#" where self.scope.word == nil:
             self.rest = self.rest.drop { $0 != UInt8(ascii: "\n") }
         case " ", "\t": self.endWord()
@@ -86,6 +104,9 @@ struct ShellTokenizer {
         case "\n":
             self.endPipeline()
             self.skipHereDocuments()
+        case "(" where self.skip("("):
+            self.isUncertain = true
+            self.skipArithmetic()
         case "(":
             // In a function definition, the name is not a command.
             if self.scope.word != nil || !self.scope.words.isEmpty { self.isUncertain = true }
@@ -116,8 +137,11 @@ struct ShellTokenizer {
     }
 
     /// Consumes everything up to and including `end`, and returns the bytes before it.
-    private mutating func read(through end: Unicode.Scalar) -> ArraySlice<UInt8> {
+    private mutating func read(through end: Unicode.Scalar, within quoting: Quoting) -> ArraySlice<
+        UInt8
+    > {
         let bytes = self.rest.prefix { $0 != UInt8(ascii: end) }
+        if bytes.count == self.rest.count { self.quoting = quoting }
         self.rest = self.rest.dropFirst(bytes.count + 1)
         return bytes
     }
@@ -140,14 +164,17 @@ struct ShellTokenizer {
             if byte == UInt8(ascii: "(") { depth += 1 }
             if byte == UInt8(ascii: ")") { depth -= 1 }
         }
+        if depth > 0 { self.quoting = .unsafe }
     }
 
     private mutating func skipHereDocuments() {
         for delimiter in self.delimiters {
-            while !self.rest.isEmpty {
-                let line = self.read(through: "\n").drop { $0 == UInt8(ascii: "\t") }
-                if line.elementsEqual(delimiter) { break }
+            var isComplete = false
+            while !isComplete, !self.rest.isEmpty {
+                isComplete = self.read(through: "\n", within: .unsafe)
+                    .drop { $0 == UInt8(ascii: "\t") }.elementsEqual(delimiter)
             }
+            if !isComplete { self.quoting = .unsafe }
         }
         self.delimiters = []
     }

@@ -148,8 +148,9 @@ struct EachCommand: TimeLimitedCommand, Sendable {
         }
         guard !EachTemplate(self.command).executesLine else {
             throw ValidationError(
-                "a placeholder in a nested script, in 'eval' or in arithmetic would execute the "
-                    + "line; pass it as an argument, as in: sh -c 'COMMAND \"$1\"' sh {}")
+                "a placeholder in a nested script, 'eval', 'trap', arithmetic or a here-document "
+                    + "could execute or change the line; pass it as an argument, as in: sh -c 'COMMAND \"$1\"' sh {}"
+            )
         }
         guard self.timeout != .zero else {
             throw ValidationError("--timeout must be greater than 0")

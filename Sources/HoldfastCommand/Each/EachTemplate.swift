@@ -36,7 +36,9 @@ struct EachTemplate {
         }
     }
 
-    private static let shells: Set<Substring> = ["sh", "ash", "bash", "dash", "ksh", "zsh"]
+    /// The commands and test operators that evaluate their arguments.
+    private static let evaluators: Set = ["trap", "let", "alias", "declare", "typeset"]
+    private static let comparisons: Set = ["-eq", "-ne", "-lt", "-le", "-gt", "-ge", "-v"]
 
     private let words: [String]
     /// The index of the word that a shell reads as a script, as in `sh -c SCRIPT`.
@@ -49,11 +51,10 @@ struct EachTemplate {
             // An unknown program, such as `docker exec`, may run a shell among its arguments. A
             // placeholder by itself is more likely a file, as in `grep bash -c {/}`.
             script = words.indices.dropFirst().lazy
-                .filter { Self.shells.contains(words[$0].split(separator: "/").last ?? "") }
                 .compactMap { start in
                     InvokedCommand.scriptIndex(in: Array(words[start...])).map { $0 + start }
                 }
-                .first { Placeholder(rawValue: words[$0]) == nil }
+                .first { words[$0 - 1].hasPrefix("-") && Placeholder(rawValue: words[$0]) == nil }
         }
         // With `sh -c {}`, each line is meant to be a script.
         self.scriptIndex = script.flatMap { words[$0] == Placeholder.line.rawValue ? nil : $0 }
@@ -61,16 +62,26 @@ struct EachTemplate {
 
     /// Whether a line would become part of a script that cannot take it as data.
     ///
-    /// That is a script inside a script, arithmetic, or a script that shares its word with an option.
+    /// That is a script inside a script, arithmetic, a here-document, or a script that shares its
+    /// word with an option.
     var executesLine: Bool {
         guard let index = self.scriptIndex else { return false }
         let marker = "holdfast_line"
-        let command = self.command(for: "\(marker)/\(marker)", number: 1)
-        let isInArithmetic = command[index].split(separator: "((", omittingEmptySubsequences: false)
-            .dropFirst().contains { $0.split(separator: "))").first?.contains(marker) == true }
-        return isInArithmetic || command[index].hasPrefix("-") && command[index].contains(marker)
-            || InvokedCommand.all(in: ["sh", "-c", command[index]]).contains {
-                $0.depth > 1 && $0.words.contains { $0.contains(marker) }
+        let script = self.command(for: "\(marker)/\(marker)", number: 1)[index]
+        let parts = script.split(separator: marker, omittingEmptySubsequences: false)
+        let isMisplaced = parts.dropLast().contains {
+            ShellVariableReference.text(for: marker, after: String(script[..<$0.endIndex])) == nil
+        }
+        let commands = InvokedCommand.all(in: ["sh", "-c", script]).filter { $0.depth > 0 }
+        // The tokenizer splits a condition at `&&`.
+        let hasCondition = commands.contains { $0.name == "[[" }
+        return isMisplaced || script.hasPrefix("-") && parts.count > 1
+            || commands.contains { command in
+                let words = command.words
+                guard words.contains(where: { $0.contains(marker) }) else { return false }
+                return command.depth > 1 || Self.evaluators.contains(command.name)
+                    || hasCondition && words.contains(where: Self.comparisons.contains)
+                    || Self(words).scriptIndex.map { words[$0].contains(marker) } == true
             }
     }
 
@@ -99,14 +110,14 @@ struct EachTemplate {
                     continue
                 }
                 guard let placeholder = Placeholder.at(rest) else {
-                    script.scan(byte)
                     result.append(rest.removeFirst())
                     continue
                 }
                 hasPlaceholder = true
                 rest = rest.dropFirst(placeholder.rawValue.utf8.count)
                 let value = placeholder.value(Bytes(line.utf8), number, slot)
-                result += index == self.scriptIndex ? script.reference(to: value) : value
+                result +=
+                    index == self.scriptIndex ? script.reference(to: value, after: result) : value
             }
             return String(decoding: script.assignments + result, as: UTF8.self)
         }
@@ -121,39 +132,17 @@ struct EachTemplate {
     private struct ShellScript {
         private(set) var assignments: [UInt8] = []
         private var count = 0
-        /// The quotes and parentheses that are open.
-        private var nesting: [Unicode.Scalar] = []
-        private var previous: Unicode.Scalar = " "
 
-        mutating func scan(_ byte: UInt8) {
-            let (next, open) = (Unicode.Scalar(byte), self.nesting.last)
-            let isEscaped = self.previous == "\\" && open != "'"
-            defer { self.previous = isEscaped ? " " : next }
-            guard !isEscaped else { return }
-            switch (open, next) {
-            case ("'", "'"), ("\"", "\""), ("`", "`"), ("(", ")"): self.nesting.removeLast()
-            case ("'", _), ("\"", "'"): break
-            case ("\"", "(") where self.previous != "$": break
-            case (_, "'"), (_, "\""), (_, "`"), (_, "("): self.nesting.append(next)
-            default: break
-            }
-        }
-
-        mutating func reference(to value: Bytes) -> Bytes {
-            self.previous = " "
+        mutating func reference(to value: Bytes, after script: [UInt8]) -> Bytes {
             guard value.isEmpty || !value.allSatisfy(Self.isPlain) else { return value }
             self.count += 1
             let (name, quote) = ("holdfast_\(self.count)", UInt8(ascii: "'"))
             self.assignments += "\(name)='".utf8
             self.assignments += value.flatMap { $0 == quote ? Array(#"'\''"#.utf8) : [$0] }
             self.assignments += "'; ".utf8
-            let text =
-                switch self.nesting.last {
-                case "'": "'\"${\(name)}\"'"
-                case "\"": "${\(name)}"
-                default: "\"${\(name)}\""
-                }
-            return Bytes(text.utf8)
+            let text = ShellVariableReference.text(
+                for: name, after: String(decoding: script, as: UTF8.self))
+            return Bytes((text ?? "${\(name)}").utf8)
         }
 
         private static func isPlain(_ byte: UInt8) -> Bool {

@@ -25,6 +25,8 @@ struct EachTests {
             ("sh -c : sh {/}", "a b"), ("jq {{}}{{#}}{}", "{}{#}a b"),
             ("bash +e -o pipefail -c :{}", #"holdfast_1='a b'; :"${holdfast_1}""#),
             ("flock f -c :{}", #"holdfast_1='a b'; :"${holdfast_1}""#),
+            ("find -exec flock a -c :{}", #"holdfast_1='a b'; :"${holdfast_1}""#),
+            ("sh -c #it's\n:{}", "holdfast_1='a b'; #it's\n:\"${holdfast_1}\""),
             ("docker exec c sh -c :{}", #"holdfast_1='a b'; :"${holdfast_1}""#),
         ])
     func scriptPosition(words: String, last: String) {
@@ -36,6 +38,10 @@ struct EachTests {
         "A placeholder that a script would execute is rejected",
         arguments: [
             ("eval cat {}", true), ("sh -c 'cat {}'", true), ("echo $(({} + 1))", true),
+            ("[[ a && {} -gt 5 ]]", true), ("let n={}+1", true), ("a $(( (1+(2)) + {} ))", true),
+            ("(( {} > 1 ))", true), ("a[{}]=1", true), (#"trap "rm {}" EXIT"#, true),
+            (#"find . -exec sh -c "echo {}" \;"#, true), ("cat <<E\n{}\nE", true),
+            ("cat <<E\nit's\nE\nrm {}", false), (#"printf "[%s]" {} "[{}]""#, false),
             ("echo $((1 + {#})) {}", false), (#"sh -c 'cat "$1"' sh {}"#, false),
         ])
     func executedLine(script: String, isExecuted: Bool) {
