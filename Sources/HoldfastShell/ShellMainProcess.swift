@@ -24,10 +24,11 @@ package struct ShellMainProcess: Sendable {
     private static let definitions = Self.set(". source eval trap alias function")
     private static let builtins = Self.set(
         """
-        : [ [[ ]] } bg break builtin case cd command continue declare done echo enable esac exec \
-        exit export false fg fi for getopts hash jobs kill let local popd printf pushd pwd read \
-        readonly return select set shift shopt test time times true type typeset ulimit umask \
-        unalias unset wait
+        : [ [[ ]] } bg bind break builtin caller case cd chdir command compgen complete compopt \
+        continue coproc declare dirs disown done echo enable esac exec exit export false fc fg fi \
+        for getopts hash help history jobs kill let local logout mapfile popd printf pushd pwd \
+        read readarray readonly return select set shift shopt suspend test time times true type \
+        typeset ulimit umask unalias unset wait
         """)
     /// The programs that prepare for another, and soon exit.
     private static let utilities = Self.set(
@@ -45,10 +46,11 @@ package struct ShellMainProcess: Sendable {
         else { return }
         let script = ShellTokenizer(command[2])
         let names = script.commands.compactMap { InvokedCommand.withoutPrefixes($0).first }
-        let hasExec = script.commands.map(InvokedCommand.withoutPrefixes).contains {
-            $0.first == "exec" && $0.count > 1
+        let last = script.commands.map(InvokedCommand.withoutPrefixes).last { words in
+            words.first.map { $0 == "exec" ? words.count > 1 : !Self.builtins.contains($0) }
+                ?? false
         }
-        guard !hasExec else { return }
+        guard last?.first != "exec" else { return }
         let programs = names.filter {
             !Self.builtins.contains($0) && !Self.definitions.contains($0)
         }
@@ -78,7 +80,7 @@ package struct ShellMainProcess: Sendable {
         // The leader of a process group cannot start a session, so setsid(1) would fork and exit.
         guard name.contains("/") || isLiteral, !name.hasPrefix("-"), !Self.builtins.contains(name),
             !InvokedCommand.keywords.contains(name),
-            !words.contains(where: { $0.hasSuffix("setsid") })
+            !name.contains("="), !words.contains(where: { $0.hasSuffix("setsid") || $0 == "]]" })
         else { return nil }
         return offsets[index]
     }

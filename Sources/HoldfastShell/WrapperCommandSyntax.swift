@@ -90,7 +90,7 @@ struct WrapperCommandSyntax {
     /// Returns whether `word` has the form `NAME=VALUE`.
     static func isAssignment(_ word: String) -> Bool {
         let name = word.prefix { $0.isLetter || $0.isNumber || $0 == "_" }
-        return !name.isEmpty && word[name.endIndex...].hasPrefix("=")
+        return !name.isEmpty && ["=", "+="].contains(where: word[name.endIndex...].hasPrefix)
     }
 
     /// Returns the command or script that the wrapper runs when it is given `arguments`.

@@ -11,6 +11,7 @@ struct ShellMainProcessTests {
             "A='a; b' B=$(c d) §e",
             "a ||\n §b;\n", "if a; then b; fi\n§c", #"§"$HOME/a" ${B:-c;d} `e; f`"#, "a | b; §c",
             "a & §b", "§a <<END\nb; c\nEND\n", "2>log §a", "(a; b) && §é",
+            "PATH+=:/opt §a", "if a; then exec b; fi; §c",
         ])
     func replaced(marked: String) {
         let result = ShellMainProcess(["/bin/sh", "-c", marked.replacing("§", with: ""), "x"])
@@ -25,7 +26,8 @@ struct ShellMainProcessTests {
             "a; exit 3", "while a; do b; done", "{ a; b; }", "trap c EXIT; a", ". ./lib; a", "$A b",
             "f() { a; }; f", "f () { a; }; f", "eval \"$A\"; b", "nohup setsid a", "exec a", "",
             "a \"${B:-\"}; c\"}\"", "a $'\\'; b'", "a $(case b in c) d;; esac)", "a; ''",
-            "a; b=$(c)",
+            "a; b=$(c)", "[[ -d /a && /a == /b ]]", "a & disown", "a[0]=/b", "a; (( b++ ))",
+            "if a; then exec b; else exec c; fi",
         ])
     func unchanged(script: String) {
         #expect(ShellMainProcess(["sh", "-c", script]).command[2] == script)
