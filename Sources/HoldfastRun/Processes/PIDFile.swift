@@ -36,8 +36,13 @@ enum PIDFile {
         let fd = open(path, O_RDONLY | O_NONBLOCK | O_NOCTTY | O_NOFOLLOW | O_CLOEXEC)
         guard fd >= 0 else { return }
         defer { close(fd) }
-        guard let word = Self.word(in: fd), let written = System.status(of: fd)?.st_mtim.tv_sec,
+        guard let word = Self.word(in: fd), lseek(fd, 0, SEEK_SET) == 0,
+            let written = System.status(of: fd)?.st_mtim.tv_sec,
             let processID = word.isEmpty ? 0 : Int32(word)
+        else { return }
+        // A daemon may lock the file before it writes its PID.
+        guard flock(fd, LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK,
+            lockf(fd, F_TEST, 0) == 0 || errno != EACCES && errno != EAGAIN
         else { return }
         var process = holdfast_process()
         if processID > 0, holdfast_read_leader(processID, &process) == 0,
