@@ -109,7 +109,8 @@ extension GuardStateMachine {
         var signal: Int32?
         switch control {
         case .signal(let number):
-            self.runs[slot]?.signaledAt = now
+            // SIGHUP, SIGUSR1, SIGUSR2 and SIGWINCH request a reload, which excuses no crash.
+            if ![1, 10, 12, 28].contains(number) { self.runs[slot]?.signaledAt = now }
             guard run.hasRunner else { return [.sendSignal(slot: slot, number)] + respond(.done) }
             signal = number
         case .command:
