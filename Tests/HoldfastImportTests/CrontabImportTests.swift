@@ -123,6 +123,9 @@ struct CrontabImportTests {
         "Entries that relied on one machine, or on cron's mail, get warnings",
         arguments: [
             ("/opt/with-lockfile /srv/x.lock /opt/a", "/opt/with-lockfile /srv/x.lock /opt/b", 2),
+            ("flock /var/lock/x /opt/a", "flock /run/lock/x /opt/b", 2),
+            ("flock /srv/db /opt/a", "cd /srv && flock db /opt/b", 2),
+            ("psql -h /var/run/postgresql", "curl http://0.0.0.0:8080", 2),
             ("/opt/with-lockfile /srv/x.lock /opt/a", "/opt/with-lockfile /srv/y.lock /opt/b", 0),
             ("flock -s /run/db.lock /opt/a", "(flock 9 && /opt/b) 9>/run/db.lock", 2),
             ("cd /x && flock /run/db /opt/a", "flock /run/db /opt/b", 2),

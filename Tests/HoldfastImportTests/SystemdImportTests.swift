@@ -13,6 +13,17 @@ struct SystemdImportTests {
         )
     }
 
+    @Test("A service that does not fork gets what systemd does around its stop")
+    func stopAndPIDFile() throws {
+        try ImportFixture(
+            service: "ExecStart=/opt/a\nPIDFile=a.pid\nExecStop=/bin/kill -TERM $MAINPID"
+        ).expectJobs(
+            """
+            a: {command: [/opt/a], user: root, restart: on-host-loss, stop: {grace: 90s, processes: all},
+              pre_start: [[/bin/sh, -c, 'rm -f "$0" || true', /run/a.pid]]}
+            """)
+    }
+
     @Test("A service keeps its hooks, limits and protections")
     func fields() throws {
         let service = """

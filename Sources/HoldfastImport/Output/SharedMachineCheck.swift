@@ -84,6 +84,7 @@ enum SharedMachineCheck {
 
     private static func namesLocalAddress(_ text: String) -> Bool {
         text.contains("[::1]") || text.contains("unix:/") || text.words.contains("::1")
+            || text.contains("//0.0.0.0") || text.contains("/run/postgresql")
             || text.parts(separatedBy: " \t\n\"'=:/@,;()?&").contains { word in
                 Self.loopbackNames.contains(word) || word.hasPrefix("127.0.")
                     || word.hasSuffix(".sock") || word.hasSuffix(".socket")
@@ -94,6 +95,7 @@ enum SharedMachineCheck {
         text.parts(separatedBy: " \t\n\"'=:,;()<>|&`").filter { $0.hasPrefix("/") }
             .map { "/" + $0.parts(separatedBy: "/").joined(separator: "/") }
             .map { path in path.after("/var/run/").map { "/run/" + $0 } ?? path }
+            .map { path in path.after("/var/lock/").map { "/run/lock/" + $0 } ?? path }
     }
 
     private static func directories(of job: ImportedJob) -> [(String, InputLine)] {
@@ -138,9 +140,15 @@ enum SharedMachineCheck {
         let operands = lockers.compactMap { command in
             command.words.dropFirst().first { !$0.hasPrefix("-") && Double($0) == nil }
         }.filter { !programs.contains($0) }
+        let directory =
+            commands.last { $0.name == "cd" }?.words.last
+            ?? job.fields["directory"]?.value.texts.first ?? ""
         let files =
             paths.filter { !programs.contains($0.0) && Self.mentionsLock($0.0) }.map(\.0)
-            + operands.map { Self.paths(in: $0).first ?? $0 }
+            + operands.map { name in
+                Self.paths(in: name).first
+                    ?? (directory.hasPrefix("/") ? Self.paths(in: directory + "/" + name)[0] : name)
+            }
         let names = files.isEmpty ? lockers.map(\.name) : files
         return Set(names).map { ($0, line) }
     }
@@ -148,7 +156,7 @@ enum SharedMachineCheck {
     static func mentionsLock(_ text: String) -> Bool {
         text.lowercased().parts(separatedBy: "/._-").contains { word in
             ["lck", "flock", "setlock", "withlock", "dotlockfile", "mutex"].contains(word)
-                || word.hasPrefix("lock")
+                || word.hasPrefix("lock") && word != "lockout" && word != "lockdown"
                 || word.hasSuffix("lock") && !word.hasSuffix("block")
                     && !word.hasSuffix("clock") && !word.hasSuffix("unlock")
         }
@@ -183,7 +191,8 @@ enum SharedMachineCheck {
             jobs[index].note(
                 line,
                 "Several jobs share this lock file, and can now run on different hosts, so "
-                    + "'holdfast lock' keeps them apart. It exits with 75 if it gives up waiting.")
+                    + "'holdfast lock' keeps them apart. It exits with 75 if it gives up waiting. "
+                    + "Other users who may take locks can delay the job by taking this one.")
         }
     }
 
@@ -191,6 +200,8 @@ enum SharedMachineCheck {
     private static func locking(_ job: ImportedJob, file: String) -> ImportedCommand? {
         guard job.isScheduled, case .command(let command)? = job.command?.value else { return nil }
         let words = if case .shell(let line) = command { line.words } else { command.texts }
+        let path = job.fields["env.PATH"]?.value.texts.first?.parts(separatedBy: ":")
+        guard path?.contains(where: ["/usr/bin", "/bin"].contains) != false else { return nil }
         guard words.first?.fileName == "flock", let position = words.firstIndex(of: file),
             file.hasPrefix("/"), file.utf8.allSatisfy({ $0.isWordByte || "/.-".utf8.contains($0) })
         else { return nil }

@@ -59,9 +59,12 @@ extension SystemdServiceConverter {
             var commands = self.commands(name)
             guard let line = commands.first?.line else { continue }
             if commands.count == 1, let signal = commands[0].signal {
-                self.job.set(signalPath, signal, line)
                 // A signal such as QUIT may be meant only for the main process.
-                if name == "ExecStop" { self.job.fields["stop.processes"] = nil }
+                let usual = self.job.fields["stop.signal"]?.value.texts.first ?? "TERM"
+                if name == "ExecStop", !usual.hasSuffix(signal), !signal.hasSuffix(usual) {
+                    self.job.fields["stop.processes"] = nil
+                }
+                self.job.set(signalPath, signal, line)
                 continue
             }
             if name == "ExecReload" {

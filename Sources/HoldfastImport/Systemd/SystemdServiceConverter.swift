@@ -61,6 +61,7 @@ final class SystemdServiceConverter {
         if self.unit.peek("Service.KillMode")?.value ?? "control-group" == "control-group" {
             self.job.set("stop.processes", "all", self.unit.origin, remark: "as in systemd")
         }
+        self.removeStalePIDFile()
         self.convertCommands()
         self.warnOfRootHooks()
         self.convertLifecycle(isScheduled: !schedules.isEmpty)
@@ -411,6 +412,18 @@ final class SystemdServiceConverter {
         }
         self.convertSuccessCodes()
         self.convertRestart(isScheduled: isScheduled)
+    }
+
+    /// Keeps what `PIDFile=` means for a service that does not fork: systemd removes the file.
+    private func removeStalePIDFile() {
+        guard self.type != "forking", !self.isOneShot else { return }
+        self.with("Service.PIDFile") { directive throws(UnconvertibleValue) in
+            let path = try self.expand(directive.value, directive.line)
+            let script = "rm -f \"$0\" || true"
+            self.job.addHook(
+                .arguments(["/bin/sh", "-c", script, path.hasPrefix("/") ? path : "/run/" + path]),
+                asRoot: false, directive.line)
+        }
     }
 
     private var startLine: InputLine? { self.job.command?.line }
