@@ -165,6 +165,7 @@ package struct Node: Sendable {
     /// It does not apply while this host votes with them.
     var completenessMark: ReplicaFreshnessMark?
     var drainedHosts: DrainedHosts
+    var claimShares = ClaimShares()
     var drainOrder = DrainQueue()
     var dependencyReads = DependencyReads()
     /// The rebalance that this host is coordinating, if any.

@@ -10,6 +10,7 @@ struct DependencyIndex: Sendable {
     private(set) var keysByHost: [HostName: SortedKeySet<Key>] = [:]
     /// The jobs that name each key in `depends_on` (C17).
     private(set) var dependentsByKey: [Key: SortedKeySet<Key>] = [:]
+    private(set) var services = ServiceCensus()
     /// The entries that have a binding, and are deleted when that binding ends (C5).
     private(set) var boundEntries = SortedKeySet<EntryID>()
     private(set) var entriesByHost: [HostName: SortedKeySet<EntryID>] = [:]
@@ -21,6 +22,8 @@ struct DependencyIndex: Sendable {
         Self.move(
             key, from: Set(before?.job?.spec.dependencies ?? []),
             to: Set(after.job?.spec.dependencies ?? []), in: &self.dependentsByKey)
+        if let before { self.services.add(key, before, -1) }
+        self.services.add(key, after, 1)
     }
 
     mutating func remove(_ key: Key, _ record: KeyRecord?) {

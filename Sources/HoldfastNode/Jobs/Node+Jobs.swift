@@ -7,7 +7,7 @@ import HoldfastSessions
 /// Decides which keys to claim, launches their jobs, and frees the keys when the runs end.
 extension Node {
     /// The additional delay for each position in the order in which hosts try to claim a key (C6).
-    private static let rankDelay = Duration.milliseconds(60)
+    static let rankDelay = Duration.milliseconds(60)
     private static let rankLimit = 20
     /// The additional delay of a host that must leave a key to a better host if that one responds.
     ///
@@ -50,12 +50,18 @@ extension Node {
             self.outbox.timers.cancel(.claim(key))
             self.reconcileRun(key, record, holder)
         } else if self.isOver(holder.session) {
-            let lost = RunOutcome(
-                token: record.token, session: holder.session, termination: .lost, cause: .fenced,
-                endedAt: self.now.wall, duration: .zero)
-            self.scheduleClaim(key, cached, last: lost)
+            self.scheduleClaim(key, cached, last: self.lostRun(of: record))
         } else {
             self.outbox.timers.cancel(.claim(key))
+        }
+    }
+
+    /// Returns the outcome that a claim would record for the run of the key's holder.
+    func lostRun(of record: KeyRecord) -> RunOutcome? {
+        record.holder.map {
+            RunOutcome(
+                token: record.token, session: $0.session, termination: .lost, cause: .fenced,
+                endedAt: self.now.wall, duration: .zero)
         }
     }
 
@@ -87,16 +93,18 @@ extension Node {
         {
             // A service that matches only drained hosts restarts on one of them (C9).
             self.offer(
-                key, to: order.isEmpty ? self.claimOrder(for: key, record, self.liveHosts) : order,
+                key,
+                to: order.hosts.isEmpty
+                    ? ClaimOrder(hosts: record.placementOrder(self.liveHosts, for: key)) : order,
                 claimableFor: mayBegin ? waited - delay : .zero, waited: waited)
-            if mayBegin { self.offerAgain(key, after: delay - waited) }
+            if mayBegin { self.offerAgain(key, to: order, after: delay - waited) }
         }
-        guard let rank = self.claimRank(in: order, record, last: last) else {
+        guard let rank = self.claimRank(in: order.hosts, record, last: last) else {
             self.outbox.timers.cancel(.claim(key))
             return
         }
         // mutant c6RankDelay: 0
-        let cappedRank = min(rank, Self.rankLimit)
+        let cappedRank = min(self.claimShares.offered[key]?.rank ?? rank, Self.rankLimit)
         var due = delay - waited
         if !isHeld, !record.canStart(at: self.wall) {
             guard let end = record.schedule?.pause?.until else {
@@ -107,7 +115,7 @@ extension Node {
             let remaining = Duration.milliseconds(end.milliseconds - self.wall.milliseconds)
             due = max(due, min(remaining, Self.maximumTickDelay))
         }
-        let wait = Self.rankDelay * cappedRank + self.yieldDelay(in: order, record)
+        let wait = Self.rankDelay * cappedRank + self.yieldDelay(in: order.hosts, record)
         if due < .zero, record.job?.spec.dependencies.isEmpty == false {
             // The record may be old, so the hosts take their turns from the first reconciliation
             // that found the dependencies met.
@@ -132,18 +140,18 @@ extension Node {
     }
 
     /// Returns the hosts that should try to claim a key, best first.
-    private func claimOrder(
-        for key: Key, _ record: KeyRecord, _ candidates: [PlacementOrder.Candidate]? = nil,
-        last: RunOutcome? = nil
-    ) -> [HostName] {
+    private func claimOrder(for key: Key, _ record: KeyRecord, last: RunOutcome? = nil)
+        -> ClaimOrder
+    {
         // Any host can free a key whose holder was lost, regardless of where the next run may be
         // placed.
         guard self.needsClaim(record) else {
-            return PlacementOrder.order(
-                candidates ?? self.liveHosts, for: key, placement: Placement(), lastOutcome: last,
-                destination: record.destination)
+            return ClaimOrder(
+                hosts: PlacementOrder.order(
+                    self.liveHosts, for: key, placement: Placement(), lastOutcome: last,
+                    destination: record.destination))
         }
-        return record.placementOrder(candidates ?? self.candidates, for: key, last: last)
+        return self.evenOrder(for: key, record, last: last)
     }
 
     /// Returns whether the next run should be claimed immediately.
@@ -211,7 +219,7 @@ extension Node {
         }
         guard self.checkDependencies(of: key, cached.record, retry: .claim(key))?.isEmpty == true
         else { return }
-        guard let job = cached.record.job else { return }
+        guard let job = cached.record.job, self.takesShare(of: key, cached.record) else { return }
         let nonce = self.startClaim(key, of: job.spec)
         self.submit(
             .key(.claim(session: session, nonce: nonce, at: self.wall)), to: .key(key),
@@ -260,11 +268,12 @@ extension Node {
             spec.dependencies.isEmpty || self.isVoter && self.unmetDependencies(of: next).isEmpty
         else { return nil }
         // mutant c20PlacementIsObeyed: true
-        guard self.claimOrder(for: key, next).first == self.settings.host else { return nil }
+        guard self.claimOrder(for: key, next).hosts.first == self.settings.host else { return nil }
         return spec
     }
 
     mutating func didClaim(_ key: Key, _ nonce: Nonce, _ outcome: RegisterChangeOutcome) {
+        self.claimShares.endClaim(key)
         var record: KeyRecord?
         if case .chosen(let accepted) = outcome { record = self.learner.keyRecord(accepted) }
         let spec = record.flatMap { self.launchSpec(for: $0) }

@@ -69,6 +69,9 @@ extension Node {
                 self.emitEvents(key, before, now.record)
             }
             self.updateSchedule(key, now.record)
+            if before?.holder != now.record.holder || !now.record.shouldRun {
+                self.claimShares.remove(key)
+            }
             let offerRecipients = self.observerFeed.withdrawOffer(of: key)
             self.reconcile(key)
             if let offerRecipients { self.notifyOfferRecipients(key, previous: offerRecipients) }

@@ -137,6 +137,7 @@ extension Node {
             if let entry = EntryID(register) {
                 self.outbox.timers.cancel(.entryExpiry(entry))
             } else if let key = try? Key(register.key) {
+                self.claimShares.remove(key)
                 self.outbox.timers.cancel(.claim(key))
                 self.outbox.timers.cancel(.advanceLock(key))
                 self.calendars.setSchedule(key, of: nil, &self.outbox)
@@ -218,19 +219,26 @@ extension Node {
     ///     second.
     ///   - waited: How long this host has known the key's record (C3).
     mutating func offer(
-        _ key: Key, to order: [HostName], claimableFor duration: Duration, waited: Duration
+        _ key: Key, to order: ClaimOrder, claimableFor duration: Duration, waited: Duration
     ) {
         guard let accepted = self.learner.value(of: .key(key)) else { return }
         let seconds = max(0, min(10, duration.wholeNanoseconds / 1_000_000_000))
-        let hosts = order.prefix(Self.initialOfferCount << Int(seconds)).filter {
+        let hosts = order.hosts.prefix(Self.initialOfferCount << Int(seconds)).filter {
             self.configuration?.voter($0) == nil
         }
-        self.observerFeed.offer(key, accepted, to: hosts, waited: waited, &self.outbox)
+        self.observerFeed.offer(
+            key, accepted, to: hosts, shares: order.shares ?? [:], waited: waited, &self.outbox)
     }
 
     /// Schedules another reconciliation of an unclaimed key, which repeats the offer.
-    mutating func offerAgain(_ key: Key, after delay: Duration) {
-        self.outbox.setTimer(.reconcile(key), within: max(.zero, delay) + Self.offerInterval)
+    mutating func offerAgain(_ key: Key, to order: ClaimOrder, after delay: Duration) {
+        // The hosts that were offered the key may have their share by then.
+        let isYielded = order.shares != nil && delay > .zero - Self.shareDelay
+        let interval =
+            isYielded
+            ? min(Self.shareInterval(among: order.unclaimed) * 2, Self.offerInterval)
+            : Self.offerInterval
+        self.outbox.setTimer(.reconcile(key), within: max(.zero, delay) + interval)
     }
 
     /// Returns whether this host is the voter that offers `key`.

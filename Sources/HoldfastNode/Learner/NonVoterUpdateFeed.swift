@@ -81,13 +81,16 @@ struct NonVoterUpdateFeed: Sendable {
     ///
     /// `waited` is the time for which this voter has known the record.
     mutating func offer(
-        _ key: Key, _ accepted: Accepted, to hosts: [HostName], waited: Duration,
-        _ outbox: inout Outbox
+        _ key: Key, _ accepted: Accepted, to hosts: [HostName],
+        shares: [HostName: ClaimShare] = [:],
+        waited: Duration, _ outbox: inout Outbox
     ) {
         guard !hosts.isEmpty else { return }
         self.offers[key] = hosts
         let waited = Duration.milliseconds(max(0, waited.wholeNanoseconds / 1_000_000))
-        for host in hosts { outbox.send(.offer(key, accepted, waited: waited), to: host) }
+        for host in hosts {
+            outbox.send(.offer(key, accepted, waited: waited, share: shares[host]), to: host)
+        }
     }
 
     /// Withdraws the offer of a key whose record has changed, and returns the hosts that it was

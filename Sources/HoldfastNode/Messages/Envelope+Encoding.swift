@@ -147,11 +147,14 @@ extension ByteWriter {
                 $0.write($1.status.rawValue)
             }
             self.write(isLast)
-        case .offer(let key, let accepted, let waited):
+        case .offer(let key, let accepted, let waited, let share):
             self.write(PeerMessageTag.offer.rawValue)
             self.write(key.text)
             self.write(accepted)
             self.write(UInt64(max(0, waited.wholeNanoseconds / 1_000_000)))
+            self.write(share) { out, share in
+                for number in [share.rank, share.services] { out.write(UInt32(clamping: number)) }
+            }
         case .syncRequest(let attempt, let allRecords, let cursor):
             self.writeHeader(.syncRequest, attempt)
             self.write(allRecords)
@@ -383,7 +386,11 @@ extension ByteReader {
         case .offer:
             return .offer(
                 try self.key(), try self.accepted(),
-                waited: .milliseconds(Int64(min(try self.integer(), UInt64(Int32.max)))))
+                waited: .milliseconds(Int64(min(try self.integer(), UInt64(Int32.max)))),
+                share: try self.optional { (r) throws(WireFormatError) in
+                    func number() throws(WireFormatError) -> Int { Int(try r.integer() as UInt32) }
+                    return ClaimShare(rank: try number(), services: try number())
+                })
         case .syncRequest:
             return .syncRequest(
                 attempt: try self.integer(), allRecords: try self.bool(),

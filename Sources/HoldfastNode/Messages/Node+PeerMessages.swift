@@ -246,10 +246,16 @@ extension Node {
             guard let configuration = self.configuration else { return }
             self.keyScans.handlePage(
                 keys, isLast: isLast, from: host, for: attempt, configuration, &self.outbox)
-        case .offer(let key, let accepted, let waited):
+        case .offer(let key, let accepted, let waited, let share):
             self.learn(
                 .key(key), accepted,
                 since: self.now.clocks.advanced(by: .zero - max(.zero, waited)))
+            if !self.isVoter, self.learner.keys[key]?.ballot == accepted.ballot,
+                self.claimShares.offered[key] != share
+            {
+                self.claimShares.offered[key] = share
+                self.reconcile(key)
+            }
             // C17: a voter repeats an offer when the job's dependencies change.
             self.wakeDependent(key)
         case .syncRequest(let attempt, let allRecords, let cursor):

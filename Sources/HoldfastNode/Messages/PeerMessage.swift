@@ -42,7 +42,8 @@ package enum PeerMessage: Hashable, Sendable {
     /// Offers an unclaimed key to a non-voter.
     ///
     /// `waited` is the time for which the sender has known the record (C3, C6).
-    case offer(Key, Accepted, waited: Duration)
+    /// `share` is set if the receiver has room for the key.
+    case offer(Key, Accepted, waited: Duration, share: ClaimShare? = nil)
     /// Requests the page of chosen records after a cursor: all records, or only those that involve
     /// the sender (P10).
     case syncRequest(attempt: UInt64, allRecords: Bool, after: LearnerCursor?)

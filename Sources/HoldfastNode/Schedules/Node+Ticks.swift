@@ -195,7 +195,7 @@ extension Node {
             isForced || !self.observerFeed.isOffered(key) || self.outbox.randomness.next() % 8 == 0
         else { return }
         let order = record.placementOrder(self.candidates, for: key)
-        self.offer(key, to: order, claimableFor: .zero, waited: .zero)
+        self.offer(key, to: ClaimOrder(hosts: order), claimableFor: .zero, waited: .zero)
     }
 
     /// Returns how long this host leaves the next tick to higher-ranked hosts, or `nil` if this

@@ -11,10 +11,26 @@ extension KeyRecord {
     package func placementOrder(
         _ candidates: [PlacementOrder.Candidate], for key: Key, last: RunOutcome? = nil
     ) -> [HostName] {
-        PlacementOrder.order(
+        self.placementTiers(candidates, for: key, last: last).flatMap(\.self)
+    }
+
+    /// Returns the placement order in groups of hosts that suit the job equally well.
+    package func placementTiers(
+        _ candidates: [PlacementOrder.Candidate], for key: Key, last: RunOutcome? = nil
+    ) -> [[HostName]] {
+        PlacementOrder.tiers(
             candidates, for: key, placement: self.job?.spec.placement ?? Placement(),
             lastOutcome: last ?? self.lastOutcome, destination: self.destination,
             failures: self.hostFailures, staysAfterFailure: !self.isScheduled)
+    }
+
+    /// The session whose host ranks first for the next run, because the last one exited there.
+    package var restartSession: SessionID? {
+        guard let last = self.lastOutcome, self.destination == nil,
+            !self.hostFailures.avoids(last.session.host),
+            PlacementOrder.affinity(of: last.session.host, last) == 2
+        else { return nil }
+        return last.session
     }
 
     /// Returns whether an eligible host other than `host` has yet to be tried.

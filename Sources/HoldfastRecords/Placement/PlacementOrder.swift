@@ -29,13 +29,25 @@ package enum PlacementOrder {
     /// 4. The host of the last run. It ranks first, so that a restart keeps its caches. It ranks
     ///    last if it failed to launch the job, was lost or handed the job over. Unless
     ///    `staysAfterFailure` is set, hosts with failures rank lower still, and take turns.
-    /// 5. A rendezvous hash, which spreads keys evenly (Thaler and Ravishankar, 1998).
+    /// 5. A rendezvous hash (Thaler and Ravishankar, 1998).
     package static func order(
         _ candidates: [Candidate], for key: Key, placement: Placement, lastOutcome: RunOutcome?,
         destination: HostName? = nil, failures: JobFailuresByHost = JobFailuresByHost(),
         staysAfterFailure: Bool = true
     ) -> [HostName] {
-        candidates
+        Self.tiers(
+            candidates, for: key, placement: placement, lastOutcome: lastOutcome,
+            destination: destination, failures: failures, staysAfterFailure: staysAfterFailure
+        ).flatMap(\.self)
+    }
+
+    /// Returns the hosts of `order` in groups, within which only the hash decides.
+    static func tiers(
+        _ candidates: [Candidate], for key: Key, placement: Placement, lastOutcome: RunOutcome?,
+        destination: HostName?, failures: JobFailuresByHost, staysAfterFailure: Bool
+    ) -> [[HostName]] {
+        let ranked =
+            candidates
             .filter { Self.isEligible($0, placement) }
             .map { candidate in
                 let host = candidate.host
@@ -54,7 +66,15 @@ package enum PlacementOrder {
                 ($0.tier, $0.preferred, $0.affinity, $0.hash, $0.host)
                     > ($1.tier, $1.preferred, $1.affinity, $1.hash, $1.host)
             }
-            .map(\.host)
+        var tiers: [[HostName]] = []
+        var previous = (Int.max, 0, 0)
+        for host in ranked {
+            let rank = (host.tier, host.preferred, host.affinity)
+            if rank != previous { tiers.append([]) }
+            tiers[tiers.count - 1].append(host.host)
+            previous = rank
+        }
+        return tiers
     }
 
     /// Returns how many of a job's preferred labels the candidate has.
@@ -62,7 +82,7 @@ package enum PlacementOrder {
         placement.prefer.count { Self.hasLabel(candidate, $0) }
     }
 
-    private static func affinity(of host: HostName, _ last: RunOutcome?) -> Int {
+    static func affinity(of host: HostName, _ last: RunOutcome?) -> Int {
         guard let last, last.session.host == host else { return 1 }
         switch last.termination {
         case .exited, .signalled:

@@ -57,6 +57,8 @@ struct TestCluster {
     private(set) var releasedHosts: Set<HostName> = []
     /// The software release of each host that does not run the current one.
     var releaseOverrides: [HostName: String] = [:]
+    /// The zones of the hosts that are not named after their host.
+    var zones: [HostName: String] = [:]
     private(set) var environments: [RunID: [String]] = [:]
     private(set) var launches: [(host: HostName, name: RunID)] = []
     /// The largest number of records that one node step has examined.
@@ -196,7 +198,8 @@ struct TestCluster {
         state.incarnation += 1
         var settings = NodeSettings(
             host: host, incarnation: StableHash.of(host.text, "\(state.incarnation)"),
-            labels: [Label(name: "zone", value: host.text)], address: "\(host):1",
+            labels: [Label(name: "zone", value: self.zones[host] ?? host.text)],
+            address: "\(host):1",
             lease: self.lease)
         if self.storeHosts.contains(host) { settings.engine = .etcd }
         settings.vmGeneration = self.vmGeneration

@@ -197,7 +197,7 @@ extension PeerMessage {
         case .listKeysResponse(let attempt, let keys, let isEnd):
             "\(keys.count) keys \(attempt)\(isEnd ? ", the last" : "")"
         case .amnesic: "amnesic"
-        case .offer(let key, let accepted, _): "offered \(key) \(accepted.ballot)"
+        case .offer(let key, let accepted, _, _): "offered \(key) \(accepted.ballot)"
         case .syncRequest(let attempt, let ofAll, _):
             "sync request \(attempt)\(ofAll ? " of all" : "")"
         case .syncResponse(let attempt, let rows, let next):

@@ -375,7 +375,7 @@ struct InvariantChecker: Sendable {
             self.checkAnnouncedAsChosen(register, ballot, sender)
         case .acceptChosen(_, let register, let accepted):
             self.checkAnnouncedAsChosen(register, accepted.ballot, sender)
-        case .offer(let key, let accepted, _):
+        case .offer(let key, let accepted, _, _):
             self.checkAnnouncedAsChosen(.key(key), accepted.ballot, sender)
         case .syncResponse(_, let rows, _):
             for row in rows {
