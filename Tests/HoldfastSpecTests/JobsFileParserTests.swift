@@ -169,6 +169,21 @@ struct JobsFileParserTests {
         #expect(file.jobs[2].spec.command == ["x", "%i", "%%"])
     }
 
+    @Test("'instances' declares numbered jobs, which can be overridden")
+    func instances() throws {
+        let text = "version: 1\njobs:\n  w@: {command: [w, '%i'], instances: 3}\n  w@2: {nice: 5}"
+        let file = try JobsFile.parse(text: text, file: "f")
+        #expect(file.warnings.isEmpty)
+        #expect(file.jobs.map(\.key.text) == ["w@1", "w@3", "w@2"])
+        #expect(file.jobs.map(\.spec.command) == [["w", "1"], ["w", "3"], ["w", "2"]])
+        for wrong in ["-1", "many", "[1]", "1000000000"] {
+            let errors = parseErrors(text.replacing("s: 3", with: "s: " + wrong))
+            #expect(errors.count == 1 && errors[0].hasPrefix("f:3:"), "\(errors)")
+        }
+        let errors = parseErrors(text.replacing("nice: 5", with: "instances: 2"))
+        #expect(errors.count == 1 && errors[0].contains("template"), "\(errors)")
+    }
+
     @Test("A template is validated again after the instance name is substituted")
     func invalidInstance() {
         let text = """

@@ -103,8 +103,8 @@ package enum JobField: String, Hashable, Sendable, CaseIterable {
     static let names = Self.allCases.map(\.rawValue)
 
     private static let replicasRejection = YAMLFieldRejection.notApplicable(
-        "a job runs as a single instance; for more, define a template 'NAME@' and the jobs "
-            + "'NAME@1', 'NAME@2'")
+        "a job runs once at a time; for several, make it a template 'NAME@' and set "
+            + "'instances: N' there")
 
     /// The names that users may try, each with the field to use instead.
     static let rejectedFields = Self.commonMistakes.merging(Self.foreignFields) { own, _ in own }

@@ -95,14 +95,43 @@ struct JobsFileParser {
             diagnostics.report(node.position, "more than \(Limits.jobsPerFile) jobs in one file")
             return
         }
-        let blocks = pairs.compactMap { name, body in
+        let written = pairs.compactMap { name, body in
             Self.parseKey(name, &diagnostics).map {
                 JobBlock(key: $0, position: name.position, body: body)
             }
         }
+        let blocks = Self.expandInstances(of: written, &diagnostics)
         self.parseTemplates(blocks, &diagnostics)
         for block in blocks where self.templates[ByteEqualString(block.key.text)] == nil {
             self.addJob(block, &diagnostics)
+        }
+    }
+
+    /// Replaces the `instances` field of each template by the jobs that are not written out.
+    private static func expandInstances(
+        of written: [JobBlock], _ diagnostics: inout DiagnosticCollector
+    ) -> [JobBlock] {
+        let keys = Set(written.map(\.key))
+        var room = Limits.jobsPerFile - written.count { !JobsFile.isTemplate($0.key) }
+        return written.flatMap { block -> [JobBlock] in
+            guard JobsFile.isTemplate(block.key), case .mapping(var fields) = block.body.content,
+                let index = fields.firstIndex(where: { $0.name == "instances" })
+            else { return [block] }
+            let node = fields.remove(at: index).value
+            var template = block
+            template.body.content = .mapping(fields)
+            let count = diagnostics.parseInteger(node, of: "instances", in: 0...Int64(room)) ?? 0
+            let body = YAMLNode(.mapping([]), at: block.position)
+            var instances: [JobBlock] = []
+            for number in 0..<count {
+                let name = Located(
+                    value: block.key.text + String(number + 1), position: block.position)
+                guard let key = Self.parseKey(name, &diagnostics) else { break }
+                guard !keys.contains(key) else { continue }
+                instances.append(JobBlock(key: key, position: block.position, body: body))
+            }
+            room -= instances.count
+            return [template] + instances
         }
     }
 

@@ -71,7 +71,7 @@ extension YAMLNode.Pair {
     /// The name of the field.
     ///
     /// Empty if the key is not a scalar, which is reported as an error elsewhere.
-    fileprivate var name: String {
+    var name: String {
         if case .scalar(let name, _) = self.key.content { name } else { "" }
     }
 
