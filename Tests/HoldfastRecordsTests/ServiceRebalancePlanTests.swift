@@ -35,6 +35,24 @@ struct ServiceRebalancePlanTests {
         return counts
     }
 
+    @Test("C9: Instances are separated, and do not meet again for the sake of balance")
+    func separatesInstances() throws {
+        let candidates = zip(["a", "b", "c"], ["x", "x", "y"]).map {
+            PlacementOrder.Candidate(
+                host: Fixture.host($0), labels: [Label(name: "zone", value: $1)])
+        }
+        for (spread, hosts) in [(Placement.Spread.host, ["a", "a", "b"]), (.zone, ["a", "b"])] {
+            let instances = try hosts.enumerated().map {
+                ServiceRebalancePlan.Service(
+                    key: try Key("w@\($0)"), host: Fixture.host($1),
+                    placement: Placement(spread: spread))
+            }
+            let pinned = try Self.services(5, on: "c", Placement(require: candidates[2].labels))
+            let moves = ServiceRebalancePlan.moves(of: instances + pinned, among: candidates)
+            #expect(moves.map(\.to.text) == ["c"])
+        }
+    }
+
     @Test("C9: Services that all run on one host are spread evenly")
     func spreadsFromOneHost() throws {
         for count in [2, 3, 6, 7, 12, 100] {

@@ -6,8 +6,11 @@ package struct ClaimShare: Hashable, Sendable {
     package var rank: Int
     /// The number of services at which the host leaves the key to others.
     package var services: Int
+    /// The number of instances of the key's template at which it does so, if they are kept apart.
+    package var instances: Int
 
-    package init(rank: Int, services: Int) {
+    package init(rank: Int, services: Int, instances: Int) {
+        self.instances = instances
         self.rank = rank
         self.services = services
     }

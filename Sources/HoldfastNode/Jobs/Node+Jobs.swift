@@ -176,7 +176,7 @@ extension Node {
     }
 
     /// The members whose session is known to be open, with their labels, except for witnesses.
-    private var liveHosts: [PlacementOrder.Candidate] {
+    var liveHosts: [PlacementOrder.Candidate] {
         self.hosts.compactMap { host in
             guard let details = self.learner.sessions[host]?.record.details,
                 self.membership.record(of: host)?.isMember ?? true,

@@ -20,6 +20,9 @@ extension Node {
     /// How long a host that has its share leaves a key to the others.
     static let shareDelay = Duration.milliseconds(900)
 
+    /// The maximum number of earlier instances that are considered in the choice of a zone.
+    private static let siblingScanLimit = 32
+
     /// Returns how often each of `count` waiting keys is checked again.
     static func shareInterval(among count: Int) -> Duration { Self.rankDelay * (1 + count / 256) }
 
@@ -28,22 +31,71 @@ extension Node {
         var order = ClaimOrder(hosts: tiers.flatMap(\.self))
         let groups = ServiceCensus.groups(of: key, record)
         guard !groups.isEmpty,
-            let pool = tiers.lazy.map({ $0.filter { !self.isUnresponsive($0) } }).first(where: {
+            var pool = tiers.lazy.map({ $0.filter { !self.isUnresponsive($0) } }).first(where: {
                 !$0.isEmpty
             }), pool.count > 1
         else { return order }
         order.shares = [:]
         guard self.isVoter else { return order }
+        var instanceLevel = 0
+        if case .instances(let template)? = groups.last {
+            var siblings = self.tally(of: .instances(of: template))
+            if record.job?.spec.placement.spread == .zone {
+                pool = self.hostsInZone(for: key, of: template, among: pool, siblings)
+                // Nobody knows how many of the others will choose this zone.
+                siblings.unclaimed = 1
+            }
+            instanceLevel = siblings.level(of: pool.map { siblings.loads[$0] ?? 0 })
+            pool.removeAll { siblings.loads[$0] ?? 0 >= instanceLevel }
+        }
         var tally = self.tally(of: .all)
         tally.unclaimed = self.tally(of: groups[1]).unclaimed
         let level = tally.level(of: pool.map { tally.loads[$0] ?? 0 })
         let favored = pool.filter { tally.loads[$0] ?? 0 < level }
         for (rank, host) in favored.enumerated() {
-            order.shares?[host] = ClaimShare(rank: rank, services: level)
+            order.shares?[host] = ClaimShare(rank: rank, services: level, instances: instanceLevel)
         }
         order.hosts = favored + order.hosts.filter { order.shares?[$0] == nil }
         order.unclaimed = tally.unclaimed
         return order
+    }
+
+    /// Returns the hosts of the zone in which an instance should run.
+    ///
+    /// Hosts do not see each other's claims in flight, so each instance has its own order of zones.
+    /// The result is empty while earlier instances are about to fill the zone.
+    private func hostsInZone(
+        for key: Key, of template: Key, among pool: [HostName], _ siblings: ServiceCensus.Tally
+    ) -> [HostName] {
+        let zoneOf = Dictionary(uniqueKeysWithValues: self.liveHosts.map { ($0.host, $0.zone) })
+        var loads: [ByteEqualString?: Int] = [:]
+        for (host, count) in siblings.loads { loads[zoneOf[host], default: 0] += count }
+        let zones = Set(pool.compactMap { zoneOf[$0] }).sorted {
+            (StableHash.of(template.text, $0.text), $0) < (
+                StableHash.of(template.text, $1.text), $1
+            )
+        }
+        let level = siblings.level(of: zones.map { loads[$0] ?? 0 })
+        func zone(for key: Key) -> ByteEqualString? {
+            let name = key.text.utf8.dropFirst(template.text.utf8.count)
+            let first = Int(UInt32(Substring(name)) ?? UInt32(name.last ?? 0)) % zones.count
+            return (zones[first...] + zones[..<first]).first { loads[$0] ?? 0 < level }
+        }
+        let target = zone(for: key)
+        var (room, budget) = (level - (loads[target] ?? 0), Self.siblingScanLimit)
+        self.learner.keys.walk(after: template) { other, cached in
+            guard other < key, budget > 0 else { return false }
+            budget -= 1
+            let record = cached.record
+            let session = record.holder?.session ?? record.restartSession
+            if record.shouldRun, session.map(self.isOver) ?? (record.delay == .zero),
+                zone(for: other) == target
+            {
+                room -= 1
+            }
+            return true
+        }
+        return room > 0 ? pool.filter { zoneOf[$0] == target } : []
     }
 
     private func tally(of group: ServiceCensus.Group) -> ServiceCensus.Tally {
@@ -62,8 +114,13 @@ extension Node {
         let deadline =
             self.claimShares.yieldDeadlines[key] ?? self.outbox.deadline(after: Self.shareDelay)
         let remaining = Duration.nanoseconds(deadline - self.outbox.deadline(after: .zero))
-        guard share.map({ load(.all) < $0.services }) != true, remaining > .zero else {
-            self.claimShares.startClaim(key, in: ServiceCensus.groups(of: key, record))
+        let groups = ServiceCensus.groups(of: key, record)
+        let hasRoom = share.map { share in
+            load(.all) < share.services
+                && groups.dropFirst(2).allSatisfy { load($0) < share.instances }
+        }
+        guard hasRoom != true, remaining > .zero else {
+            self.claimShares.startClaim(key, in: groups)
             return true
         }
         self.claimShares.yieldDeadlines[key] = deadline

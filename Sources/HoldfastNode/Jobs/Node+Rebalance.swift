@@ -64,7 +64,8 @@ extension Node {
             guard let holder = cached.record.holder, cached.record.isMovable,
                 !self.isOver(holder.session), let spec = cached.record.job?.spec,
                 // Moving a job that runs to completion would restart its work.
-                spec.restart.condition == .always
+                [.always, .onHostLoss].contains(spec.restart.condition)
+                    || spec.placement.spreadTemplate(of: key) != nil
             else { return true }
             rebalance.plan.add(
                 ServiceRebalancePlan.Service(

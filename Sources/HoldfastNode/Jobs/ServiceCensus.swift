@@ -7,6 +7,8 @@ struct ServiceCensus: Sendable {
         case all
         /// The services that can start on the same hosts at the same time.
         case alike(Placement, dependencies: [Key])
+        /// The instances of a template that are kept apart.
+        case instances(of: Key)
     }
 
     /// The services of a group that each host has, and the number that no host has.
@@ -40,6 +42,7 @@ struct ServiceCensus: Sendable {
             spec.plan.attachSecret == nil
         else { return [] }
         return [.all, .alike(spec.placement, dependencies: spec.dependencies)]
+            + (spec.placement.spreadTemplate(of: key).map { [.instances(of: $0)] } ?? [])
     }
 
     /// Counts a record, or stops counting it if `change` is -1.

@@ -153,7 +153,9 @@ extension ByteWriter {
             self.write(accepted)
             self.write(UInt64(max(0, waited.wholeNanoseconds / 1_000_000)))
             self.write(share) { out, share in
-                for number in [share.rank, share.services] { out.write(UInt32(clamping: number)) }
+                for number in [share.rank, share.services, share.instances] {
+                    out.write(UInt32(clamping: number))
+                }
             }
         case .syncRequest(let attempt, let allRecords, let cursor):
             self.writeHeader(.syncRequest, attempt)
@@ -389,7 +391,8 @@ extension ByteReader {
                 waited: .milliseconds(Int64(min(try self.integer(), UInt64(Int32.max)))),
                 share: try self.optional { (r) throws(WireFormatError) in
                     func number() throws(WireFormatError) -> Int { Int(try r.integer() as UInt32) }
-                    return ClaimShare(rank: try number(), services: try number())
+                    return ClaimShare(
+                        rank: try number(), services: try number(), instances: try number())
                 })
         case .syncRequest:
             return .syncRequest(

@@ -251,6 +251,7 @@ extension JobSpec {
         other.dependencies = self.dependencies
         other.reload = self.reload
         other.start = self.start
+        other.placement.spread = self.placement.spread
         // The other restart settings are read from the record when a run ends.
         let condition = other.restart.condition
         other.restart = self.restart

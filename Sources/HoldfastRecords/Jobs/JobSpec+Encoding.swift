@@ -96,6 +96,9 @@ extension JobSpec {
         .init(
             45, .duration, get: { $0.alertHooks.clusterDelay },
             set: { $0.alertHooks.clusterDelay = $1 }),
+        .init(
+            46, .tag, default: Placement.Spread.none, get: { $0.placement.spread },
+            set: { $0.placement.spread = $1 }),
     ]
 }
 

@@ -151,10 +151,20 @@ package struct Label: Hashable, Comparable, Sendable {
 ///
 /// Every host implicitly has the label `host`, whose value is the host's name.
 package struct Placement: Hashable, Sendable {
+    /// The failure domain of which the instances of a template should each have their own.
+    package enum Spread: UInt8, Hashable, Sendable, CaseIterable {
+        case none = 1
+        case host = 2
+        /// The hosts with the same label `zone`, and then each host.
+        case zone = 3
+    }
+
     package var require: [Label]
     package var prefer: [Label]
+    package var spread: Spread
 
-    package init(require: [Label] = [], prefer: [Label] = []) {
+    package init(require: [Label] = [], prefer: [Label] = [], spread: Spread = .none) {
+        self.spread = spread
         self.require = require
         self.prefer = prefer
     }

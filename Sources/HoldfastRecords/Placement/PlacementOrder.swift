@@ -14,6 +14,11 @@ package enum PlacementOrder {
             self.host = host
             self.labels = labels
         }
+
+        /// The host's zone, which is the same for all hosts without that label.
+        package var zone: ByteEqualString {
+            ByteEqualString(self.labels.first { $0.name == "zone" }?.value ?? "")
+        }
     }
 
     /// Returns the eligible hosts, best first.
@@ -46,6 +51,11 @@ package enum PlacementOrder {
         _ candidates: [Candidate], for key: Key, placement: Placement, lastOutcome: RunOutcome?,
         destination: HostName?, failures: JobFailuresByHost, staysAfterFailure: Bool
     ) -> [[HostName]] {
+        // An instance should return to a host that was lost, and not join its sibling.
+        let isHostLost =
+            lastOutcome?.termination == .lost
+            || [.hostShutdown, .fenced].contains(lastOutcome?.cause)
+        let lastOutcome = placement.spread != .none && isHostLost ? nil : lastOutcome
         let ranked =
             candidates
             .filter { Self.isEligible($0, placement) }
@@ -100,5 +110,15 @@ package enum PlacementOrder {
     private static func hasLabel(_ candidate: Candidate, _ label: Label) -> Bool {
         label == Label(name: "host", value: candidate.host.text)
             || candidate.labels.contains(label)
+    }
+}
+
+extension Placement {
+    /// Returns the name of the template whose instances `key` is kept apart from, if there is one.
+    package func spreadTemplate(of key: Key) -> Key? {
+        guard self.spread != .none, let at = key.text.unicodeScalars.firstIndex(of: "@") else {
+            return nil
+        }
+        return try? Key(String(key.text.unicodeScalars[...at]))
     }
 }

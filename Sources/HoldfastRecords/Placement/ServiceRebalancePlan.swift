@@ -3,8 +3,9 @@ package import HoldfastCore
 /// Plans which services to move so that they are spread evenly across the hosts (C9).
 ///
 /// The first pass moves a service to the first host in its placement order (C6), if the job prefers
-/// that host or the move reduces an imbalance. The second pass moves services to the least loaded
-/// host. No service moves for balance between hosts whose loads differ by only one.
+/// that host or the move reduces an imbalance. The second pass separates the instances of templates
+/// with `spread`. The third pass moves services to the least loaded host. No service moves for
+/// balance between hosts whose loads differ by only one, or closer to its siblings.
 package struct ServiceRebalancePlan: Sendable {
     /// A continuously running job and its current host.
     package struct Service: Hashable, Sendable {
@@ -37,8 +38,9 @@ package struct ServiceRebalancePlan: Sendable {
         }
     }
 
-    private enum Pass {
+    private enum Pass: Int {
         case topRanked
+        case leastCrowded
         case leastLoaded
         case done
     }
@@ -48,6 +50,10 @@ package struct ServiceRebalancePlan: Sendable {
     /// The planned host of each service, in the order of `services`.
     private var targets: [HostName] = []
     private var loads: [HostName: Int] = [:]
+    /// The number of instances of each template that are planned on each host, and in each zone.
+    private var hostInstances: [Key: [HostName: Int]] = [:]
+    private var zoneInstances: [Key: [ByteEqualString?: Int]] = [:]
+    private var zones: [HostName: ByteEqualString] = [:]
     private var pass = Pass.topRanked
     private var cursor = 0
 
@@ -56,7 +62,10 @@ package struct ServiceRebalancePlan: Sendable {
     /// - Parameter candidates: The hosts that accept jobs. Services on other hosts are not moved.
     package init(among candidates: [PlacementOrder.Candidate]) {
         self.candidates = candidates
-        for candidate in candidates { self.loads[candidate.host] = 0 }
+        for candidate in candidates {
+            self.loads[candidate.host] = 0
+            self.zones[candidate.host] = candidate.zone
+        }
     }
 
     /// Computes a complete plan in one call and returns its moves.
@@ -81,7 +90,7 @@ package struct ServiceRebalancePlan: Sendable {
 
     package mutating func add(_ service: Service) {
         guard self.loads[service.host] != nil else { return }
-        self.loads[service.host, default: 0] += 1
+        self.count(service, on: service.host, 1)
         self.services.append(service)
         self.targets.append(service.host)
     }
@@ -93,23 +102,46 @@ package struct ServiceRebalancePlan: Sendable {
         for _ in 0..<count {
             guard self.cursor < self.services.count else {
                 self.cursor = 0
-                self.pass = self.pass == .topRanked ? .leastLoaded : .done
-                guard self.pass == .leastLoaded else { return true }
+                self.pass = Pass(rawValue: self.pass.rawValue + 1) ?? .done
+                guard self.pass != .done else { return true }
                 continue
             }
             let service = self.services[self.cursor]
             let current = self.targets[self.cursor]
             let better =
-                self.pass == .topRanked
-                ? self.topRankedHost(for: service) : self.leastLoadedHost(for: service)
+                switch self.pass {
+                case .topRanked: self.topRankedHost(for: service)
+                case .leastCrowded: self.leastCrowdedHost(for: service)
+                case .leastLoaded, .done: self.leastLoadedHost(for: service)
+                }
             if let better, better != current {
-                self.loads[current, default: 0] -= 1
-                self.loads[better, default: 0] += 1
+                self.count(service, on: current, -1)
+                self.count(service, on: better, 1)
                 self.targets[self.cursor] = better
             }
             self.cursor += 1
         }
         return self.pass == .done
+    }
+
+    private mutating func count(_ service: Service, on host: HostName, _ change: Int) {
+        self.loads[host, default: 0] += change
+        guard let template = service.placement.spreadTemplate(of: service.key) else { return }
+        self.hostInstances[template, default: [:]][host, default: 0] += change
+        self.zoneInstances[template, default: [:]][self.zones[host], default: 0] += change
+    }
+
+    /// Returns the number of siblings that the current service would have in a host's zone, and on
+    /// the host itself.
+    private func crowding(of service: Service, on host: HostName) -> (Int, Int) {
+        guard let template = service.placement.spreadTemplate(of: service.key) else {
+            return (0, 0)
+        }
+        let (current, zone) = (self.targets[self.cursor], self.zones[host])
+        let inZone =
+            (self.zoneInstances[template]?[zone] ?? 0) - (self.zones[current] == zone ? 1 : 0)
+        let onHost = (self.hostInstances[template]?[host] ?? 0) - (current == host ? 1 : 0)
+        return (service.placement.spread == .zone ? inZone : 0, onHost)
     }
 
     private func load(of host: HostName) -> Int { self.loads[host] ?? 0 }
@@ -125,7 +157,26 @@ package struct ServiceRebalancePlan: Sendable {
         }
         let share = (self.services.count + self.candidates.count - 1) / self.candidates.count
         let isUneven = self.load(of: service.host) > self.load(of: home) + 1
-        return isUneven && self.load(of: home) < share ? home : nil
+        let isApart =
+            self.crowding(of: service, on: home) <= self.crowding(of: service, on: service.host)
+        return isUneven && isApart && self.load(of: home) < share ? home : nil
+    }
+
+    /// Returns the hosts that suit the current service as well as its host does, least loaded first.
+    private func alternatives(for service: Service) -> [HostName] {
+        let preference = self.preference(of: service, for: self.targets[self.cursor])
+        return self.candidates.filter {
+            PlacementOrder.isEligible($0, service.placement) && !service.failures.avoids($0.host)
+                && PlacementOrder.preference(for: $0, service.placement) >= preference
+        }.map(\.host).sorted { (self.load(of: $0), $0) < (self.load(of: $1), $1) }
+    }
+
+    /// Returns the host with the fewest siblings, if it has fewer than the current one.
+    private func leastCrowdedHost(for service: Service) -> HostName? {
+        guard service.placement.spread != .none else { return nil }
+        return ([self.targets[self.cursor]] + self.alternatives(for: service)).min {
+            self.crowding(of: service, on: $0) < self.crowding(of: service, on: $1)
+        }
     }
 
     /// Returns the least loaded host that suits the service as well as its current host does.
@@ -133,12 +184,9 @@ package struct ServiceRebalancePlan: Sendable {
     /// Returns `nil` unless the current host has at least two more services.
     private func leastLoadedHost(for service: Service) -> HostName? {
         let current = self.targets[self.cursor]
-        let preference = self.preference(of: service, for: current)
-        let others = self.candidates.filter {
-            PlacementOrder.isEligible($0, service.placement) && !service.failures.avoids($0.host)
-                && PlacementOrder.preference(for: $0, service.placement) >= preference
+        let least = self.alternatives(for: service).first {
+            self.crowding(of: service, on: $0) <= self.crowding(of: service, on: current)
         }
-        let least = others.map(\.host).min { (self.load(of: $0), $0) < (self.load(of: $1), $1) }
         return least.flatMap { self.load(of: current) > self.load(of: $0) + 1 ? $0 : nil }
     }
 

@@ -8,24 +8,28 @@ extension JobFieldCodec {
         Self(
             read: { node, job, diagnostics in
                 let hosts = YAMLFieldTable(
-                    node, of: "hosts", known: ["require", "prefer"], &diagnostics)
+                    node, of: "hosts", known: ["require", "prefer", "spread"], &diagnostics)
                 func labels(_ part: String) -> [Label] {
                     let labels = diagnostics.parseLabels(hosts[part], of: part)
                     for label in labels { diagnostics.checkLabelValue(label) }
                     return labels.map(\.value)
                 }
+                let spread = hosts["spread"].flatMap { node in
+                    diagnostics.parseChoice(
+                        node, of: "spread", among: Placement.Spread.allCases.map { ("\($0)", $0) })
+                }
                 job.spec.placement = Placement(
-                    require: labels("require"), prefer: labels("prefer"))
+                    require: labels("require"), prefer: labels("prefer"), spread: spread ?? .none)
             },
             write: { spec, _ in
                 let labels = [
                     ("require", spec.placement.require), ("prefer", spec.placement.prefer),
                 ].filter { !$0.1.isEmpty }
-                guard !labels.isEmpty else { return nil }
+                let spread = spec.placement.spread
                 return .mapping(
-                    labels.map { name, labels in
+                    omittingNil: labels.map { name, labels in
                         (name, .mapping(labels.map { ($0.name, .string($0.value)) }))
-                    })
+                    } + [("spread", spread == .none ? nil : .plain("\(spread)"))])
             },
             expandsInstance: true)
     }

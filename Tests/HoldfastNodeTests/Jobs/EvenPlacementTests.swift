@@ -59,6 +59,34 @@ struct EvenPlacementTests {
         }
     }
 
+    @Test("C6: Instances keep to different hosts, also after a failover")
+    func spreadsOverHosts() throws {
+        var cluster = try self.cluster(zones: "xxxxx")
+        // The loads alone would put all instances on the two idle hosts.
+        for host in self.hosts.prefix(3) {
+            let pinned = Placement(require: [Label(name: "host", value: host.text)])
+            _ = self.declare((1...4).map { "\(host)/\($0)" }, pinned, &cluster)
+        }
+        let keys = self.declare(["w@1", "w@2", "w@3"], Placement(spread: .host), &cluster)
+        #expect(self.loads(keys, cluster).count { $0 == 1 } == 3)
+        cluster.crashMachine(self.hosts[4])
+        cluster.run(for: .seconds(12))
+        #expect(self.loads(keys, cluster).count { $0 == 1 } == 3)
+    }
+
+    @Test(
+        "C6: Instances keep to different zones, whatever their names",
+        arguments: [["1", "2"], ["1", "3"], ["primary", "replica"], ["2", "4", "6", "8"]])
+    func spreadsOverZones(names: [String]) throws {
+        var cluster = try self.cluster(zones: "xxxyy")
+        let keys = self.declare(names.map { "w@" + $0 }, Placement(spread: .zone), &cluster)
+        let loads = self.loads(keys, cluster)
+        #expect(loads.max() == 1 && loads[3] + loads[4] == names.count / 2, "\(loads)")
+        cluster.crashMachine(self.hosts[loads[3] > 0 ? 3 : 4])
+        cluster.run(for: .seconds(12))
+        #expect(self.loads(keys, cluster).suffix(2).reduce(0, +) == names.count / 2)
+    }
+
     @Test("C6: An idle host that claims nothing delays a service by less than a second")
     func waitIsBounded() throws {
         var cluster = try self.cluster(zones: "xxxx")

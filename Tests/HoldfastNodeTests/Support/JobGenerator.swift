@@ -68,6 +68,7 @@ struct JobGenerator {
         if self.oneIn(2) { spec.group = self.text(self.pick([1, 255]), isPlain: true) }
         if self.oneIn(4) { spec.placement.require = self.labels() }
         if self.oneIn(2) { spec.placement.prefer = self.labels() }
+        if self.oneIn(4) { spec.placement.spread = self.oneIn(2) ? .host : .zone }
         if self.oneIn(2) { spec.attributes = [.umask: 0o777, .nice: 19] }
         if self.oneIn(2) { spec.stop = StopPolicy(signal: 2, grace: Limits.jobDuration) }
         if self.oneIn(2) { spec.freezeLimit = Limits.jobDuration }
