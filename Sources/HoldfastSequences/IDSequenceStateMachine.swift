@@ -30,7 +30,11 @@ package struct IDSequenceStateMachine: Sendable {
     /// numbers can be settled (N8).
     private static let allocationsPerView: UInt64 = 1 << 20
 
+    /// The number of heartbeat intervals for which a host stays awake after the last need (N13).
+    private static let lingerHeartbeats = 4
+
     private let host: HostName
+    private var randomness: SeededRandom
     private var member: SequenceViewParticipant
     private var failureDetector: SequenceViewFailureDetector
     private var nextHeartbeatNanoseconds: Int64
@@ -49,8 +53,8 @@ package struct IDSequenceStateMachine: Sendable {
     private var disk = SequenceDiskHealth()
     /// Whether a client has asked this host for a number since it started.
     private var wasAskedForNumbers = false
-    /// Whether a peer has asked for heartbeats since the last heartbeat interval began (N13).
-    private var isPeerAwake = false
+    /// The number of heartbeat intervals until this host sleeps, unless a host needs it (N13).
+    private var heartbeatsUntilSleep = 0
 
     /// Creates the state machine from its stored state.
     ///
@@ -66,6 +70,7 @@ package struct IDSequenceStateMachine: Sendable {
         self.failureDetector = SequenceViewFailureDetector(
             host: host, incarnation: incarnation, initialHeartbeatCount: randomness.next() >> 2)
         self.nextHeartbeatNanoseconds = now.clocks.monotonicNanoseconds
+        self.randomness = randomness
     }
 
     /// Handles one event.
@@ -104,10 +109,12 @@ package struct IDSequenceStateMachine: Sendable {
         case .requested(let id, let request): self.handleRequest(id, request, at: now)
         case .timerFired: break
         }
+        if self.needsHeartbeats { self.heartbeatsUntilSleep = Self.lingerHeartbeats }
         if self.isAwake,
             now.clocks.monotonicNanoseconds >= self.nextHeartbeatNanoseconds
         {
             self.handleHeartbeatTimer(at: now, &effects)
+            if !self.isAwake { self.sleep() }
         }
         return effects + self.member.drainEffects()
     }
@@ -127,20 +134,31 @@ package struct IDSequenceStateMachine: Sendable {
 
     /// Whether heartbeat intervals elapse on this host.
     private var isAwake: Bool {
-        !self.failureDetector.members.isEmpty && (self.needsHeartbeats || self.isPeerAwake)
+        !self.failureDetector.members.isEmpty
+            && (self.needsHeartbeats || self.heartbeatsUntilSleep > 0)
     }
 
     /// Whether this host needs the heartbeats of its peers (N13).
     ///
-    /// They are unnecessary only while no sequence exists and all hosts share an open view.
+    /// A host that knows no sequence needs them only until it has been in its first view (N11).
     private var needsHeartbeats: Bool {
-        guard !self.wasAskedForNumbers, self.member.durableState.sequences.isEmpty,
-            self.disk.isHealthy, self.member.pendingWrite == nil, self.member.openView != nil,
-            let view = self.member.view, view.leader == self.leader
-        else { return true }
-        // mutant n13SleepsOnlyInFullView: return false
-        return !view.includesAllHosts || view.hosts != self.failureDetector.members
-            || !self.failureDetector.hasRecentEchoes
+        self.wasAskedForNumbers || !self.member.durableState.sequences.isEmpty
+            || !self.disk.isHealthy || self.member.pendingWrite != nil
+            || self.member.durableState.promised == nil
+            || self.member.view != nil && self.member.openView == nil
+    }
+
+    /// Forgets the view and the peers, which may all change before this host wakes (N13).
+    ///
+    /// To its peers, the host looks as if it had restarted.
+    private mutating func sleep() {
+        let (incarnation, members) = (self.randomness.next(), self.failureDetector.members)
+        self.member.restart(as: incarnation)
+        self.failureDetector = SequenceViewFailureDetector(
+            host: self.host, incarnation: incarnation,
+            initialHeartbeatCount: self.failureDetector.heartbeatCount + 1)
+        self.failureDetector.members = members
+        (self.leader, self.lastFollowers, self.splitLeadershipHeartbeats) = (nil, [], 0)
     }
 
     private mutating func receive(
@@ -148,8 +166,9 @@ package struct IDSequenceStateMachine: Sendable {
     ) {
         switch message {
         case .heartbeat(let heartbeat):
+            if heartbeat.needsHeartbeats { self.heartbeatsUntilSleep = Self.lingerHeartbeats }
+            guard self.isAwake else { return }
             self.failureDetector.record(heartbeat, from: host)
-            if heartbeat.needsHeartbeats { self.isPeerAwake = true }
             self.updateLeader(&effects)
             if let opened = heartbeat.opened { self.member.receive(.opened(opened), from: host) }
         case .prepare(let view, _):
@@ -193,16 +212,16 @@ package struct IDSequenceStateMachine: Sendable {
     private mutating func broadcastHeartbeat(_ effects: inout [IDSequenceEffect]) {
         let leaderState = self.member.leaderState
         self.lastHeartbeatNumber += 1
-        let heartbeat = SequenceViewHeartbeat(
+        var heartbeat = SequenceViewHeartbeat(
             incarnation: self.failureDetector.incarnation, number: self.lastHeartbeatNumber,
             heartbeatCount: self.failureDetector.heartbeatCount,
-            membersHash: self.failureDetector.membersHash, echoes: self.failureDetector.echoes,
+            membersHash: self.failureDetector.membersHash, echo: nil,
             leader: self.leader, promised: self.member.durableState.promised,
             opened: leaderState?.isOpen == true ? leaderState?.view.ballot : nil,
             needsHeartbeats: self.needsHeartbeats)
-        let bytes = IDSequencePeerMessage.heartbeat(heartbeat).bytes
         for host in self.failureDetector.members where host != self.host {
-            effects.append(.send(bytes, to: host))
+            heartbeat.echo = self.failureDetector.peers[host]?.heartbeatCount
+            effects.append(.send(IDSequencePeerMessage.heartbeat(heartbeat).bytes, to: host))
         }
     }
 
@@ -214,7 +233,7 @@ package struct IDSequenceStateMachine: Sendable {
             now.clocks.monotonicNanoseconds + Self.heartbeatInterval.wholeNanoseconds
         self.failureDetector.advance()
         self.hasSentExtraHeartbeat = false
-        self.isPeerAwake = false
+        self.heartbeatsUntilSleep = max(0, self.heartbeatsUntilSleep - 1)
         if self.disk.check(self.member.pendingWrite, at: self.failureDetector.heartbeatCount) {
             self.disk.recordProbe(self.member.probeDisk(), at: self.failureDetector.heartbeatCount)
         }

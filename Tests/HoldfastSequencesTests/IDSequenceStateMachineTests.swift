@@ -18,28 +18,38 @@ struct IDSequenceStateMachineTests {
         #expect(cluster.call(0, .next(self.name, count: 1)) == .success(.numbers([9...9])))
     }
 
-    @Test("N13: Hosts without sequences fall silent, also after a restart or a partition")
+    @Test("N13: Hosts without sequences fall silent, also while one of them is down")
     func sleepsWithoutSequences() throws {
-        var cluster = try SequenceTestCluster(3)
+        var cluster = try SequenceTestCluster(4)
         func expectSilence() {
             cluster.advance(3000)
-            #expect(cluster.nodes.allSatisfy { $0?.openView?.hosts == cluster.names })
             #expect(cluster.nodes.allSatisfy { $0?.nextWakeUp(after: cluster.now) == nil })
         }
         expectSilence()
+        cluster.nodes[3] = nil
         try cluster.start(0)
         expectSilence()
-        cluster.partitions = [0, 0, 1]
-        try cluster.start(2)
-        cluster.advance(3000)
-        cluster.partitions = [0, 0, 0]
-        expectSilence()
         #expect(
-            cluster.call(2, .next(self.name, count: 1), within: 0) == .success(.numbers([1...1])))
-        #expect(
-            cluster.call(1, .next(self.name, count: 1), within: 0) == .success(.numbers([2...2])))
+            cluster.call(2, .next(self.name, count: 1), within: 1200) == .success(.numbers([1...1]))
+        )
         cluster.advance(3000)
-        #expect(cluster.nodes.allSatisfy { $0?.nextWakeUp(after: cluster.now) != nil })
+        #expect(cluster.nodes.prefix(3).allSatisfy { $0?.nextWakeUp(after: cluster.now) != nil })
+    }
+
+    @Test("N13: Hosts that wake together return different numbers", arguments: [false, true])
+    func wakeTogether(isHostDown: Bool) throws {
+        var cluster = try SequenceTestCluster(4)
+        cluster.partitions = [0, 0, 1, 1]
+        cluster.advance(3000)
+        cluster.partitions = [0, 0, 0, 0]
+        if isHostDown { cluster.nodes[3] = nil }
+        cluster.advance(3000)
+        for host in [2, 1, 0] {
+            _ = cluster.call(host, .next(self.name, count: 1), within: 0)
+            cluster.advance(20)
+        }
+        cluster.advance(2000)
+        #expect(cluster.call(1, .next(self.name, count: 1)) == .success(.numbers([4...4])))
     }
 
     @Test("N13: The first request is served although the leader failed while the hosts slept")
@@ -212,9 +222,7 @@ struct IDSequenceStateMachineTests {
         }
         cluster.writeLatencyMilliseconds = [0: 50, 1: 50]
         cluster.partitions = [0, 0]
-        while cluster.nodes.contains(where: { $0?.openView?.hosts.count != 2 }) {
-            cluster.advance(10)
-        }
+        try cluster.advance { $0.nodes.allSatisfy { $0?.openView?.hosts.count == 2 } }
         for host in 0..<2 {
             let response = cluster.call(host, .next(self.name, count: countLimit), within: 1000)
             #expect((try? response?.get()) != nil)
@@ -244,10 +252,11 @@ struct IDSequenceStateMachineTests {
         var cluster = try SequenceTestCluster(4)
         // h3 follows h0, while h1 and h2 are isolated.
         cluster.brokenLinks = [[0, 1], [0, 2], [1, 2], [1, 3], [2, 3]]
+        for host in 0..<3 { cluster.submit(host, .next(self.name, count: 1)) }
         cluster.advance(2000)
         cluster.crashingAfterWrite = [2]
         cluster.brokenLinks.remove([1, 2])
-        while cluster.nodes[2] != nil { cluster.advance(10) }
+        try cluster.advance { $0.nodes[2] == nil }
         // h1 can now reach h3. While h1 waits for h3, it does not notice that h2 restarts.
         cluster.brokenLinks.remove([1, 3])
         cluster.advance(300)
@@ -266,7 +275,7 @@ struct IDSequenceStateMachineTests {
         cluster.writeLatencyMilliseconds[1] = 1500
         cluster.partitions = [0, 0]
         cluster.sentMessages = []
-        while cluster.nodes[0]?.openView?.hosts.count != 2 { cluster.advance(10) }
+        try cluster.advance { $0.nodes[0]?.openView?.hosts.count == 2 }
         let installMessages = cluster.sentMessages?.map(SequenceViewParticipant.describe).filter {
             $0.hasPrefix("install ")
         }

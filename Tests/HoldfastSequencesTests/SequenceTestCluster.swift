@@ -1,5 +1,6 @@
 import HoldfastCore
 import HoldfastSequences
+import Testing
 
 /// An in-memory cluster of sequence nodes.
 ///
@@ -74,6 +75,13 @@ struct SequenceTestCluster {
                 self.deliver(.timerFired, on: host)
             }
         }
+    }
+
+    /// Advances time until `condition` holds, which must happen within a minute.
+    mutating func advance(until condition: (Self) -> Bool) throws {
+        for _ in 0..<6000 where !condition(self) { self.advance(10) }
+        let isMet = condition(self)
+        try #require(isMet)
     }
 
     @discardableResult

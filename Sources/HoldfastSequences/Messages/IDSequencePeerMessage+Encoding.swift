@@ -157,10 +157,7 @@ extension ByteWriter {
         self.writeVarint(heartbeat.number)
         self.write(heartbeat.heartbeatCount)
         self.write(heartbeat.membersHash)
-        self.write(list: heartbeat.echoes) { out, echo in
-            out.write(echo.host.text)
-            out.write(echo.heartbeatCount)
-        }
+        self.write(heartbeat.echo) { $0.write($1) }
         self.write(heartbeat.leader) { $0.write($1.text) }
         self.write(heartbeat.promised) { $0.write($1) }
         self.write(heartbeat.opened) { $0.write($1) }
@@ -188,10 +185,7 @@ extension ByteReader {
             incarnation: try self.integer(), number: try self.varint(),
             heartbeatCount: try self.integer(),
             membersHash: try self.integer(),
-            echoes: try self.list(limit: Limits.listedHostCount) { (r) throws(WireFormatError) in
-                SequenceViewHeartbeat.Echo(
-                    host: try r.hostName(), heartbeatCount: try r.integer())
-            },
+            echo: try self.optional { (r) throws(WireFormatError) in try r.integer() },
             leader: try self.optional { (r) throws(WireFormatError) in try r.hostName() },
             promised: try self.optional { (r) throws(WireFormatError) in try r.ballot() },
             opened: try self.optional { (r) throws(WireFormatError) in try r.ballot() },

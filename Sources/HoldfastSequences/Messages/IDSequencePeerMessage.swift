@@ -43,11 +43,6 @@ enum IDSequencePeerMessage: Hashable, Sendable {
 
 /// The periodic message with which hosts detect each other and announce their leaders (N9).
 struct SequenceViewHeartbeat: Hashable, Sendable {
-    struct Echo: Hashable, Sendable {
-        var host: HostName
-        var heartbeatCount: UInt64
-    }
-
     /// A random number that identifies the sender's process incarnation.
     var incarnation: UInt64
     /// The sequence number of this heartbeat within the sender's incarnation.
@@ -58,8 +53,8 @@ struct SequenceViewHeartbeat: Hashable, Sendable {
     var heartbeatCount: UInt64
     /// A hash of the sender's member list, which reveals disagreement about the membership (N11).
     var membersHash: UInt64
-    /// The latest heartbeat count that the sender has received from each host.
-    var echoes: [Echo]
+    /// The latest heartbeat count that the sender has received from the receiver.
+    var echo: UInt64?
     /// The leader that the sender follows.
     ///
     /// It is the sender itself if it leads, and `nil` if it takes part in no view.

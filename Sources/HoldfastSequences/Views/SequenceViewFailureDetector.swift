@@ -44,7 +44,7 @@ struct SequenceViewFailureDetector: Hashable, Sendable {
     /// Records a peer's heartbeat, unless a newer one has already arrived.
     mutating func record(_ heartbeat: SequenceViewHeartbeat, from host: HostName) {
         // mutant n9ReachableBothWays: self.heartbeatCount
-        let echo = heartbeat.echoes.first { $0.host == self.host }?.heartbeatCount
+        let echo = heartbeat.echo
         let echoed = echo.flatMap {
             (self.initialHeartbeatCount...self.heartbeatCount).contains($0) ? $0 : nil
         }
@@ -63,27 +63,10 @@ struct SequenceViewFailureDetector: Hashable, Sendable {
             promised: heartbeat.promised)
     }
 
-    var echoes: [SequenceViewHeartbeat.Echo] {
-        self.members.compactMap { host in
-            self.peers[host].map {
-                SequenceViewHeartbeat.Echo(host: host, heartbeatCount: $0.heartbeatCount)
-            }
-        }
-    }
-
     /// Returns whether this host and `host` have recently received each other's heartbeats (N9).
     func isReachable(_ host: HostName) -> Bool {
         guard let echoed = self.peers[host]?.echoed else { return false }
         return self.heartbeatCount - echoed <= Self.timeoutHeartbeats
-    }
-
-    /// Whether every peer stays reachable for two more intervals, even without a new echo (N13).
-    var hasRecentEchoes: Bool {
-        self.members.allSatisfy { host in
-            guard host != self.host else { return true }
-            guard let echoed = self.peers[host]?.echoed else { return false }
-            return self.heartbeatCount - echoed + 2 <= Self.timeoutHeartbeats
-        }
     }
 
     /// The other hosts that this host can reach, in name order.
@@ -103,7 +86,12 @@ struct SequenceViewFailureDetector: Hashable, Sendable {
         if let first, first < self.host { return first }
         // A host that has just started waits before it leads, because its peers may not have heard
         // it yet.
-        let hasWaited = self.heartbeatCount - self.initialHeartbeatCount > Self.timeoutHeartbeats
+        let waited = self.heartbeatCount - self.initialHeartbeatCount
+        // Hosts that wake together (N13) leave the lead to the first of them.
+        if reachable.contains(where: { $0 < self.host && self.peers[$0]?.leader == nil }) {
+            return waited > 2 * Self.timeoutHeartbeats ? self.host : nil
+        }
+        let hasWaited = waited > Self.timeoutHeartbeats
         return hasWaited || reachable.count + 1 == self.members.count ? self.host : nil
     }
 

@@ -39,7 +39,7 @@ package struct SequenceViewParticipant: Hashable, Sendable {
 
     let host: HostName
     /// A random number that identifies this incarnation of the process.
-    let incarnation: UInt64
+    private(set) var incarnation: UInt64
     var durableState: DurableIDSequenceState
     var view: IDSequenceMembershipView?
     var phase = Phase.outside
@@ -171,6 +171,12 @@ package struct SequenceViewParticipant: Hashable, Sendable {
         self.leaveView()
         self.failAll(lostWrite: first.write)
         return true
+    }
+
+    /// Leaves the view, and continues as a new incarnation.
+    mutating func restart(as incarnation: UInt64) {
+        self.incarnation = incarnation
+        self.leaveView()
     }
 
     private mutating func leaveView() {

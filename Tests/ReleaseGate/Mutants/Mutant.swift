@@ -779,7 +779,6 @@ package enum Mutant: UInt16, Hashable, Sendable, CaseIterable {
 
     /// A host whose disk rejects writes keeps taking part in sequence views.
     case n10DiskIsHealthy
-    case n13SleepsOnlyInFullView
 
     /// A voter replies as soon as its own disk has the state, without a commit to the store.
     case v2ReplyWaitsForCommit

@@ -63,17 +63,6 @@ extension MutationTest {
             simulation.runToEnd()
             return simulation.violation
         },
-        MutationTest(
-            .n13SleepsOnlyInFullView, .scenario("a partition heals, and no client wakes the hosts"),
-            violates: [.partitionResponds], maxSeeds: 1
-        ) { seed in
-            var settings = SequenceSimulationSettings(faultFree: seed, hostCount: 2)
-            settings.idlePhase = .seconds(60)
-            var simulation = SequenceSimulation(settings)
-            simulation.cut(from: 0, to: 1)
-            simulation.runToEnd()
-            return simulation.violation
-        },
     ]
 
     /// The invariants that can detect a number with two owners.

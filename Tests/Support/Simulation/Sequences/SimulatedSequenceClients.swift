@@ -292,6 +292,11 @@ extension SequenceSimulation {
 
     /// The first reason that the hosts have not converged yet, or `nil` if they have.
     var convergenceProblem: (rule: Violation.Rule, text: String)? {
+        // N13: no client may have asked for a number.
+        let isAsleep = self.hosts.allSatisfy {
+            $0.core.map { $0.nextWakeUp(after: self.clock()) == nil } == true
+        }
+        if isAsleep, self.clients.pending.isEmpty { return nil }
         for (index, host) in self.hosts.enumerated() {
             guard let view = host.core?.openView, view.hosts.count == self.hosts.count else {
                 return (.partitionResponds, "\(host.name) is in no view of all hosts")
