@@ -120,7 +120,7 @@ package struct Simulation: Sendable {
     }
 
     private static func key(_ index: Int) -> Key {
-        guard let key = try? Key("job-\(index)") else { preconditionFailure("a key's name") }
+        guard let key = try? Key("job@\(index)") else { preconditionFailure("a key's name") }
         return key
     }
 

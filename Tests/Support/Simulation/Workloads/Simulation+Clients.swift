@@ -78,6 +78,7 @@ extension Simulation {
             let label = Label(name: "host", value: self.random.pick(self.names).text)
             spec.placement = Placement(require: [label])
         }
+        spec.placement.spread = self.random.pick([.none, .none, .host, .zone])
         if self.random.chance(0.2) { spec.start = .onDemand }
         if self.settings.hasSchedules, self.random.chance(0.8) {
             spec.start = .automatic
