@@ -174,6 +174,9 @@ extension Node {
             || self.learner.sessions[host]?.record.details?.reachesStore == true
     }
 
+    /// The host whose cluster time the others adopt, if there is one (C7).
+    var timekeeper: HostName? { self.externalStore.areDisksAuthoritative ? nil : self.soleVoter }
+
     /// The non-voters that the voter asks for their clocks, so that its own is not the only one (C7).
     var clockSources: [HostName] {
         guard self.externalStore.ownership != nil else { return [] }

@@ -18,7 +18,7 @@ extension Node {
     private static let markIntervalMilliseconds: Int64 = 60_000
 
     /// The cluster's sole voter, or `nil` if there are several voters.
-    private var soleVoter: HostName? {
+    var soleVoter: HostName? {
         guard let voters = self.configuration?.voters, voters.count == 1 else { return nil }
         return voters[0].host
     }

@@ -40,6 +40,10 @@ struct ClusterClock: Sendable {
     /// The number of times that all timers were rescheduled because the cluster time changed.
     private(set) var changeCount: UInt64 = 0
     private var requests: [DeferredRequest] = []
+    /// The voter of an external store, which computes the cluster time for all hosts.
+    ///
+    /// The others hear only from it, and of two clocks either may be wrong.
+    var timekeeper: HostName?
 
     init(settings: NodeSettings) { self.settings = settings }
 
@@ -70,6 +74,12 @@ struct ClusterClock: Sendable {
 
     private func medianOffsetMilliseconds(at now: EventTime) -> Int64 {
         let local = now.wall.milliseconds - Self.uptimeMilliseconds(now)
+        let oldest = now.clocks.monotonicNanoseconds - Self.maximumSampleAge.wholeNanoseconds
+        if let sample = self.timekeeper.flatMap({ self.peers[$0] }),
+            sample.receivedAtNanoseconds >= oldest
+        {
+            return sample.offsetMilliseconds
+        }
         let clocks = (self.freshOffsetsMilliseconds(at: now) + [local]).sorted()
         return clocks[(clocks.count - 1) / 2]
     }
@@ -156,12 +166,14 @@ struct ClusterClock: Sendable {
         return true
     }
 
-    private func sendClock(
+    func sendClock(
         _ zones: [TimeZoneFingerprint], _ hosts: [HostName], wantsResponse: Bool,
         _ outbox: inout Outbox
     ) {
+        let wall =
+            self.timekeeper == self.settings.host ? self.wall(at: outbox.now) : outbox.now.wall
         for host in hosts where host != self.settings.host {
-            outbox.send(.clock(outbox.now.wall, zones, wantsResponse: wantsResponse), to: host)
+            outbox.send(.clock(wall, zones, wantsResponse: wantsResponse), to: host)
         }
     }
 

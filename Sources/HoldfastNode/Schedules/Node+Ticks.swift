@@ -64,12 +64,12 @@ extension Node {
     mutating func handleClock(
         _ wall: WallTime, _ zones: [TimeZoneFingerprint], wantsResponse: Bool, from host: HostName
     ) {
-        if wantsResponse {
-            self.outbox.send(
-                .clock(self.now.wall, self.calendars.zoneFingerprints, wantsResponse: false),
-                to: host)
-        }
+        self.clock.timekeeper = self.timekeeper
         self.clock.record(wall, zones, from: host, at: self.now)
+        if wantsResponse {
+            self.clock.sendClock(
+                self.calendars.zoneFingerprints, [host], wantsResponse: false, &self.outbox)
+        }
         self.processDeferredRequests()
     }
 

@@ -27,10 +27,12 @@ import Testing
 
     // The seeds found these bugs:
     // - 47: The voter knew only one other clock, and followed its own, which was behind.
+    // - 7: A non-voter knew only the voter's clock, and followed its own, which was behind.
     // - 57: A second recovery reserved the store for the cluster that it was replacing.
     @Test(
         "Seeds that once failed on an external store now pass",
-        arguments: [(FaultProfile.schedules, 47), (.recovery, 57)] as [(FaultProfile, UInt64)])
+        arguments: [(FaultProfile.schedules, 47), (.schedules, 7), (.recovery, 57)]
+            as [(FaultProfile, UInt64)])
     func storeSeeds(profile: FaultProfile, seed: UInt64) {
         var simulation = Simulation(profile.settings(seed: seed).on(.etcd))
         simulation.runToEnd()
