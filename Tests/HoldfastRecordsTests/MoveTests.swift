@@ -43,7 +43,8 @@ struct MoveTests {
         let (b, held) = (Fixture.host("b"), Fixture.held(token: 7))
         #expect(Self.result(.move(to: b, 6), held) == nil, "another holding")
         #expect(Self.result(.move(to: Fixture.host("a"), 7), held) == nil, "it is there")
-        #expect(Self.result(.move(to: b, 7), Fixture.defined(token: 7)) == nil, "nobody has it")
+        #expect(Self.result(.move(to: b, 7), Fixture.defined(token: 7))?.destination == b)
+        #expect(Self.result(.move(to: b, 6), Fixture.defined(token: 7)) == nil, "a later run")
         let once = Fixture.held(token: 7) { $0.job?.spec.restart.condition = .never }
         #expect(Self.result(.move(to: b, 7), once) == nil, "no other run would follow")
         let moving = Self.result(.move(to: b, 7), held)

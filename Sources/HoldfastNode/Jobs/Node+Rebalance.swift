@@ -157,7 +157,9 @@ extension Node {
     /// stays there.
     private mutating func proposeMove(_ key: Key, _ migration: inout Rebalance.Migration) {
         guard let record = self.learner.keys[key]?.record, record.isMovable,
-            record.holder?.session.host == migration.from, record.destination != migration.to,
+            // A failed service may be between two runs.
+            record.holder.map({ $0.session.host == migration.from }) ?? migration.isRollback,
+            record.destination != migration.to,
             !record.hostFailures.avoids(migration.to),
             let spec = record.job?.spec, self.canRun(migration.to, spec.placement),
             !self.proposals.isQueued(.move(key), at: .key(key))

@@ -255,7 +255,7 @@ package enum KeyRecordChange: Hashable, Sendable {
         case .schedule(let change):
             return change.apply(to: next, counter: counter, isClosed: isClosed)
         case .move(let host, let token):
-            guard let holder = next.holder, next.token == token, holder.session.host != host,
+            guard next.token == token, next.holder?.session.host != host,
                 next.destination != host
             else { return .keep(.already) }
             guard next.isMovable else { return .keep(.notWanted) }
