@@ -277,7 +277,8 @@ package final class APILoopNodeClient {
         return FaultToleranceCheck.warning(
             hostCount: hosts.count, voters: voters, unavailable: self.diagnosis.unavailableVoters,
             nonVoter: nonVoter, delay: cache.configuration?.replacementDelay,
-            hasWitness: hosts.contains(where: cache.isWitness))
+            servers: hosts.contains(where: cache.isWitness)
+                ? hosts.filter { !cache.isWitness($0) } : nil)
     }
 
     /// Returns all cached keys in sorted order.

@@ -12,12 +12,19 @@ package enum FaultToleranceCheck {
     ///   - nonVoter: A live non-voter that could be promoted.
     ///   - delay: How long a voter may be down before a non-voter replaces it. `nil` disables
     ///     replacement.
-    ///   - hasWitness: Whether one of the members is a witness.
+    ///   - servers: The members that are not witnesses, or `nil` if there is no witness.
     /// - Returns: A description of the risk and the commands that remove it.
     package static func warning(
         hostCount: Int, voters: [HostName], unavailable: [HostName], nonVoter: HostName?,
-        delay: Duration?, hasWitness: Bool = false
+        delay: Duration?, servers: [HostName]? = nil
     ) -> String? {
+        if let servers, servers.count < 2 {
+            let risk =
+                servers.first.map { "no host failure is tolerated: only \($0) can run jobs" }
+                ?? "no host can run jobs"
+            return risk
+                + ", because a witness runs none. Add a host with 'holdfast invite' and 'holdfast join'."
+        }
         guard let first = voters.first, voters.count - unavailable.count == voters.count / 2 + 1
         else { return nil }
         if let missing = unavailable.first {
@@ -36,7 +43,7 @@ package enum FaultToleranceCheck {
         }
         let risk = "no host failure is tolerated: all jobs stop if \(first) fails."
         guard hostCount < 3 else { return risk + " Run 'holdfast voters 3' to tolerate one." }
-        let suggestsWitness = hostCount == 2 && !hasWitness
+        let suggestsWitness = hostCount == 2
         return risk
             + " Add \(hostCount == 2 ? "one host" : "two hosts") with 'holdfast invite' and "
             + "'holdfast join'."

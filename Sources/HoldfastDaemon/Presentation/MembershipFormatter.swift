@@ -127,7 +127,8 @@ enum MembershipFormatter {
             return refused(
                 "\(host) is the only host of \(cluster) that is not a witness, and a witness can "
                     + "neither run jobs nor be the only voter",
-                next: "add another host first. To delete the cluster, remove the witness first",
+                next:
+                    "join a host without --witness first. To delete the cluster, remove the witness first",
                 .notPermitted)
         case .isWitness(let host):
             return refused(

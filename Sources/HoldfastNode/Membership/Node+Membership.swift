@@ -200,6 +200,7 @@ extension Node {
         // A joining host retries if the response was lost. The old data directory may have returned
         // by then.
         guard self.membership.acceptor(of: replaced) != admission.acceptor else { return nil }
+        if admission.isWitness, self.isLastServer(replaced) { return .lastServer(replaced) }
         guard self.knowsPeerLiveness else { return .hasJustStarted }
         // A host without a session may still have a vote that a majority depends on.
         guard !self.isUp(replaced), !self.isReachable(replaced), replaced != self.settings.host
@@ -258,15 +259,16 @@ extension Node {
             to: .host(self.settings.host), for: .hostRequest(id), within: self.requestTimeout)
     }
 
+    private func isLastServer(_ host: HostName) -> Bool {
+        self.members.filter { !$0.isLeaving && !$0.isWitness }.map(\.host) == [host]
+    }
+
     /// Returns the reason why a host cannot be removed, such as the loss of the majority.
     private func refusal(toRemove host: HostName) -> MembershipRefusal? {
         guard let configuration = self.configuration else { return .notInCluster }
         let others = self.members.filter { $0.host != host && !$0.isLeaving }.map(\.host)
         guard !others.isEmpty else { return .lastHost(host) }
-        let witnesses = self.membership.witnesses
-        guard witnesses.contains(host) || !others.allSatisfy(witnesses.contains) else {
-            return .lastServer(host)
-        }
+        guard !self.isLastServer(host) else { return .lastServer(host) }
         guard configuration.voter(host) != nil else { return nil }
         guard self.knowsPeerLiveness else { return .hasJustStarted }
         let up = others.filter { self.isUp($0) }

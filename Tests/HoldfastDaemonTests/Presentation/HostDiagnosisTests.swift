@@ -97,5 +97,9 @@ struct HostDiagnosisTests {
             hostCount: hosts, voters: names, unavailable: Array(names.prefix(unavailable)),
             nonVoter: nil, delay: nil)
         #expect(text.map { warning?.contains($0) == true } ?? (warning == nil))
+        let withWitnesses = FaultToleranceCheck.warning(
+            hostCount: hosts, voters: names, unavailable: [], nonVoter: nil, delay: nil,
+            servers: Array(names.prefix(1)))
+        #expect(withWitnesses?.contains("a witness runs none") == true)
     }
 }

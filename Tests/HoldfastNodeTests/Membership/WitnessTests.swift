@@ -65,6 +65,12 @@ struct WitnessTests {
         #expect(
             cluster.perform(.remove(self.c), at: self.c)
                 == .membership(.refused(.lastServer(self.c))))
+        let admission = AdmissionRequest(
+            host: self.d, acceptor: Identifier128(high: 1, low: 2), address: "d:1",
+            replaces: self.c, isWitness: true)
+        #expect(
+            cluster.perform(.admit(admission), at: self.c)
+                == .membership(.refused(.lastServer(self.c))))
     }
 
     @Test("M18: A witness gets a vote in a cluster that has enough voters")
