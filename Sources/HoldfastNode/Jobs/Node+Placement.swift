@@ -76,10 +76,14 @@ extension Node {
             )
         }
         let level = siblings.level(of: zones.map { loads[$0] ?? 0 })
+        let withFreeHost = Set(pool.filter { siblings.loads[$0] == nil }.map { zoneOf[$0] })
         func zone(for key: Key) -> ByteEqualString? {
             let name = key.text.utf8.dropFirst(template.text.utf8.count)
             let first = Int(UInt32(Substring(name)) ?? UInt32(name.last ?? 0)) % zones.count
-            return (zones[first...] + zones[..<first]).first { loads[$0] ?? 0 < level }
+            let open = (zones[first...] + zones[..<first]).filter { loads[$0] ?? 0 < level }
+            // Of zones with room for one more, prefer those in which the instance gets its own host.
+            return open.first { (loads[$0] ?? 0) + 1 < level || withFreeHost.contains($0) }
+                ?? open.first
         }
         let target = zone(for: key)
         var (room, budget) = (level - (loads[target] ?? 0), Self.siblingScanLimit)

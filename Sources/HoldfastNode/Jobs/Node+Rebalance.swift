@@ -63,7 +63,7 @@ extension Node {
             next = key
             guard let holder = cached.record.holder, cached.record.isMovable,
                 !self.isOver(holder.session), let spec = cached.record.job?.spec,
-                // Moving a job that runs to completion would restart its work.
+                // Moving a job that runs to completion would restart its work. `spread` asks for it.
                 [.always, .onHostLoss].contains(spec.restart.condition)
                     || spec.placement.spreadTemplate(of: key) != nil
             else { return true }

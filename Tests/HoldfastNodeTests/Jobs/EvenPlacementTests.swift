@@ -87,6 +87,15 @@ struct EvenPlacementTests {
         #expect(self.loads(keys, cluster).suffix(2).reduce(0, +) == names.count / 2)
     }
 
+    @Test(
+        "C6: Surplus instances go to the zones that have a free host", arguments: ["za", "ff", "w"])
+    func fillsUnequalZones(template: String) throws {
+        var cluster = try self.cluster(zones: "aabbc")
+        let keys = self.declare(
+            (1...5).map { "\(template)@\($0)" }, Placement(spread: .zone), &cluster)
+        #expect(self.loads(keys, cluster) == [1, 1, 1, 1, 1])
+    }
+
     @Test("C6: An idle host that claims nothing delays a service by less than a second")
     func waitIsBounded() throws {
         var cluster = try self.cluster(zones: "xxxx")
