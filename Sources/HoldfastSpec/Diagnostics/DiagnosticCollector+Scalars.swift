@@ -38,6 +38,12 @@ extension DiagnosticCollector {
     mutating func parseInteger(
         _ node: YAMLNode, of field: String, in range: ClosedRange<Int64>
     ) -> Int64? {
+        guard case .scalar = node.content, !node.isNull else {
+            self.report(
+                node.position,
+                "'\(field)' must be a whole number from \(range.lowerBound) to \(range.upperBound)")
+            return nil
+        }
         guard let text = self.parseString(node, of: field) else { return nil }
         guard let value = Int64(text.value), range.contains(value) else {
             self.report(

@@ -136,6 +136,6 @@ package enum JobField: String, Hashable, Sendable, CaseIterable {
         "zone": .synonymFor("schedule: {timezone: …}"), "timezone": .belongs(under: "schedule"),
         "timeout": .belongs(under: "schedule"), "retries": .belongs(under: "schedule"),
         "replicas": Self.replicasRejection, "numprocs": Self.replicasRejection,
-        "instances": Self.replicasRejection,
+        "instances": Self.replicasRejection, "instance": Self.replicasRejection,
     ]
 }
