@@ -52,6 +52,7 @@ struct AlertController: Controller {
                 self.keysWithHooks.insert(key)
             } else if !self.keysWithHooks.isEmpty, self.keysWithHooks.contains(key) {
                 self.keysWithHooks.remove(key)
+                self.taskFailures.remove(key)
                 // A hook that was removed from the definition must not run again.
                 self.retiredKeys[key] = (now.record.job ?? before?.job).map {
                     RetiredKey(spec: $0.spec, token: now.record.token)

@@ -16,6 +16,11 @@ struct TaskFailureTracker: Sendable {
         self.learned[name.queue, default: []].append((name, record))
     }
 
+    /// Forgets a queue whose tasks are no longer observed, so that they are scanned if it returns.
+    mutating func remove(_ queue: Key) {
+        (self.learned[queue], self.unreported[queue]) = (nil, nil)
+    }
+
     /// Forgets the failures of all other queues.
     ///
     /// The next evaluation of such a queue finds the tasks that are still failed or held.

@@ -39,6 +39,17 @@ import Testing
         #expect(simulation.violation == nil)
     }
 
+    // In seed 550108, a task was held in the moment between a queue's deletion and its return.
+    @Test(
+        "Seeds pass with a witness", arguments: [FaultProfile.controllers, .members, .supervision])
+    func witnessSeeds(profile: FaultProfile) {
+        var settings = profile.settings(seed: 550_108)
+        settings.hasWitness = true
+        var simulation = Simulation(settings)
+        simulation.runToEnd()
+        #expect(simulation.violation == nil)
+    }
+
     @Test("A request for all records gets a response although its host stops being a voter")
     func readerOfFormerVoter() {
         var simulation = Simulation(FaultProfile.members.settings(seed: 327_011_272))
