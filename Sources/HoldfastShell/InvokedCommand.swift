@@ -6,6 +6,8 @@ package struct InvokedCommand: Hashable, Sendable {
     package var isWrapper: Bool
     /// The number of inline scripts that enclose the command.
     package var depth: Int
+    /// Whether the command only computes a word of another, as in `$(date)`.
+    package var isSubstitution = false
 
     /// The name of the program, without its directory.
     package var name: String { String(self.words[0].split(separator: "/").last ?? "") }
@@ -36,8 +38,12 @@ package struct InvokedCommand: Hashable, Sendable {
             }
             invoked.isWrapper = true
             found.append(invoked)
-            for words in ShellTokenizer(script).commands {
-                found += Self.all(in: Self.withoutPrefixes(words), depth: depth + 1)
+            let tokens = ShellTokenizer(script)
+            for words in tokens.commands {
+                for var command in Self.all(in: Self.withoutPrefixes(words), depth: depth + 1) {
+                    if tokens.substitutions.contains(words) { command.isSubstitution = true }
+                    found.append(command)
+                }
             }
         }
         return found

@@ -6,6 +6,7 @@ struct ShellTokenizer {
     private struct Scope {
         /// The byte that ends the scope, or `nil` for the top-level script.
         var terminator: UInt8?
+        var isSubstitution = false
         var words: [String] = []
         /// The byte offset at which each word begins, including the one that is being read.
         var offsets: [Int] = []
@@ -39,6 +40,8 @@ struct ShellTokenizer {
     private var followsPipe = false
     /// The words of each command, without quotes, comments and redirections.
     private(set) var commands: [[String]] = []
+    /// The commands whose output becomes part of another command.
+    private(set) var substitutions: Set<[String]> = []
     /// The word offsets of the last command, if the script ends by waiting for that command alone.
     private(set) var finalOffsets: [Int]?
     /// Whether the script defines a function, or has syntax that this type may misread.
@@ -184,6 +187,7 @@ struct ShellTokenizer {
         // program.
         self.append("$".utf8)
         self.openScope(until: terminator)
+        self.scope.isSubstitution = true
     }
 
     private mutating func openScope(until terminator: Unicode.Scalar) {
@@ -209,6 +213,7 @@ struct ShellTokenizer {
         self.endWord()
         guard !self.scope.words.isEmpty else { return }
         self.commands.append(self.scope.words)
+        if self.scope.isSubstitution { self.substitutions.insert(self.scope.words) }
         if self.enclosing.isEmpty {
             self.finalOffsets = self.followsPipe ? nil : self.scope.offsets
             self.followsPipe = false

@@ -256,7 +256,9 @@ struct CrontabConverter {
     /// Returns the name of the first program in a script that is not a test or a wrapper.
     private static func programName(in script: String) -> String {
         for command in InvokedCommand.all(in: ["sh", "-c", script])
-        where !command.isWrapper && !Self.preparations.contains(command.name) {
+        where !command.isWrapper && !command.isSubstitution
+            && !Self.preparations.contains(command.name)
+        {
             // A wrapper of the site's own takes options and a lock file before its command.
             let words = command.words.dropFirst(command.appearsToLock ? 1 : 0)
                 .filter { !command.appearsToLock || !SharedMachineCheck.mentionsLock($0) }
