@@ -10,23 +10,40 @@ let settings: [SwiftSetting] = [
     .unsafeFlags(["-Xfrontend", "-disable-type-layout"], .when(configuration: .release)),
 ]
 
+/// Returns the name of the target at a location such as `Guard/HoldfastGuardCore`.
+func name(at location: String) -> String { String(location.split(separator: "/").last ?? "") }
+
+/// A Swift module, which is in `Sources` unless it has a `path`.
 func module(
-    _ name: String, _ dependencies: [Target.Dependency] = [], path: String? = nil,
-    exclude: [String] = []
+    _ location: String, _ dependencies: [Target.Dependency] = [], path: String? = nil,
+    exclude: [String] = [], features: [String] = []
 ) -> Target {
     .target(
-        name: name, dependencies: dependencies, path: path, exclude: exclude,
-        swiftSettings: settings)
+        name: name(at: location), dependencies: dependencies, path: path ?? "Sources/\(location)",
+        exclude: exclude, swiftSettings: settings + features.map { .enableUpcomingFeature($0) })
+}
+
+func cModule(_ location: String, exclude: [String] = []) -> Target {
+    .target(
+        name: name(at: location), path: "Sources/\(location)", exclude: exclude,
+        cSettings: [.unsafeFlags(["-Wall", "-Wextra", "-Werror"])])
+}
+
+func systemLibrary(_ location: String, pkgConfig: String? = nil, apt package: String) -> Target {
+    .systemLibrary(
+        name: name(at: location), path: "Sources/\(location)", pkgConfig: pkgConfig,
+        providers: [.apt([package])])
 }
 
 /// A shipped program.
 ///
 /// Release builds are stripped, which more than halves their size.
 func program(
-    _ name: String, _ dependencies: [Target.Dependency], releaseLinkerFlags: [String] = []
+    _ location: String, _ dependencies: [Target.Dependency], releaseLinkerFlags: [String] = []
 ) -> Target {
     .executableTarget(
-        name: name, dependencies: dependencies, swiftSettings: settings,
+        name: name(at: location), dependencies: dependencies, path: "Sources/\(location)",
+        swiftSettings: settings,
         linkerSettings: [
             .unsafeFlags(releaseLinkerFlags + ["-Xlinker", "-s"], .when(configuration: .release))
         ])
@@ -47,11 +64,12 @@ func tool(
 /// It must not depend on a shipped program, because the test bundle would inherit that program's
 /// linker flags. `swift test` builds the programs in any case.
 func tests(
-    _ name: String, _ dependencies: [Target.Dependency], path: String? = nil,
+    _ location: String, _ dependencies: [Target.Dependency], path: String? = nil,
     exclude: [String] = []
 ) -> Target {
     .testTarget(
-        name: name, dependencies: dependencies + ["TestSupport"], path: path, exclude: exclude,
+        name: name(at: location), dependencies: dependencies + ["TestSupport"],
+        path: path ?? "Tests/\(location)", exclude: exclude,
         swiftSettings: settings)
 }
 
@@ -89,336 +107,332 @@ let package = Package(
         .package(url: "https://github.com/swiftlang/swift-subprocess", from: "1.0.2", traits: []),
     ],
     targets: [
-        // Pure modules: events in, effects out.
-        module("HoldfastCore"),
-        module("HoldfastShell"),
-        module("HoldfastJSON", ["HoldfastCore"]),
-        module("HoldfastEngine"),
-        module("HoldfastPaxos", ["HoldfastCore"]),
-        module("HoldfastSessions", ["HoldfastCore", "HoldfastPaxos"]),
-        module("HoldfastCalendar", ["HoldfastCore"]),
-        module("HoldfastRecords", ["HoldfastCore", "HoldfastCalendar"]),
-        module("HoldfastGuardCore", ["HoldfastCore"]),
-        module("HoldfastRunCore", ["HoldfastCore", "HoldfastGuardCore"]),
-        module("HoldfastSequences", ["HoldfastCore", "HoldfastPaxos"]),
+        // Common: the basics of all programs.
+        module("Common/HoldfastCore"),
+        module("Common/HoldfastJSON", ["HoldfastCore"]),
+        module("Common/HoldfastShell"),
+        module("Common/HoldfastAddresses", ["HoldfastCore"]),
+        module("Common/HoldfastSystem", ["HoldfastCore", system]),
         module(
-            "HoldfastNode",
-            [
-                "HoldfastCore", "HoldfastPaxos", "HoldfastSessions", "HoldfastCalendar",
-                "HoldfastRecords", "HoldfastGuardCore", "HoldfastEngine",
-            ]),
+            "Common/HoldfastProcesses", ["HoldfastLinux", "HoldfastSystem", subprocess, system]),
         module(
-            "HoldfastControllers",
-            [
-                "HoldfastCore", "HoldfastJSON", "HoldfastPaxos", "HoldfastSessions",
-                "HoldfastCalendar", "HoldfastRecords", "HoldfastNode",
-            ]),
+            "Common/HoldfastLinux", ["CCap", "CHoldfastLinux", "HoldfastCore", "HoldfastGuardCore"]),
+        cModule("Common/CHoldfastLinux"),
+        systemLibrary("Common/CCap", pkgConfig: "libcap", apt: "libcap-dev"),
 
-        // Drivers, which execute the effects.
-        .systemLibrary(
-            name: "CSQLite", pkgConfig: "sqlite3", providers: [.apt(["libsqlite3-dev"])]),
-        .systemLibrary(
-            name: "CYAML", pkgConfig: "yaml-0.1", providers: [.apt(["libyaml-dev"])]),
-        .systemLibrary(
-            name: "COpenSSL", pkgConfig: "libcrypto", providers: [.apt(["libssl-dev"])]),
-        .systemLibrary(name: "CCap", pkgConfig: "libcap", providers: [.apt(["libcap-dev"])]),
-        // Without pkg-config, whose library path would hide the tarball's static libraries.
-        .systemLibrary(name: "CSystemd", providers: [.apt(["libsystemd-dev"])]),
-        .target(
-            name: "CHoldfastLinux", cSettings: [.unsafeFlags(["-Wall", "-Wextra", "-Werror"])]),
-        .target(name: "CHoldfastRun", cSettings: [.unsafeFlags(["-Wall", "-Wextra", "-Werror"])]),
-        .target(name: "CHoldfastStorage"),
-        module("HoldfastSystem", ["HoldfastCore", system]),
-        module("HoldfastProcesses", ["HoldfastLinux", "HoldfastSystem", subprocess, system]),
-        module("HoldfastAddresses", ["HoldfastCore"]),
+        // Consensus: how hosts agree, and where the result is stored.
+        module("Consensus/HoldfastPaxos", ["HoldfastCore"]),
+        module("Consensus/HoldfastSessions", ["HoldfastCore", "HoldfastPaxos"]),
         module(
-            "HoldfastLinux", ["HoldfastCore", "HoldfastGuardCore", "CHoldfastLinux", "CCap"]),
-        module("HoldfastGuard", ["HoldfastCore", "HoldfastGuardCore", "HoldfastLinux", "CCap"]),
-        module(
-            "HoldfastRun",
+            "Consensus/HoldfastStorage",
             [
-                "HoldfastCore", "HoldfastGuardCore", "HoldfastRunCore", "CHoldfastLinux",
-                "CHoldfastRun", "CCap",
-            ]),
-        module("HoldfastContainer", ["HoldfastCore", "CHoldfastLinux", "CHoldfastRun"]),
-        module(
-            "HoldfastSpec",
-            [
-                "HoldfastCore", "HoldfastAddresses", "HoldfastJSON", "HoldfastSessions",
-                "HoldfastCalendar",
-                "HoldfastRecords", "HoldfastAPI", "HoldfastShell", "CCap", "CYAML",
-                "HoldfastSystem", system,
-            ]),
-        module(
-            "HoldfastImport",
-            [
-                "HoldfastShell",
-                "HoldfastCore", "HoldfastJSON", "HoldfastRecords", "HoldfastSpec", "HoldfastSystem",
-                "HoldfastRunCore", system,
-            ]),
-        module(
-            "HoldfastStorage",
-            [
-                "HoldfastCore", "HoldfastPaxos", "CSQLite", "CHoldfastStorage", "HoldfastSystem",
+                "CHoldfastStorage", "CSQLite", "HoldfastCore", "HoldfastPaxos", "HoldfastSystem",
                 system,
             ]),
+        cModule("Consensus/CHoldfastStorage"),
+        systemLibrary("Consensus/CSQLite", pkgConfig: "sqlite3", apt: "libsqlite3-dev"),
+        module("Consensus/HoldfastEngine"),
         module(
-            "HoldfastEtcd",
+            "Consensus/HoldfastEtcd",
             [
                 "HoldfastEngine", "HoldfastJSON", "HoldfastSpec", "HoldfastSystem", nioCore,
-                nioPosix,
-                nioHTTP, nioSSL, system,
+                nioHTTP, nioPosix, nioSSL, system,
             ]),
-        module("HoldfastTrust", ["HoldfastCore", "HoldfastAddresses", "COpenSSL"]),
+
+        // Cluster: what the hosts agree on, as pure state machines.
+        module("Cluster/HoldfastRecords", ["HoldfastCalendar", "HoldfastCore"]),
+        module("Cluster/HoldfastCalendar", ["HoldfastCore"]),
         module(
-            "HoldfastListeners",
-            ["HoldfastCore", "CHoldfastLinux", "HoldfastAddresses", nioCore, nioPosix]),
-        module(
-            "HoldfastTransport",
+            "Cluster/HoldfastNode",
             [
-                "HoldfastCore", "HoldfastAddresses", "HoldfastTrust", "HoldfastListeners", nioCore,
-                nioPosix, nioTLS,
-                nioSSL, "HoldfastSystem", system,
+                "HoldfastCalendar", "HoldfastCore", "HoldfastEngine", "HoldfastGuardCore",
+                "HoldfastPaxos", "HoldfastRecords", "HoldfastSessions",
             ]),
         module(
-            "HoldfastAPI",
-            ["HoldfastCore", "HoldfastAddresses", "HoldfastJSON", "HoldfastCalendar"]),
-        module(
-            "HoldfastServer",
+            "Cluster/HoldfastControllers",
             [
-                "HoldfastCore", "HoldfastAddresses", "HoldfastJSON", "HoldfastRecords",
-                "HoldfastSpec",
-                "HoldfastAPI", "HoldfastListeners", nioCore, nioPosix, nioHTTP, "HoldfastSystem",
-                system,
+                "HoldfastCalendar", "HoldfastCore", "HoldfastJSON", "HoldfastNode", "HoldfastPaxos",
+                "HoldfastRecords", "HoldfastSessions",
             ]),
+        module("Cluster/HoldfastSequences", ["HoldfastCore", "HoldfastPaxos"]),
+
+        // Agent: holdfastd, which drives those state machines.
+        program("Agent/holdfastd", ["HoldfastDaemon"]),
+        module(
+            "Agent/HoldfastDaemon",
+            [
+                "CHoldfastLinux", "CSystemd", "HoldfastAddresses", "HoldfastAPI",
+                "HoldfastCalendar", "HoldfastControllers", "HoldfastCore", "HoldfastDashboard",
+                "HoldfastEngine", "HoldfastEtcd", "HoldfastGuardCore", "HoldfastJSON",
+                "HoldfastLinux", "HoldfastListeners", "HoldfastNode", "HoldfastPaxos",
+                "HoldfastProcesses", "HoldfastRecords", "HoldfastRunCore", "HoldfastSequences",
+                "HoldfastServer", "HoldfastSessions", "HoldfastShell", "HoldfastSpec",
+                "HoldfastStorage", "HoldfastSystem", "HoldfastTransport", "HoldfastTrust",
+                argumentParser, logging, nioCore, nioPosix, system,
+            ]),
+        // Without pkg-config, whose library path would hide the tarball's static libraries.
+        systemLibrary("Agent/CSystemd", apt: "libsystemd-dev"),
+        module(
+            "Agent/HoldfastSpec",
+            [
+                "CCap", "CYAML", "HoldfastAddresses", "HoldfastAPI", "HoldfastCalendar",
+                "HoldfastCore", "HoldfastJSON", "HoldfastRecords", "HoldfastSessions",
+                "HoldfastShell", "HoldfastSystem", system,
+            ]),
+        systemLibrary("Agent/CYAML", pkgConfig: "yaml-0.1", apt: "libyaml-dev"),
+        module(
+            "Agent/HoldfastServer",
+            [
+                "HoldfastAddresses", "HoldfastAPI", "HoldfastCore", "HoldfastJSON",
+                "HoldfastListeners", "HoldfastRecords", "HoldfastSpec", "HoldfastSystem", nioCore,
+                nioHTTP, nioPosix, system,
+            ]),
+        module(
+            "Agent/HoldfastListeners",
+            ["CHoldfastLinux", "HoldfastAddresses", "HoldfastCore", nioCore, nioPosix]),
+        module(
+            "Agent/HoldfastTransport",
+            [
+                "HoldfastAddresses", "HoldfastCore", "HoldfastListeners", "HoldfastSystem",
+                "HoldfastTrust", nioCore, nioPosix, nioSSL, nioTLS, system,
+            ]),
+        module("Agent/HoldfastTrust", ["COpenSSL", "HoldfastAddresses", "HoldfastCore"]),
+        systemLibrary("Agent/COpenSSL", pkgConfig: "libcrypto", apt: "libssl-dev"),
+        module(
+            "Agent/HoldfastDashboard",
+            ["CHoldfastDashboard", "HoldfastAPI", "HoldfastCalendar", "HoldfastCore"]),
         // The C file embeds the files, so SwiftPM must not treat them as resources.
-        .target(name: "CHoldfastDashboard", exclude: ["Files"]),
-        module(
-            "HoldfastDashboard",
-            ["HoldfastCore", "HoldfastCalendar", "HoldfastAPI", "CHoldfastDashboard"]),
-        module(
-            "HoldfastDaemon",
-            [
-                "HoldfastDashboard", "HoldfastEngine", "HoldfastEtcd", "HoldfastShell",
-                "HoldfastCore", "HoldfastControllers", "HoldfastAddresses", "HoldfastPaxos",
-                "HoldfastSessions",
-                "HoldfastCalendar",
-                "HoldfastRecords", "HoldfastGuardCore", "HoldfastNode", "HoldfastLinux",
-                "HoldfastSpec", "HoldfastStorage", "HoldfastTransport", "HoldfastAPI",
-                "HoldfastServer", "HoldfastSequences", "HoldfastJSON", "HoldfastTrust",
-                "HoldfastRunCore", "HoldfastListeners", "CHoldfastLinux", "CSystemd",
-                argumentParser, logging, nioCore,
-                nioPosix, "HoldfastSystem", "HoldfastProcesses", system,
-            ]),
+        cModule("Agent/CHoldfastDashboard", exclude: ["Files"]),
 
-        // The client library.
-        .target(
-            name: "Holdfast",
-            dependencies: [
-                "HoldfastCore", "HoldfastJSON", "HoldfastAPI", nioCore, nioPosix, nioHTTP,
-                "HoldfastSystem", system,
+        // Guard: holdfast-guard, the parent of every job.
+        // The guard is linked statically, so it has nothing to load when memory is short.
+        program(
+            "Guard/holdfast-guard", ["HoldfastGuard", "HoldfastLinux"],
+            releaseLinkerFlags: ["-static-executable", "-Xlinker", "--gc-sections"]),
+        module(
+            "Guard/HoldfastGuard", ["CCap", "HoldfastCore", "HoldfastGuardCore", "HoldfastLinux"]),
+        module("Guard/HoldfastGuardCore", ["HoldfastCore"]),
+
+        // Runner: holdfast-run, which prepares and probes one job.
+        // The runner is linked statically, so it starts fast and needs little memory for each job.
+        program(
+            "Runner/holdfast-run", ["HoldfastContainer", "HoldfastRun"],
+            releaseLinkerFlags: ["-static-executable", "-Xlinker", "--gc-sections"]),
+        module(
+            "Runner/HoldfastRun",
+            [
+                "CCap", "CHoldfastLinux", "CHoldfastRun", "HoldfastCore", "HoldfastGuardCore",
+                "HoldfastRunCore",
+            ]),
+        module("Runner/HoldfastRunCore", ["HoldfastCore", "HoldfastGuardCore"]),
+        module("Runner/HoldfastContainer", ["CHoldfastLinux", "CHoldfastRun", "HoldfastCore"]),
+        cModule("Runner/CHoldfastRun"),
+
+        // Clients: the definition of the API, and the libraries for applications.
+        module(
+            "Clients/HoldfastAPI",
+            ["HoldfastAddresses", "HoldfastCalendar", "HoldfastCore", "HoldfastJSON"]),
+        // Its asynchronous functions run on their caller's executor.
+        module(
+            "Clients/Holdfast",
+            [
+                "HoldfastAPI", "HoldfastCore", "HoldfastJSON", "HoldfastSystem", nioCore, nioHTTP,
+                nioPosix, system,
             ],
-            swiftSettings: settings + [
-                // Asynchronous functions run on their caller's executor.
-                .enableUpcomingFeature("NonisolatedNonsendingByDefault")
-            ]),
-        module(
-            "HoldfastFastPath",
-            ["HoldfastCore", "HoldfastJSON", "HoldfastShell", "CHoldfastLinux"]),
-        module(
-            "HoldfastCommand",
-            [
-                "HoldfastFastPath", "HoldfastShell",
-                "Holdfast", "HoldfastCore", "HoldfastAddresses", "HoldfastJSON", "HoldfastSessions",
-                "HoldfastRecords",
-                "HoldfastCalendar", "HoldfastSpec", "HoldfastAPI", "HoldfastLinux",
-                "CHoldfastLinux", "HoldfastImport", argumentParser,
-                nioCore, nioSSL, nioPosix, nioHTTP, "HoldfastSystem", "HoldfastProcesses", system,
-            ]),
+            features: ["NonisolatedNonsendingByDefault"]),
 
-        // Executables, which are thin wrappers.
+        // Command line: holdfast.
         // The front program is linked statically, because the dynamic loader alone takes longer
         // than a request. The other commands need the C library's name services.
         program(
-            "HoldfastFront", ["HoldfastFastPath"],
-            releaseLinkerFlags: ["-static-executable", "-Xlinker", "--gc-sections"]),
-        // Exported symbols would only slow down the dynamic loader.
-        program(
-            "HoldfastCLI", ["HoldfastCommand"],
-            releaseLinkerFlags: ["-Xlinker", "--no-export-dynamic"]),
-        program("holdfastd", ["HoldfastDaemon"]),
-        // The guard is linked statically, so it has nothing to load when memory is short.
-        program(
-            "holdfast-guard", ["HoldfastGuard", "HoldfastLinux"],
-            releaseLinkerFlags: ["-static-executable", "-Xlinker", "--gc-sections"]),
-        // The runner is linked statically, so it starts fast and needs little memory for each job.
-        program(
-            "holdfast-run", ["HoldfastRun", "HoldfastContainer"],
+            "CommandLine/HoldfastFront", ["HoldfastFastPath"],
             releaseLinkerFlags: ["-static-executable", "-Xlinker", "--gc-sections"]),
         module(
+            "CommandLine/HoldfastFastPath",
+            ["CHoldfastLinux", "HoldfastCore", "HoldfastJSON", "HoldfastShell"]),
+        // Exported symbols would only slow down the dynamic loader.
+        program(
+            "CommandLine/HoldfastCLI", ["HoldfastCommand"],
+            releaseLinkerFlags: ["-Xlinker", "--no-export-dynamic"]),
+        module(
+            "CommandLine/HoldfastCommand",
+            [
+                "CHoldfastLinux", "Holdfast", "HoldfastAddresses", "HoldfastAPI",
+                "HoldfastCalendar", "HoldfastCore", "HoldfastFastPath", "HoldfastImport",
+                "HoldfastJSON", "HoldfastLinux", "HoldfastProcesses", "HoldfastRecords",
+                "HoldfastSessions", "HoldfastShell", "HoldfastSpec", "HoldfastSystem",
+                argumentParser, nioCore, nioHTTP, nioPosix, nioSSL, system,
+            ]),
+        module(
+            "CommandLine/HoldfastImport",
+            [
+                "HoldfastCore", "HoldfastJSON", "HoldfastRecords", "HoldfastRunCore",
+                "HoldfastShell", "HoldfastSpec", "HoldfastSystem", system,
+            ]),
+
+        // All shipped programs, so that one command builds them.
+        module(
             "HoldfastPrograms",
-            ["HoldfastFront", "HoldfastCLI", "holdfastd", "holdfast-guard", "holdfast-run"],
+            ["holdfast-guard", "holdfast-run", "HoldfastCLI", "holdfastd", "HoldfastFront"],
             path: "units/Programs"),
 
-        // The simulator and its checker. They are not shipped.
+        // The tests of the modules, in the same order.
+        tests("Common/HoldfastCoreTests", ["HoldfastCore"]),
+        tests("Common/HoldfastJSONTests", ["HoldfastCore", "HoldfastJSON"]),
+        tests("Common/HoldfastAddressesTests", ["HoldfastAddresses", "HoldfastCore"]),
+        tests("Common/HoldfastSystemTests", ["HoldfastSystem", system]),
+        tests("Common/HoldfastProcessesTests", ["HoldfastProcesses", "HoldfastSystem", system]),
+        tests("Consensus/HoldfastPaxosTests", ["HoldfastCore", "HoldfastPaxos"]),
+        tests("Consensus/HoldfastSessionsTests", ["HoldfastCore", "HoldfastSessions"]),
+        tests(
+            "Consensus/HoldfastStorageTests",
+            [
+                "CSQLite", "holdfast-store-writer", "HoldfastCore", "HoldfastPaxos",
+                "HoldfastStorage",
+            ]),
+        tests(
+            "Consensus/HoldfastEngineTests",
+            [
+                "ClusterHarness", "HoldfastEngine", "HoldfastEtcd", "HoldfastSpec", "MemoryStore",
+                nioPosix,
+            ]),
+        tests("Cluster/HoldfastRecordsTests", ["HoldfastCore", "HoldfastRecords"]),
+        tests(
+            "Cluster/HoldfastCalendarTests", ["HoldfastCalendar", "HoldfastCore"],
+            exclude: ["Fixtures", "make-fixtures"]),
+        tests(
+            "Cluster/HoldfastNodeTests",
+            [
+                "HoldfastAPI", "HoldfastCalendar", "HoldfastCore", "HoldfastEngine",
+                "HoldfastGuardCore", "HoldfastJSON", "HoldfastNode", "HoldfastPaxos",
+                "HoldfastRecords", "HoldfastSessions", "HoldfastSpec", "HoldfastStorage",
+                "MemoryStore",
+            ]),
+        tests(
+            "Cluster/HoldfastControllersTests",
+            [
+                "HoldfastControllers", "HoldfastCore", "HoldfastJSON", "HoldfastNode",
+                "HoldfastPaxos", "HoldfastRecords", "HoldfastSessions",
+            ]),
+        tests(
+            "Cluster/HoldfastSequencesTests",
+            ["HoldfastCore", "HoldfastPaxos", "HoldfastSequences"]),
+        tests(
+            "Agent/HoldfastDaemonTests",
+            [
+                "Holdfast", "HoldfastAddresses", "HoldfastAPI", "HoldfastAPISupport",
+                "HoldfastCalendar", "HoldfastControllers", "HoldfastCore", "HoldfastDaemon",
+                "HoldfastGuardCore", "HoldfastJSON", "HoldfastLinux", "HoldfastNode",
+                "HoldfastPaxos", "HoldfastRecords", "HoldfastRunCore", "HoldfastSequences",
+                "HoldfastServer", "HoldfastSessions", "HoldfastSpec", "HoldfastStorage", logging,
+                nioCore, nioPosix,
+            ]),
+        tests(
+            "Agent/HoldfastSpecTests",
+            [
+                "HoldfastAddresses", "HoldfastAPI", "HoldfastCore", "HoldfastJSON",
+                "HoldfastRecords", "HoldfastSessions", "HoldfastShell", "HoldfastSpec",
+            ]),
+        tests(
+            "Agent/HoldfastListenersTests",
+            ["HoldfastAddresses", "HoldfastCore", "HoldfastListeners", nioCore, nioPosix]),
+        tests(
+            "Agent/HoldfastTransportTests",
+            [
+                "HoldfastAddresses", "HoldfastCore", "HoldfastTransport", "HoldfastTrust", nioCore,
+                nioPosix, nioSSL, nioTLS,
+            ]),
+        tests("Agent/HoldfastTrustTests", ["HoldfastAddresses", "HoldfastCore", "HoldfastTrust"]),
+        tests(
+            "Agent/HoldfastDashboardTests", ["HoldfastAPI", "HoldfastCore", "HoldfastDashboard"]),
+        tests(
+            "Guard/HoldfastGuardTests",
+            [
+                "GuardTestSupport", "HoldfastCore", "HoldfastGuard", "HoldfastGuardCore",
+                "HoldfastLinux",
+            ]),
+        tests("Guard/HoldfastGuardCoreTests", ["HoldfastCore", "HoldfastGuardCore"]),
+        tests(
+            "Runner/HoldfastRunCoreTests", ["HoldfastCore", "HoldfastGuardCore", "HoldfastRunCore"]),
+        tests(
+            "Clients/HoldfastAPITests",
+            [
+                "HoldfastAddresses", "HoldfastAPI", "HoldfastAPISupport", "HoldfastCore",
+                "HoldfastDaemon", "HoldfastJSON", "HoldfastNode", "HoldfastRecords",
+                "HoldfastServer", "HoldfastSpec", nioCore, nioEmbedded, nioHTTP, nioPosix,
+            ]),
+        tests(
+            "Clients/HoldfastTests",
+            [
+                "Holdfast", "HoldfastAPI", "HoldfastAPISupport", "HoldfastCore", "HoldfastRecords",
+                "HoldfastSpec",
+            ]),
+        tests(
+            "CommandLine/HoldfastCommandTests",
+            [
+                "HoldfastAddresses", "HoldfastAPI", "HoldfastAPISupport", "HoldfastCommand",
+                "HoldfastCore", "HoldfastGuardCore", "HoldfastJSON", "HoldfastRecords",
+                "HoldfastServer", "HoldfastSpec", nioHTTP, nioPosix,
+            ]),
+        tests(
+            "CommandLine/HoldfastImportTests",
+            ["HoldfastCore", "HoldfastImport", "HoldfastRecords", "HoldfastSpec", system]),
+
+        // The tests of the whole project.
+        tests(
+            "TidyTests",
+            ["HoldfastAPI", "HoldfastCore", "HoldfastNode", "HoldfastRecords", "HoldfastSpec"]),
+        tests(
+            "GoldenTests",
+            [
+                "CSQLite", "HoldfastAPI", "HoldfastControllers", "HoldfastCore", "HoldfastDaemon",
+                "HoldfastGuard", "HoldfastGuardCore", "HoldfastJSON", "HoldfastLinux",
+                "HoldfastNode", "HoldfastPaxos", "HoldfastRecords", "HoldfastSequences",
+                "HoldfastServer", "HoldfastSessions", "HoldfastSimulation", "HoldfastSpec",
+                "HoldfastStorage", "HoldfastSystem", "HoldfastTrust",
+            ]),
+        tests(
+            "SmokeTests", ["ClusterHarness", "HoldfastAPI", "HoldfastCore"],
+            exclude: ["validate-responses.py"]),
+
+        // The simulator, the harnesses and the tools that tests start. They are not shipped.
         module(
             "MemoryStore", ["HoldfastCore", "HoldfastEngine"], path: "Tests/Support/MemoryStore"),
         module("HoldfastLinearizability", path: "Tests/Support/Linearizability"),
         module(
             "HoldfastSimulation",
             [
-                "HoldfastCore", "HoldfastControllers", "HoldfastJSON", "HoldfastPaxos",
-                "HoldfastSessions", "HoldfastCalendar",
-                "HoldfastRecords", "HoldfastGuardCore", "HoldfastLinearizability", "HoldfastNode",
-                "HoldfastSequences", "HoldfastRunCore", "HoldfastEngine", "MemoryStore",
+                "HoldfastCalendar", "HoldfastControllers", "HoldfastCore", "HoldfastEngine",
+                "HoldfastGuardCore", "HoldfastJSON", "HoldfastLinearizability", "HoldfastNode",
+                "HoldfastPaxos", "HoldfastRecords", "HoldfastRunCore", "HoldfastSequences",
+                "HoldfastSessions", "MemoryStore",
             ], path: "Tests/Support/Simulation", exclude: ["README.md"]),
-
-        // The everyday tests, and the tools that they start.
-        tests(
-            "TidyTests",
-            ["HoldfastCore", "HoldfastRecords", "HoldfastSpec", "HoldfastNode", "HoldfastAPI"]),
-        tests(
-            "GoldenTests",
-            [
-                "HoldfastCore", "HoldfastControllers", "HoldfastJSON", "HoldfastPaxos",
-                "HoldfastSessions",
-                "HoldfastRecords", "HoldfastSequences", "HoldfastNode", "HoldfastSimulation",
-                "HoldfastGuardCore", "HoldfastGuard", "HoldfastLinux", "HoldfastStorage",
-                "HoldfastTrust", "HoldfastSpec", "HoldfastAPI", "HoldfastServer", "HoldfastDaemon",
-                "CSQLite", "HoldfastSystem",
-            ]),
-        tests("HoldfastCoreTests", ["HoldfastCore"]),
-        tests("HoldfastAddressesTests", ["HoldfastCore", "HoldfastAddresses"]),
-        tests("HoldfastSystemTests", ["HoldfastSystem", system]),
-        tests("HoldfastProcessesTests", ["HoldfastProcesses", "HoldfastSystem", system]),
-        tests("HoldfastJSONTests", ["HoldfastCore", "HoldfastJSON"]),
-        tests("HoldfastPaxosTests", ["HoldfastCore", "HoldfastPaxos"]),
-        tests("HoldfastSessionsTests", ["HoldfastCore", "HoldfastSessions"]),
-        tests("HoldfastRecordsTests", ["HoldfastCore", "HoldfastRecords"]),
-        tests(
-            "HoldfastNodeTests",
-            [
-                "HoldfastCore", "HoldfastPaxos", "HoldfastSessions", "HoldfastCalendar",
-                "HoldfastRecords", "HoldfastGuardCore", "HoldfastNode", "HoldfastJSON",
-                "HoldfastSpec", "HoldfastStorage", "HoldfastAPI", "HoldfastEngine", "MemoryStore",
-            ]),
-        tests(
-            "HoldfastControllersTests",
-            [
-                "HoldfastCore", "HoldfastJSON", "HoldfastPaxos", "HoldfastSessions",
-                "HoldfastRecords", "HoldfastNode", "HoldfastControllers",
-            ]),
-        tests(
-            "HoldfastSequencesTests", ["HoldfastCore", "HoldfastPaxos", "HoldfastSequences"]),
-        tests(
-            "HoldfastCalendarTests", ["HoldfastCalendar", "HoldfastCore"],
-            exclude: ["Fixtures", "make-fixtures"]),
-        tests("HoldfastRunCoreTests", ["HoldfastCore", "HoldfastGuardCore", "HoldfastRunCore"]),
-        tests("HoldfastGuardCoreTests", ["HoldfastGuardCore", "HoldfastCore"]),
-        tests(
-            "HoldfastGuardTests",
-            [
-                "HoldfastGuard", "HoldfastGuardCore", "HoldfastLinux", "HoldfastCore",
-                "GuardTestSupport",
-            ]),
-        tests(
-            "HoldfastSpecTests",
-            [
-                "HoldfastShell",
-                "HoldfastSpec", "HoldfastCore", "HoldfastAddresses", "HoldfastJSON",
-                "HoldfastSessions",
-                "HoldfastRecords", "HoldfastAPI",
-            ]),
-        tests(
-            "HoldfastImportTests",
-            ["HoldfastImport", "HoldfastCore", "HoldfastRecords", "HoldfastSpec", system]),
         tool(
             "holdfast-store-writer", ["HoldfastCore", "HoldfastPaxos", "HoldfastStorage"],
             path: "Tests/Support/holdfast-store-writer"),
-        tests(
-            "HoldfastStorageTests",
-            [
-                "HoldfastCore", "HoldfastPaxos", "HoldfastStorage", "CSQLite",
-                "holdfast-store-writer",
-            ]),
-        tests(
-            "HoldfastDaemonTests",
-            [
-                "HoldfastCore", "HoldfastControllers", "HoldfastAddresses", "HoldfastPaxos",
-                "HoldfastSessions",
-                "HoldfastCalendar",
-                "HoldfastRecords", "HoldfastGuardCore", "HoldfastNode", "HoldfastLinux",
-                "HoldfastSpec",
-                "HoldfastStorage", "HoldfastJSON", "HoldfastAPI", "HoldfastServer",
-                "HoldfastDaemon", "HoldfastSequences", "HoldfastRunCore",
-                "Holdfast", "HoldfastAPISupport", logging, nioCore, nioPosix,
-            ]),
-        tests(
-            "HoldfastTransportTests",
-            [
-                "HoldfastCore", "HoldfastAddresses", "HoldfastTrust", "HoldfastTransport", nioCore,
-                nioPosix, nioTLS,
-                nioSSL,
-            ]),
-        tests(
-            "HoldfastListenersTests",
-            ["HoldfastCore", "HoldfastAddresses", "HoldfastListeners", nioCore, nioPosix]),
-        tests("HoldfastDashboardTests", ["HoldfastCore", "HoldfastAPI", "HoldfastDashboard"]),
-        tests("HoldfastTrustTests", ["HoldfastCore", "HoldfastAddresses", "HoldfastTrust"]),
         module(
             "HoldfastAPISupport",
             [
-                "HoldfastCore", "HoldfastJSON", "HoldfastSessions", "HoldfastRecords",
-                "HoldfastGuardCore", "HoldfastNode", "HoldfastLinux", "HoldfastSpec",
-                "HoldfastStorage", "HoldfastAPI", "HoldfastServer", "HoldfastDaemon", logging,
+                "HoldfastAPI", "HoldfastCore", "HoldfastDaemon", "HoldfastGuardCore",
+                "HoldfastJSON", "HoldfastLinux", "HoldfastNode", "HoldfastRecords",
+                "HoldfastServer", "HoldfastSessions", "HoldfastSpec", "HoldfastStorage", logging,
                 nioCore, nioEmbedded, nioPosix,
             ], path: "Tests/Support/API"),
-        tests(
-            "HoldfastAPITests",
-            [
-                "HoldfastCore", "HoldfastAddresses", "HoldfastJSON", "HoldfastRecords",
-                "HoldfastSpec",
-                "HoldfastAPI", "HoldfastServer", "HoldfastNode", "HoldfastDaemon",
-                "HoldfastAPISupport", nioCore,
-                nioEmbedded, nioHTTP, nioPosix,
-            ]),
-        tests(
-            "HoldfastTests",
-            [
-                "Holdfast", "HoldfastCore", "HoldfastRecords", "HoldfastSpec", "HoldfastAPI",
-                "HoldfastAPISupport",
-            ]),
-        tests(
-            "HoldfastCommandTests",
-            [
-                "HoldfastCore", "HoldfastJSON", "HoldfastRecords", "HoldfastSpec", "HoldfastAPI",
-                "HoldfastAddresses", "HoldfastServer", "HoldfastCommand", "HoldfastAPISupport",
-                "HoldfastGuardCore", nioPosix, nioHTTP,
-            ]),
         tool("holdfast-witness", path: "Tests/Support/holdfast-witness"),
         module("TestSupport", path: "Tests/Support/Common"),
         module(
             "GuardTestSupport",
             [
-                "TestSupport", "HoldfastCore", "HoldfastGuardCore", "HoldfastLinux",
-                "HoldfastRunCore",
+                "HoldfastCore", "HoldfastGuardCore", "HoldfastLinux", "HoldfastRunCore",
+                "TestSupport",
             ],
             path: "Tests/Support/Guard"),
         module(
             "ClusterHarness",
             [
-                "HoldfastCore", "HoldfastJSON", "HoldfastLinux", "HoldfastSpec", "HoldfastAPI",
-                "Holdfast", "HoldfastCommand", "TestSupport",
+                "Holdfast", "HoldfastAPI", "HoldfastCommand", "HoldfastCore", "HoldfastJSON",
+                "HoldfastLinux", "HoldfastSpec", "TestSupport",
             ], path: "Tests/Support/ClusterHarness"),
-        tests(
-            "HoldfastEngineTests",
-            [
-                "HoldfastEngine", "HoldfastEtcd", "HoldfastSpec", "MemoryStore", "ClusterHarness",
-                nioPosix,
-            ]),
-        tests(
-            "SmokeTests", ["ClusterHarness", "HoldfastCore", "HoldfastAPI"],
-            exclude: ["validate-responses.py"]),
     ]
 )
 
@@ -428,28 +442,27 @@ if Context.environment["HOLDFAST_GATE"] != nil {
         module(
             "HoldfastModelChecking",
             [
-                "HoldfastCore", "HoldfastPaxos", "HoldfastSessions", "HoldfastRecords",
-                "HoldfastGuardCore", "HoldfastNode", "HoldfastSequences",
+                "HoldfastCore", "HoldfastGuardCore", "HoldfastNode", "HoldfastPaxos",
+                "HoldfastRecords", "HoldfastSequences", "HoldfastSessions",
             ], path: "Tests/Support/ModelChecking"),
         tool(
             "holdfast-simulate",
             [
-                "HoldfastCore", "HoldfastPaxos", "HoldfastSimulation", "HoldfastModelChecking",
+                "HoldfastCore", "HoldfastModelChecking", "HoldfastPaxos", "HoldfastSimulation",
                 argumentParser,
             ],
             path: "Tests/Support/holdfast-simulate"),
         tests(
             "EndToEndTests",
             [
-                "HoldfastCore", "HoldfastAddresses", "HoldfastJSON", "HoldfastLinearizability",
-                "HoldfastRecords",
-                "HoldfastLinux", "HoldfastSpec", "HoldfastAPI", "Holdfast", "HoldfastCommand",
-                "HoldfastTrust", "ClusterHarness",
+                "ClusterHarness", "Holdfast", "HoldfastAddresses", "HoldfastAPI", "HoldfastCommand",
+                "HoldfastCore", "HoldfastJSON", "HoldfastLinearizability", "HoldfastLinux",
+                "HoldfastRecords", "HoldfastSpec", "HoldfastTrust",
             ], path: "Tests/ReleaseGate/EndToEnd"),
         tests(
             "GuardGateTests",
             [
-                "GuardTestSupport", "HoldfastCore", "HoldfastGuardCore", "HoldfastGuard",
+                "GuardTestSupport", "HoldfastCore", "HoldfastGuard", "HoldfastGuardCore",
                 "HoldfastLinux", "HoldfastRunCore",
             ], path: "Tests/ReleaseGate/Guard"),
         // It shares the optimised modules of the package, but Swift Testing has no static library.
@@ -469,8 +482,8 @@ if Context.environment["HOLDFAST_GATE"] != nil {
         tool(
             "holdfast-mutants",
             [
-                "HoldfastCore", "HoldfastPaxos", "HoldfastSessions", "HoldfastRecords",
-                "HoldfastGuardCore", "HoldfastNode", "HoldfastSimulation", "HoldfastModelChecking",
+                "HoldfastCore", "HoldfastGuardCore", "HoldfastModelChecking", "HoldfastNode",
+                "HoldfastPaxos", "HoldfastRecords", "HoldfastSessions", "HoldfastSimulation",
             ], path: "Tests/ReleaseGate/Mutants"),
         .executableTarget(
             name: "holdfast-fuzz",
@@ -488,8 +501,8 @@ if Context.environment["HOLDFAST_GATE"] != nil {
         tool(
             "holdfast-benchmark",
             [
-                "HoldfastCore", "HoldfastJSON", "HoldfastGuardCore", "HoldfastLinux",
-                "HoldfastRunCore", "HoldfastSpec", "HoldfastAPI", "Holdfast", "HoldfastCommand",
+                "Holdfast", "HoldfastAPI", "HoldfastCommand", "HoldfastCore", "HoldfastGuardCore",
+                "HoldfastJSON", "HoldfastLinux", "HoldfastRunCore", "HoldfastSpec",
             ], path: "Tests/Benchmark", exclude: ["README.md"]),
     ]
 }

@@ -24,7 +24,7 @@ struct DocumentDeclaration {
 
     /// Returns all declarations by qualified name, such as `KeyDocument.State`.
     static func all() throws -> [String: Self] {
-        let directory = GoldenSet.repository.path + "/Sources/HoldfastAPI/"
+        let directory = GoldenSet.repository.path + "/Sources/Clients/HoldfastAPI/"
         var all: [String: Self] = [:]
         for path in try FileManager.default.subpathsOfDirectory(atPath: directory)
         where path.hasSuffix(".swift") {

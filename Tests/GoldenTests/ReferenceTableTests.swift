@@ -21,7 +21,7 @@ struct ReferenceTableTests {
         }
         let source = try String(
             contentsOf: GoldenSet.repository.appending(
-                path: "Sources/HoldfastDaemon/Presentation/DashboardSnapshot.swift"),
+                path: "Sources/Agent/HoldfastDaemon/Presentation/DashboardSnapshot.swift"),
             encoding: .utf8)
         let calls = source.components(separatedBy: "  metric(").count - 1
         #expect(rows.count == calls, "'overview' needs a sample for every metric")

@@ -60,7 +60,7 @@ struct AssertionTests {
         "Code that enforces deadlines never stops on a broken rule",
         arguments: ["GuardCore", "Guard", "Linux"])
     func guardNeverStops(module: String) throws {
-        for file in try SourceFile.all(in: "Sources/Holdfast\(module)") {
+        for file in try SourceFile.all(of: "Holdfast\(module)") {
             for (number, _) in ["invariant(", "precondition("].flatMap(file.code) {
                 Issue.record("\(file.path):\(number): report an InvariantViolation instead")
             }

@@ -47,12 +47,12 @@ struct DeveloperDocumentationTests {
         }
     }
 
-    @Test("The internals overview names every module")
+    @Test("The README of the sources lists every module under its directory")
     func moduleList() throws {
-        let overview = try SourceFile.text(of: Self.overviewPage)
-        for module in try SourceFile.names(in: "Sources")
-        where module != "Documentation" && !module.hasSuffix(".md") {
-            #expect(overview.contains("`\(module)`"), "\(module) is missing from the overview")
+        let sections = try SourceFile.text(of: "Sources/README.md").components(separatedBy: "\n## ")
+        for (module, path) in try SourceFile.modules() {
+            let section = sections.first { $0.hasPrefix(path.split(separator: "/")[1] + "\n") }
+            #expect(section?.contains("`\(module)`") == true, "\(path) is missing")
         }
     }
 

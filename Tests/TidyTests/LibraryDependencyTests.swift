@@ -14,7 +14,7 @@ struct LibraryDependencyTests {
     /// `nil` for any other kind of target, such as a system library.
     private static func dependencies(of target: String, in manifest: String) throws -> [String]? {
         let declaration = try Regex<(Substring, Substring?)>(
-            #"(?:module\(|\.target\(name:)\#(target)(?:\)|,(?:dependencies:)?\[([^\]]*)\])"#)
+            #"module\("\w+/\#(target.dropFirst())(?:\)|,\[([^\]]*)\])"#)
         return manifest.firstMatch(of: declaration).map {
             ($0.1 ?? "").split(separator: ",").map(String.init)
         }

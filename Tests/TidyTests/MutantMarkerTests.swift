@@ -6,7 +6,7 @@ struct MutantMarkerTests {
     /// Returns the mutant names in the sources, each with the location of one of its markers.
     private static func markers() throws -> [String: String] {
         var locations: [String: String] = [:]
-        for file in try ["Sources", "Tests/Support"].flatMap(SourceFile.all) {
+        for file in try ["Sources", "Tests/Support"].flatMap(SourceFile.all(in:)) {
             for (number, line) in file.lines(with: "// mutant ") {
                 let name = line.prefixMatch(of: /^ *\/\/ mutant (\w+):/)
                 if let name { locations[String(name.1)] = "\(file.path):\(number)" }

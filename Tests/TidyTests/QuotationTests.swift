@@ -9,7 +9,7 @@ struct QuotationTests {
     @Test("The troubleshooting page has a section for every problem that status reports")
     func problems() throws {
         let path = try #require(
-            SourceFile.all(in: "Sources/HoldfastAPI").map(\.path)
+            SourceFile.all(in: "Sources/Clients/HoldfastAPI").map(\.path)
                 .first { $0.hasSuffix("/ClusterProblemDocument.swift") })
         let codes = try String(contentsOfFile: path, encoding: .utf8)
             .matches(of: /case (\w+)(?: = "(.+)")?/).map { $0.2 ?? $0.1 }.filter { $0 != "unknown" }

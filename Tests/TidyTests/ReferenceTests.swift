@@ -151,8 +151,8 @@ struct ReferenceTests {
     /// Returns every word in the source of the parsers that could be a field name.
     private static func candidates() throws -> [String] {
         let source =
-            try SourceFile.all(in: "Sources/HoldfastSpec").map(\.text).joined()
-            + SourceFile.all(in: "Sources/HoldfastSessions").map(\.text)
+            try SourceFile.all(in: "Sources/Agent/HoldfastSpec").map(\.text).joined()
+            + SourceFile.all(in: "Sources/Consensus/HoldfastSessions").map(\.text)
             .filter { $0.contains("clock_rate_bound") }.joined()
         return Set(captures(of: #"(?m)(?:"|case )([a-z_]+)(?:"|$)"#, in: source)).sorted()
     }

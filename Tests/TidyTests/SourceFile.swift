@@ -52,6 +52,23 @@ struct SourceFile {
             : try FileManager.default.contentsOfDirectory(atPath: start)
     }
 
+    /// Returns the directory of each shipped module, by the module's name.
+    static func modules() throws -> [String: String] {
+        let groups = try Self.names(in: "Sources").filter {
+            !["Documentation", "README.md"].contains($0)
+        }
+        return Dictionary(
+            uniqueKeysWithValues: try groups.flatMap { group in
+                try Self.names(in: "Sources/\(group)").map { ($0, "Sources/\(group)/\($0)") }
+            })
+    }
+
+    /// Returns all Swift files of a module, which is either shipped or in `Tests/Support`.
+    static func all(of module: String) throws -> [SourceFile] {
+        try Self.all(
+            in: Self.modules()[module] ?? "Tests/Support/\(module.dropFirst("Holdfast".count))")
+    }
+
     /// Returns all Swift files under a repository directory, sorted by path.
     ///
     /// Fails the test if there are none.

@@ -118,18 +118,11 @@ struct TidyTests {
         "/Holdfast/Exports.swift": "@" + "_exported",
     ]
 
-    /// Returns the directory of a module, relative to the repository.
-    private static func directory(of module: String) -> String {
-        let name = module.dropFirst("Holdfast".count)
-        let isShipped = !["Simulation", "ModelChecking", "Linearizability"].contains(name)
-        return isShipped ? "Sources/\(module)" : "Tests/Support/\(name)"
-    }
-
     @Test(
         "Pure modules import only their allowed dependencies", arguments: pureModules.keys.sorted())
     func allowedImports(module: String) throws {
         let allowed = Self.pureModules[module] ?? []
-        let files = try SourceFile.all(in: Self.directory(of: module))
+        let files = try SourceFile.all(of: module)
         // Fail if a module was renamed, because it would otherwise go unchecked.
         #expect(!files.isEmpty)
         for file in files {
@@ -143,7 +136,7 @@ struct TidyTests {
         "Driver modules do not import forbidden modules", arguments: forbiddenImports.keys.sorted())
     func noForbiddenImports(module: String) throws {
         let forbidden = Self.forbiddenImports[module] ?? []
-        for file in try SourceFile.all(in: Self.directory(of: module)) {
+        for file in try SourceFile.all(of: module) {
             for (number, name) in file.imports {
                 #expect(!forbidden.contains(name), "\(file.path):\(number): import \(name)")
             }
@@ -162,7 +155,7 @@ struct TidyTests {
     @Test("Code on the lease loop does not use API modules or types", arguments: leaseFiles)
     func leaseLoopIsolation(name: String) throws {
         let file = try #require(
-            try SourceFile.all(in: "Sources/HoldfastDaemon").first {
+            try SourceFile.all(in: "Sources/Agent/HoldfastDaemon").first {
                 $0.path.hasSuffix("/\(name).swift")
             })
         for (number, module) in file.imports {
@@ -185,7 +178,7 @@ struct TidyTests {
         "Pure modules use no clocks, concurrency, logging or system randomness",
         arguments: pureModules.keys.sorted())
     func purity(module: String) throws {
-        for file in try SourceFile.all(in: Self.directory(of: module)) {
+        for file in try SourceFile.all(of: module) {
             for (word, replacement) in Self.bannedInPureModules {
                 // `Fingerprint(` contains `print(`.
                 for (number, line) in file.code(with: word)
@@ -216,7 +209,7 @@ struct TidyTests {
         for program in [
             "HoldfastFront", "HoldfastCLI", "holdfastd", "holdfast-guard", "holdfast-run",
         ] {
-            let lines = try SourceFile.all(in: "Sources/\(program)").map(\.lineCount).reduce(0, +)
+            let lines = try SourceFile.all(of: program).map(\.lineCount).reduce(0, +)
             #expect(lines < 50, "\(program) has \(lines) lines")
         }
     }
@@ -224,7 +217,9 @@ struct TidyTests {
     @Test("Only the client library and the API documents have public declarations")
     func accessLevels() throws {
         for file in try SourceFile.all(in: "Sources")
-        where !["/Sources/Holdfast/", "/Sources/HoldfastAPI/"].contains(where: file.path.contains) {
+        where !["/Sources/Clients/Holdfast/", "/Sources/Clients/HoldfastAPI/"].contains(
+            where: file.path.contains)
+        {
             for (number, _) in ["public ", "open class "].flatMap(file.code) {
                 Issue.record("\(file.path):\(number): use package")
             }
@@ -255,7 +250,7 @@ struct TidyTests {
         "Dictionaries and sets compare string keys by their bytes",
         arguments: ["GuardCore", "Records"])
     func byteEqualKeys(module: String) throws {
-        for file in try SourceFile.all(in: "Sources/Holdfast\(module)") {
+        for file in try SourceFile.all(of: "Holdfast\(module)") {
             for (number, _) in ["[String: ", "Set<String>"].flatMap(file.code) {
                 Issue.record("\(file.path):\(number): use ByteEqualString")
             }
@@ -284,7 +279,7 @@ struct TidyTests {
 
     @Test("Node components are not declared in Node extensions, so their state stays private")
     func nodeComponentFiles() throws {
-        for file in try SourceFile.all(in: "Sources/HoldfastNode")
+        for file in try SourceFile.all(in: "Sources/Cluster/HoldfastNode")
         where file.path.contains("/Node+") {
             for (number, line) in file.code(with: "struct ") where line.hasPrefix("struct ") {
                 Issue.record("\(file.path):\(number): \(line)")

@@ -1,1 +1,1 @@
-../../../../Sources/HoldfastDaemon/Events/AuditBatch.swift
+../../../../Sources/Agent/HoldfastDaemon/Events/AuditBatch.swift

@@ -1,1 +1,1 @@
-../../../../Sources/HoldfastDaemon/Locks/DeadlockProbe.swift
+../../../../Sources/Agent/HoldfastDaemon/Locks/DeadlockProbe.swift

@@ -1,1 +1,1 @@
-../../../../Sources/HoldfastTransport/Peers/FrameDecoder.swift
+../../../../Sources/Agent/HoldfastTransport/Peers/FrameDecoder.swift

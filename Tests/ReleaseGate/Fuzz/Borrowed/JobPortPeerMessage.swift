@@ -1,1 +1,1 @@
-../../../../Sources/HoldfastDaemon/Ports/JobPortPeerMessage.swift
+../../../../Sources/Agent/HoldfastDaemon/Ports/JobPortPeerMessage.swift

@@ -1,1 +1,1 @@
-../../../../Sources/HoldfastDaemon/Logs/LogChunk.swift
+../../../../Sources/Agent/HoldfastDaemon/Logs/LogChunk.swift

@@ -1,1 +1,1 @@
-../../../../Sources/HoldfastDaemon/LogStreaming/LogRelayMessage.swift
+../../../../Sources/Agent/HoldfastDaemon/LogStreaming/LogRelayMessage.swift

@@ -1,1 +1,1 @@
-../../../../Sources/HoldfastDaemon/Relay/OpaquePeerMessage.swift
+../../../../Sources/Agent/HoldfastDaemon/Relay/OpaquePeerMessage.swift

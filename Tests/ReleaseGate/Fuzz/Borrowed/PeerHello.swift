@@ -1,1 +1,1 @@
-../../../../Sources/HoldfastTransport/Handshake/PeerHello.swift
+../../../../Sources/Agent/HoldfastTransport/Handshake/PeerHello.swift

@@ -1,1 +1,1 @@
-../../../../Sources/HoldfastTransport/Handshake/PeerHelloStatus.swift
+../../../../Sources/Agent/HoldfastTransport/Handshake/PeerHelloStatus.swift

@@ -1,1 +1,1 @@
-../../../../Sources/HoldfastDaemon/Prerequisites/PrerequisiteMessage.swift
+../../../../Sources/Agent/HoldfastDaemon/Prerequisites/PrerequisiteMessage.swift

@@ -1,1 +1,1 @@
-../../../../Sources/HoldfastTransport/Proxy/ProxyStreamFrame.swift
+../../../../Sources/Agent/HoldfastTransport/Proxy/ProxyStreamFrame.swift

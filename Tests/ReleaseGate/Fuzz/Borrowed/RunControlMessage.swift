@@ -1,1 +1,1 @@
-../../../../Sources/HoldfastDaemon/Control/RunControlMessage.swift
+../../../../Sources/Agent/HoldfastDaemon/Control/RunControlMessage.swift

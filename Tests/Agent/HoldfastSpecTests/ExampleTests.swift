@@ -7,7 +7,7 @@ struct ExampleTests {
     @Test("The quickstart example is valid and can run on this machine")
     func quickstart() throws {
         let path = URL(filePath: #filePath).deletingLastPathComponent()
-            .appending(path: "../../examples/quickstart/jobs.yaml").standardizedFileURL
+            .appending(path: "../../../examples/quickstart/jobs.yaml").standardizedFileURL
         let file = try JobsFile.parse(bytes: Array(Data(contentsOf: path)), file: "jobs.yaml")
         #expect(
             file.jobs.map(\.key.text) == [
@@ -24,7 +24,7 @@ struct ExampleTests {
     @Test("The cron-worker example is valid and produces no warnings")
     func cronWorker() throws {
         let path = URL(filePath: #filePath).deletingLastPathComponent()
-            .appending(path: "../../examples/cron-worker/jobs.yaml").standardizedFileURL
+            .appending(path: "../../../examples/cron-worker/jobs.yaml").standardizedFileURL
         let file = try JobsFile.parse(bytes: Array(Data(contentsOf: path)), file: "jobs.yaml")
         #expect(file.jobs.map(\.key.text) == ["heartbeat", "nightly-invoice", "cleanup"])
         #expect(file.warnings.isEmpty)

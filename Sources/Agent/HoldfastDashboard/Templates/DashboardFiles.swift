@@ -1,6 +1,6 @@
 internal import CHoldfastDashboard
 
-/// The files in `Sources/CHoldfastDashboard/Files`, which are compiled into the program.
+/// The files in `Sources/Agent/CHoldfastDashboard/Files`, which are compiled into the program.
 package enum DashboardFiles {
     /// The files that browsers load, each with its media type.
     package static let assets = [

@@ -9,7 +9,7 @@ struct AgentSystemdUnitTests {
         "The units' descriptor limits are high enough for all stored sockets",
         arguments: ["", "user/"])
     func descriptorLimits(directory: String) throws {
-        let root = #filePath.split(separator: "/").dropLast(4).joined(separator: "/")
+        let root = #filePath.split(separator: "/").dropLast(5).joined(separator: "/")
         let lines = try String(
             contentsOfFile: "/\(root)/units/\(directory)holdfast-agent.service", encoding: .utf8
         ).split(separator: "\n")
