@@ -21,7 +21,7 @@ struct ReferenceTableTests {
         }
         let source = try String(
             contentsOf: GoldenSet.repository.appending(
-                path: "Sources/Agent/HoldfastDaemon/Presentation/DashboardSnapshot.swift"),
+                path: "Sources/Agent/HoldfastDaemon/Metrics/MetricsSnapshot.swift"),
             encoding: .utf8)
         let calls = source.components(separatedBy: "  metric(").count - 1
         #expect(rows.count == calls, "'overview' needs a sample for every metric")
@@ -88,7 +88,7 @@ struct ReferenceTableTests {
     }
 
     /// A dashboard snapshot with a sample for every metric.
-    private static var overview: DashboardSnapshot {
+    private static var overview: MetricsSnapshot {
         var timer = ScheduledJobDocument(key: "report", state: .scheduled, schedule: "@daily")
         (timer.next, timer.outcome) = ("2026-07-01T12:00:00.000Z", .ran)
         var hostMetrics = AgentMetrics()
@@ -107,7 +107,7 @@ struct ReferenceTableTests {
         var job = JobMetrics.Job(key: "report", hasFailed: false)
         (job.isUp, job.restartCount) = (true, 0)
         (job.lastDurationSeconds, job.lastSuccessUnixSeconds) = (1, 1)
-        var snapshot = DashboardSnapshot(
+        var snapshot = MetricsSnapshot(
             status: status, hosts: [host], timers: [timer], hostMetrics: hostMetrics)
         snapshot.jobMetrics = JobMetrics(jobs: [job])
         return snapshot

@@ -1,1 +1,1 @@
-../../../../Sources/Agent/HoldfastDaemon/LogStreaming/LogRelayMessage.swift
+../../../../Sources/Agent/HoldfastDaemon/Logs/LogRelayMessage.swift

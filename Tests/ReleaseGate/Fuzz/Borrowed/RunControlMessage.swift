@@ -1,1 +1,1 @@
-../../../../Sources/Agent/HoldfastDaemon/Control/RunControlMessage.swift
+../../../../Sources/Agent/HoldfastDaemon/RunControl/RunControlMessage.swift

@@ -3,12 +3,12 @@ import HoldfastDaemon
 import Testing
 
 @Suite("Status page and metrics")
-struct DashboardSnapshotTests {
-    private static func snapshot(hasQuorum: Bool = true) -> DashboardSnapshot {
+struct MetricsSnapshotTests {
+    private static func snapshot(hasQuorum: Bool = true) -> MetricsSnapshot {
         var metrics = AgentMetrics()
         metrics.events["ended"] = 7
         for seconds in [1.0, 2, 1000] { metrics.recordTickLateness(seconds: seconds) }
-        return DashboardSnapshot(
+        return MetricsSnapshot(
             status: StatusDocument(
                 cluster: "prod", clusterID: nil, host: "h1", version: "1.2",
                 quorum: .init(have: 1, need: 2, of: 3, ok: hasQuorum), voterState: "voting",

@@ -5,7 +5,7 @@ import HoldfastJSON
 /// A snapshot of the cluster's state, from which the Prometheus metrics are rendered.
 ///
 /// The metrics need no authentication, so the snapshot contains no job definitions or output.
-package struct DashboardSnapshot: Sendable {
+package struct MetricsSnapshot: Sendable {
     package var status: StatusDocument
     package var hosts: [HostDocument]
     package var timers: [ScheduledJobDocument]
@@ -25,7 +25,7 @@ package struct DashboardSnapshot: Sendable {
 
 // MARK: Prometheus metrics
 
-extension DashboardSnapshot {
+extension MetricsSnapshot {
     /// The metrics in the Prometheus text exposition format, version 0.0.4.
     package var prometheusText: String {
         var out = ""

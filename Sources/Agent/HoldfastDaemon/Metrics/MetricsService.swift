@@ -6,7 +6,7 @@ import NIOCore
 /// Serves the metrics and the health checks from a cached snapshot of the cluster.
 ///
 /// Confined to the API loop.
-final class Dashboard {
+final class MetricsService {
     private static let metrics = Endpoint(
         .get, "/metrics", permission: .read, summary: "Get the Prometheus metrics.",
         response: .text)
@@ -28,8 +28,8 @@ final class Dashboard {
     private let services: APIServices
     private var node: APILoopNodeClient { self.services.jobs.node }
     private var loop: any EventLoop { self.node.loop }
-    private var cache: (overview: CachedDashboard, until: NIODeadline)?
-    private var waiting: [UInt64: (CachedDashboard?) -> Void] = [:]
+    private var cache: (rendered: RenderedSnapshot, until: NIODeadline)?
+    private var waiting: [UInt64: (RenderedSnapshot?) -> Void] = [:]
     private var lastWaiterID: UInt64 = 0
     private var isRefreshing = false
     private var lastRequestTime = NIODeadline.distantPast
@@ -55,10 +55,10 @@ final class Dashboard {
 
     /// Calls `body` with a snapshot that is at most a few seconds old, or responds with status 503.
     private func withSnapshot(
-        for request: APIRequest<Void, String>, _ body: @escaping (CachedDashboard) -> Void
+        for request: APIRequest<Void, String>, _ body: @escaping (RenderedSnapshot) -> Void
     ) {
         self.lastRequestTime = self.loop.now
-        if let cache, self.lastRequestTime < cache.until { return body(cache.overview) }
+        if let cache, self.lastRequestTime < cache.until { return body(cache.rendered) }
         self.lastWaiterID += 1
         let id = self.lastWaiterID
         self.waiting[id] = { snapshot in
@@ -73,10 +73,10 @@ final class Dashboard {
         guard !exchange(&self.isRefreshing, with: true) else { return }
         self.prefetchTimer.take()?.cancel()
         let start = self.loop.now
-        self.buildSnapshot { overview in
+        self.buildSnapshot { rendered in
             self.isRefreshing = false
-            self.cache = overview.map { ($0, self.loop.now + Self.minCacheTime) }
-            for reply in exchange(&self.waiting, with: [:]).values { reply(overview) }
+            self.cache = rendered.map { ($0, self.loop.now + Self.minCacheTime) }
+            for reply in exchange(&self.waiting, with: [:]).values { reply(rendered) }
             // The first responses render the metrics, so the measured build time includes
             // rendering.
             let now = self.loop.now
@@ -92,18 +92,18 @@ final class Dashboard {
         }
     }
 
-    private func buildSnapshot(_ completion: @escaping (CachedDashboard?) -> Void) {
+    private func buildSnapshot(_ completion: @escaping (RenderedSnapshot?) -> Void) {
         self.services.cluster.status { status in
             guard case .success(let status) = status else { return completion(nil) }
             self.services.cluster.hosts { hosts in
                 self.services.schedules.timers { timers in
                     self.services.jobs.metrics { jobMetrics in
-                        var snapshot = DashboardSnapshot(
+                        var snapshot = MetricsSnapshot(
                             status: status, hosts: (try? hosts.get().hosts) ?? [],
                             timers: (try? timers.get().timers) ?? [],
                             hostMetrics: self.node.metrics)
                         snapshot.jobMetrics = jobMetrics
-                        completion(CachedDashboard(of: snapshot))
+                        completion(RenderedSnapshot(of: snapshot))
                     }
                 }
             }
@@ -114,12 +114,12 @@ final class Dashboard {
 /// A cluster snapshot with its rendered metrics.
 ///
 /// They are rendered at most once, on first use.
-private final class CachedDashboard {
+private final class RenderedSnapshot {
     let status: StatusDocument
     private(set) lazy var metrics = Array(self.snapshot.prometheusText.utf8)
-    private let snapshot: DashboardSnapshot
+    private let snapshot: MetricsSnapshot
 
-    init(of snapshot: DashboardSnapshot) {
+    init(of snapshot: MetricsSnapshot) {
         self.snapshot = snapshot
         self.status = snapshot.status
     }
