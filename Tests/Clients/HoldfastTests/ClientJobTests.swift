@@ -17,29 +17,6 @@ struct ClientJobTests {
         try await body(server, HoldfastClient(socket: server.socket))
     }
 
-    @Test("A job's probes, hooks and limits mean the same as in a jobs file")
-    func supervisionFields() throws {
-        var job = Job(command: ["a"])
-        (job.summary, job.move, job.pidFile, job.successCodes) = ("s", .never, "/p", [0, 3])
-        job.ready = .init(waitsForNotification: true, probe: .tcp(port: 1), timeout: .seconds(9))
-        job.health = .init(probe: .http(path: "/h", port: 2), interval: .seconds(2), retries: 5)
-        job.preStart = [.init(["b"]), .init(["c"], runsAsRoot: true)]
-        (job.environmentFiles, job.dependencies, job.stopCommand) = (["-/e"], ["db"], ["d"])
-        (job.reload, job.runtimeDirectory, job.stateDirectory) = (.signal("HUP"), "r", "t")
-        (job.ulimits, job.capabilities, job.protections) = (["nofile": "1:2"], [], [.home, .tmp])
-        job.limits = .init(memoryBytes: 1 << 30, cpus: 0.5, pids: 8)
-        let text = """
-            {version: 1, jobs: {a: {command: [a], description: s, pid_file: /p,
-              restart: {policy: on-failure, move_after: never}, success_codes: [0, 3],
-              ready: {notify: true, tcp: 1, timeout: 9s}, pre_start: [[b], {command: [c], user: root}],
-              health: {http: {path: /h, port: 2}, interval: 2s, retries: 5}, env_file: -/e,
-              depends_on: db, stop: {command: [d]}, reload: HUP, runtime_directory: r,
-              state_directory: t, ulimits: {nofile: "1:2"}, capabilities: [], protect: [tmp, home],
-              limits: {memory: 1G, cpus: 0.5, pids: 8}}}}
-            """
-        #expect(try job.document.spec() == JobsFile.parse(text: text, file: "f").jobs[0].spec)
-    }
-
     @Test("run creates a job once with the given definition, and whereis finds it")
     func runCreatesJobOnce() async throws {
         try await Self.withClient { server, holdfast in
@@ -49,7 +26,7 @@ struct ClientJobTests {
                 preferredLabels: ["disk": "ssd"], restart: .always, startsOnDemand: true,
                 onQuorumLoss: .kill, stopGrace: .milliseconds(2500))
             // No host has the required label, so this job does not start.
-            #expect(try await holdfast.run("full", job, wait: nil).location == nil)
+            #expect(try await holdfast.run("full", job, wait: nil).host == nil)
             let spec = try await holdfast.describe("full").job?.spec()
             #expect(spec?.command == job.command)
             #expect(spec?.environment.map { "\($0.name):\($0.value)" } == ["A:b=c"])
@@ -63,10 +40,10 @@ struct ClientJobTests {
             #expect(spec?.stop.grace == .milliseconds(2500))
             let status = try await holdfast.run("k", Job(command: ["/bin/sleep", "1"]))
             #expect(status.state == .running)
-            #expect(status.location?.description == "h1 4121")
-            #expect(try status.token?.rawValue == server.call(.getKey, "k").token)
-            #expect(try await holdfast.run("k", Job(command: ["other"])) == status)
-            #expect(try await holdfast.whereis("k") == status)
+            #expect(status.host == "h1" && status.pid == 4121)
+            #expect(try status.token == server.call(.getKey, "k").token)
+            #expect(try await holdfast.run("k", Job(command: ["other"])).token == status.token)
+            #expect(try await holdfast.whereis("k").pid == status.pid)
             #expect(try await holdfast.keys().map(\.key) == ["full", "k"])
         }
     }
@@ -77,9 +54,9 @@ struct ClientJobTests {
             _ = try await holdfast.run("k", Job(command: ["sleep", "1"]))
             let stopped = try await holdfast.stop("k")
             #expect(stopped.state == .stopped)
-            #expect(stopped.location == nil)
+            #expect(stopped.host == nil)
             #expect(try await holdfast.start("k").state == .running)
-            #expect(try await holdfast.restart("k").location?.processID == 4123)
+            #expect(try await holdfast.restart("k").pid == 4123)
             try await holdfast.stop("k")
             try await holdfast.deleteJob("k")
             let failure = await #expect(throws: HoldfastError.self) {
@@ -95,7 +72,7 @@ struct ClientJobTests {
             _ = try await holdfast.run("k", Job(command: ["sleep", "1"]))
             _ = try await holdfast.whereis("k", wait: .seconds(2))
             _ = try await holdfast.whereis("k", startIfNeeded: false)
-            #expect(try await holdfast.whereisStale("k").isConsistent == false)
+            #expect(try await holdfast.whereisStale("k").basis == .cached)
             let requests = server.requests(to: .getKey)
             #expect(requests.map { $0[.start] } == [true, false, false])
             #expect(requests.map { $0[.wait] } == [.seconds(2), nil, nil])
@@ -119,12 +96,12 @@ struct ClientJobTests {
     func clusterStatus() async throws {
         try await Self.withClient { server, holdfast in
             let status = try await holdfast.status()
-            #expect(status.hasQuorum)
-            #expect(status.host == "h1" && status.voterCount == 1)
+            #expect(status.quorum.ok)
+            #expect(status.host == "h1" && status.quorum.of == 1)
             try server.reportNoQuorum()
             let minority = try await holdfast.status()
-            #expect(!minority.hasQuorum && minority.reachableVoterCount == 1)
-            #expect(minority.voterCount == 3 && minority.quorumSize == 2)
+            #expect(!minority.quorum.ok && minority.quorum.have == 1)
+            #expect(minority.quorum.of == 3 && minority.quorum.need == 2)
         }
     }
 

@@ -78,7 +78,7 @@ struct ClientOperationTests {
             let followed = try await holdfast.logs(of: "k", follow: true)
             server.fakeGuard.write("k", "one\n")
             let part = try await followed.first { !$0.bytes.isEmpty }
-            #expect(part?.bytes == Array("one\n".utf8) && part?.run == token?.rawValue)
+            #expect(part?.bytes == Array("one\n".utf8) && part?.run == token)
             let all = try await holdfast.logs(of: "k").reduce([UInt8]()) { $0 + $1.bytes }
             #expect(all == Array("one\n".utf8))
             #expect(await Self.code { try await holdfast.logs(of: "x") } == .notFound)

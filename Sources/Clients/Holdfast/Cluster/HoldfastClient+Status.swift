@@ -2,17 +2,10 @@ public import HoldfastAPI
 
 /// Cluster status and events.
 extension HoldfastClient {
-    /// Returns the status of the cluster, as seen from the local host.
-    ///
-    /// - Throws: ``HoldfastError/Code/unreachable`` if no agent is running.
-    public func status() async throws(HoldfastError) -> ClusterStatus {
-        ClusterStatus(try await self.detailedStatus())
-    }
-
     /// Returns the status of the cluster with the local host's problems, lease and job counts.
     ///
     /// - Throws: ``HoldfastError/Code/unreachable`` if no agent is running.
-    public func detailedStatus() async throws(HoldfastError) -> StatusDocument {
+    public func status() async throws(HoldfastError) -> StatusDocument {
         try await self.call(EndpointRequest(.status))
     }
 
@@ -46,9 +39,7 @@ extension HoldfastClient {
     /// - Throws: ``HoldfastError/Code/unreachable`` if no agent is running.
     public func events(
         since index: UInt64? = nil
-    ) async throws(HoldfastError) -> Updates<ClusterEvent> {
-        try await self.stream(EndpointRequest(.followEvents).with(.sinceIndex, index)) {
-            ClusterEvent($0)
-        }
+    ) async throws(HoldfastError) -> Updates<EventDocument> {
+        try await self.stream(EndpointRequest(.followEvents).with(.sinceIndex, index)) { $0 }
     }
 }

@@ -6,8 +6,9 @@ extension HoldfastClient {
     ///
     /// The status is read from a quorum, so it was current at some point during the call.
     ///
-    ///     if let location = try await holdfast.whereis("billing").location {
-    ///         print("billing runs on \(location.host)")
+    ///     let job = try await holdfast.whereis("billing")
+    ///     if let host = job.host, let pid = job.pid {
+    ///         print("billing runs on \(host) as process \(pid)")
     ///     }
     ///
     /// - Parameters:
@@ -20,8 +21,8 @@ extension HoldfastClient {
     ///   ``HoldfastError/Code/unavailable`` if there is no quorum.
     public func whereis(
         _ key: String, wait: Duration? = nil, startIfNeeded: Bool = true
-    ) async throws(HoldfastError) -> KeyStatus {
-        KeyStatus(try await self.describe(key, wait: wait, startIfNeeded: startIfNeeded))
+    ) async throws(HoldfastError) -> KeyDocument {
+        try await self.describe(key, wait: wait, startIfNeeded: startIfNeeded)
     }
 
     /// Returns the state and location of a job or lock from the local host's cache.
@@ -31,8 +32,8 @@ extension HoldfastClient {
     /// - Parameter key: The key of a job or lock.
     /// - Returns: The cached status.
     /// - Throws: ``HoldfastError/Code/notFound`` if the cache does not contain the key.
-    public func whereisStale(_ key: String) async throws(HoldfastError) -> KeyStatus {
-        KeyStatus(try await self.describe(key, stale: true))
+    public func whereisStale(_ key: String) async throws(HoldfastError) -> KeyDocument {
+        try await self.describe(key, stale: true)
     }
 
     /// Returns the full status of a job, lock or queue, with its definition and its last run.
@@ -56,9 +57,8 @@ extension HoldfastClient {
     /// Lists the jobs and locks in the local host's cache, sorted by key.
     ///
     /// - Throws: ``HoldfastError/Code/unreachable`` if no agent is running.
-    public func keys() async throws(HoldfastError) -> [KeyStatus] {
+    public func keys() async throws(HoldfastError) -> [KeyDocument] {
         try await self.call(EndpointRequest(.listKeys)).keys.filter { !$0.isClusterAlerts }
-            .map(KeyStatus.init)
     }
 
     /// Lists the outcomes of a job's recent runs, oldest first.
@@ -93,11 +93,10 @@ extension HoldfastClient {
     ///   file; ``HoldfastError/Code/unavailable`` if there is no quorum.
     public func run(
         _ key: String, _ job: Job, wait: Duration? = .seconds(30)
-    ) async throws(HoldfastError) -> KeyStatus {
-        KeyStatus(
-            try await self.call(
-                EndpointRequest(.runJob, key, body: job.document).with(.wait, wait?.clampedTimeout)
-            ))
+    ) async throws(HoldfastError) -> KeyDocument {
+        try await self.call(
+            EndpointRequest(.runJob, key, body: job.document).with(.wait, wait?.clampedTimeout)
+        )
     }
 
     /// Starts an existing job.
@@ -111,7 +110,7 @@ extension HoldfastClient {
     @discardableResult
     public func start(
         _ key: String, wait: Duration? = .seconds(30)
-    ) async throws(HoldfastError) -> KeyStatus {
+    ) async throws(HoldfastError) -> KeyDocument {
         try await self.performJobAction(.startJob, key, wait)
     }
 
@@ -126,7 +125,7 @@ extension HoldfastClient {
     @discardableResult
     public func stop(
         _ key: String, wait: Duration? = .seconds(30)
-    ) async throws(HoldfastError) -> KeyStatus {
+    ) async throws(HoldfastError) -> KeyDocument {
         try await self.performJobAction(.stopJob, key, wait)
     }
 
@@ -141,7 +140,7 @@ extension HoldfastClient {
     @discardableResult
     public func restart(
         _ key: String, wait: Duration? = .seconds(30)
-    ) async throws(HoldfastError) -> KeyStatus {
+    ) async throws(HoldfastError) -> KeyDocument {
         try await self.performJobAction(.restartJob, key, wait)
     }
 
@@ -160,11 +159,10 @@ extension HoldfastClient {
     @discardableResult
     public func move(
         _ key: String, to host: String? = nil, wait: Duration? = .seconds(30)
-    ) async throws(HoldfastError) -> KeyStatus {
-        KeyStatus(
-            try await self.call(
-                EndpointRequest(.moveJob, key).with(.destination, text: host)
-                    .with(.wait, wait?.clampedTimeout)))
+    ) async throws(HoldfastError) -> KeyDocument {
+        try await self.call(
+            EndpointRequest(.moveJob, key).with(.destination, text: host)
+                .with(.wait, wait?.clampedTimeout))
     }
 
     /// Reloads a running job with the signal or the command in its `reload` field.
@@ -183,11 +181,10 @@ extension HoldfastClient {
     @discardableResult
     public func reload(
         _ key: String, token: FencingToken? = nil, timeout: Duration = .seconds(120)
-    ) async throws(HoldfastError) -> KeyStatus {
-        KeyStatus(
-            try await self.call(
-                EndpointRequest(.reloadJob, key).with(.runToken, token?.rawValue)
-                    .with(.wait, timeout.clampedTimeout)))
+    ) async throws(HoldfastError) -> KeyDocument {
+        try await self.call(
+            EndpointRequest(.reloadJob, key).with(.runToken, token?.rawValue)
+                .with(.wait, timeout.clampedTimeout))
     }
 
     /// Sends a signal to the main process of a job, which may still be starting.
@@ -206,11 +203,10 @@ extension HoldfastClient {
     @discardableResult
     public func signal(
         _ key: String, _ signal: String, token: FencingToken? = nil
-    ) async throws(HoldfastError) -> KeyStatus {
-        KeyStatus(
-            try await self.call(
-                EndpointRequest(.signalJob, key).with(.signalName, signal)
-                    .with(.runToken, token?.rawValue)))
+    ) async throws(HoldfastError) -> KeyDocument {
+        try await self.call(
+            EndpointRequest(.signalJob, key).with(.signalName, signal)
+                .with(.runToken, token?.rawValue))
     }
 
     /// Stops a job and deletes its definition.
@@ -220,8 +216,8 @@ extension HoldfastClient {
     /// - Throws: ``HoldfastError/Code/notFound`` if the job does not exist;
     ///   ``HoldfastError/Code/unavailable`` if there is no quorum.
     @discardableResult
-    public func deleteJob(_ key: String) async throws(HoldfastError) -> KeyStatus {
-        KeyStatus(try await self.call(EndpointRequest(.deleteJob, key)))
+    public func deleteJob(_ key: String) async throws(HoldfastError) -> KeyDocument {
+        try await self.call(EndpointRequest(.deleteJob, key))
     }
 
     /// Stops several jobs and deletes their definitions.
@@ -235,8 +231,7 @@ extension HoldfastClient {
 
     private func performJobAction(
         _ endpoint: Endpoint<Void, KeyDocument>, _ key: String, _ wait: Duration?
-    ) async throws(HoldfastError) -> KeyStatus {
-        KeyStatus(
-            try await self.call(EndpointRequest(endpoint, key).with(.wait, wait?.clampedTimeout)))
+    ) async throws(HoldfastError) -> KeyDocument {
+        try await self.call(EndpointRequest(endpoint, key).with(.wait, wait?.clampedTimeout))
     }
 }

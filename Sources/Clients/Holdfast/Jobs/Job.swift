@@ -1,10 +1,13 @@
 public import HoldfastAPI
+internal import HoldfastCore
 internal import HoldfastJSON
 
 /// The definition of a job: a command and the policies for running it.
 ///
-/// Omitted settings have the same defaults as in a jobs file. Set the properties that the
-/// initializer does not take, such as ``ready`` and ``limits``, after creating the job.
+/// Omitted settings have the same defaults as in a jobs file.
+///
+/// It has the most common fields. For all others, create a `JobDocument` from JSON, and pass it to
+/// ``HoldfastClient/apply(_:)``.
 public struct Job: Hashable, Sendable {
     /// The policy for restarting a job after it exits.
     public enum Restart: String, Hashable, Sendable {
@@ -57,48 +60,6 @@ public struct Job: Hashable, Sendable {
     ///
     /// `nil` selects the default.
     public var stopGrace: Duration?
-    /// The command that asks the job to stop instead of the stop signal, or an empty list.
-    public var stopCommand: [String] = []
-    /// Whether the stop signal goes to all processes of the run, and not only to the main one.
-    public var stopsAllProcesses = false
-    /// A one-line description of the job.
-    public var summary: String?
-    /// When the job moves to another host after failures.
-    ///
-    /// `nil` selects the default.
-    public var move: Move?
-    /// The conditions under which a run counts as ready.
-    public var ready: Readiness?
-    /// The periodic check of a run that has become ready.
-    public var health: Health?
-    /// The absolute paths of files with environment variables, which are read at each start.
-    ///
-    /// A file whose path is preceded by `-` may be missing.
-    public var environmentFiles: [String] = []
-    /// The commands that run in order before each start.
-    public var preStart: [Hook] = []
-    /// The action that reloads the job.
-    public var reload: Reload?
-    /// The absolute path of the file in which a daemon writes its process ID.
-    public var pidFile: String?
-    /// The exit statuses that count as success.
-    public var successCodes: [UInt8] = [0]
-    /// The names of the jobs that must be ready or have succeeded before this job starts.
-    public var dependencies: [String] = []
-    /// The name of a directory below `/run` that is emptied at each start.
-    public var runtimeDirectory: String?
-    /// The name of a directory below `/var/lib`, whose contents do not move with the job.
-    public var stateDirectory: String?
-    /// The per-process limits in the notation of a jobs file, such as `["nofile": "1024:4096"]`.
-    public var ulimits: [String: String] = [:]
-    /// The limits that apply to all processes of a run together.
-    public var limits = ResourceLimits()
-    /// The job's only capabilities, such as `net_bind_service`, or `nil` for those of its user.
-    public var capabilities: [String]?
-    /// The sandboxing options.
-    public var protections: Set<Protection> = []
-    /// The container in which ``command`` runs, which may then be empty for the image's default.
-    public var container: Container?
 
     /// Creates a job definition.
     ///
@@ -143,24 +104,20 @@ public struct Job: Hashable, Sendable {
             "prefer": Self.stringMap(self.preferredLabels),
         ])
         let fields: [String: JSON?] = [
-            "command": self.container == nil ? .array(self.command.map { .string($0) }) : nil,
-            "container": self.container?.json(command: self.command),
+            "command": .array(self.command.map { .string($0) }),
             "env": Self.stringMap(self.environment),
             "directory": self.directory.map { .string($0) },
             "user": self.user.map { .string($0) },
             "group": self.group.map { .string($0) },
             "hosts": labels == .object([]) ? nil : labels,
             "start": self.startsOnDemand ? .string("on-demand") : nil,
-            "restart": .object(omittingNil: [
-                "policy": .string(self.restart.rawValue), "move_after": self.move?.json,
-            ]),
+            "restart": .string(self.restart.rawValue),
             "on_quorum_loss": self.onQuorumLoss.map { .string($0.rawValue) },
-            "stop": .nonEmptyObject([
-                "command": .strings(self.stopCommand), "grace": .duration(self.stopGrace),
-                "processes": self.stopsAllProcesses ? .string("all") : nil,
-            ]),
+            "stop": self.stopGrace.map {
+                .object(omittingNil: ["grace": .string(DurationFormat.format($0))])
+            },
         ]
-        return .object(omittingNil: fields.merging(self.supervisionFields) { $1 })
+        return .object(omittingNil: fields)
     }
 
     private static func stringMap(_ values: [String: String]) -> JSON? {

@@ -335,7 +335,7 @@ struct DrainCommand: ParsableCommand {
 
     func run() throws {
         let client = try self.options.connection.client()
-        let host = try self.named ?? client.wait { try await $0.detailedStatus() }.host
+        let host = try self.named ?? client.wait { try await $0.status() }.host
         try self.options.show(client.wait { try await $0.drain(host, for: self.duration) })
         guard let wait = CommandDeadline.remaining else { return }
         let deadline = ContinuousClock.now + wait
@@ -483,7 +483,7 @@ struct UndrainCommand: ParsableCommand {
 
     func run() throws {
         let client = try self.options.connection.client()
-        let host = try self.named ?? client.wait { try await $0.detailedStatus() }.host
+        let host = try self.named ?? client.wait { try await $0.status() }.host
         try self.options.show(client.wait { try await $0.undrain(host) })
     }
 }

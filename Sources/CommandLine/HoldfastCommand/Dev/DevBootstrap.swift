@@ -81,6 +81,6 @@ struct DevBootstrap: Sendable {
 
     /// Returns whether a host belongs to a cluster, or `nil` if its agent does not respond.
     private func isMember(_ host: Host) -> Bool? {
-        (try? host.client.wait { try await $0.detailedStatus() }).map { $0.clusterID != nil }
+        (try? host.client.wait { try await $0.status() }).map { $0.clusterID != nil }
     }
 }

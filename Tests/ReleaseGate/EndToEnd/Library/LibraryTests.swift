@@ -135,7 +135,7 @@ extension EndToEndTests {
                 try MonotonicClock.wait(10, until: "the loss to be noticed") {
                     try !cluster.hosts[0].api.send(.status).quorum.ok
                 }
-                #expect(try await holdfast.status().hasQuorum == false)
+                #expect(try await holdfast.status().quorum.ok == false)
                 let put = await #expect(throws: HoldfastError.self) {
                     try await holdfast.put("k", "w", condition: .always)
                 }
@@ -164,26 +164,27 @@ extension EndToEndTests {
                 let job = Job(
                     command: ["/bin/sleep", "1000"], requiredLabels: ["zone": "z2"],
                     stopGrace: .milliseconds(100))
-                let locations = try await withThrowingTaskGroup(of: KeyStatus.Location?.self) {
+                let processes = try await withThrowingTaskGroup(of: Int32?.self) {
                     group in
                     for client in clients + clients {
-                        group.addTask { try await client.run("job", job).location }
+                        group.addTask { try await client.run("job", job).pid }
                     }
                     return try await group.reduce(into: Set()) { $0.insert($1) }
                 }
-                let location = try #require(locations.first ?? nil)
-                #expect(locations.count == 1)
-                #expect(location.host == "h2" && ProcessTable.isAlive(location.processID))
+                let process = try #require(processes.first ?? nil)
+                #expect(processes.count == 1)
+                #expect(ProcessTable.isAlive(process))
                 for client in clients {
                     let status = try await client.whereis("job", wait: .seconds(5))
-                    #expect(status.location == location && status.state == .running)
+                    #expect(
+                        status.host == "h2" && status.pid == process && status.state == .running)
                 }
                 for try await event in events where event.key == "job" && event.kind == "started" {
                     #expect(event.host == "h2")
                     break
                 }
-                #expect(try await clients[0].stop("job").location == nil)
-                #expect(!ProcessTable.isAlive(location.processID))
+                #expect(try await clients[0].stop("job").host == nil)
+                #expect(!ProcessTable.isAlive(process))
                 try await clients[1].deleteJob("job")
                 let failure = await #expect(throws: HoldfastError.self) {
                     try await clients[2].whereis("job")
@@ -192,7 +193,7 @@ extension EndToEndTests {
                 // An on-demand job starts on the first query for its location.
                 let lazy = Job(command: ["/bin/sleep", "1000"], startsOnDemand: true)
                 #expect(try await clients[0].run("lazy", lazy, wait: nil).key == "lazy")
-                #expect(try await clients[1].whereis("lazy").location != nil)
+                #expect(try await clients[1].whereis("lazy").host != nil)
             })
         }
     }
