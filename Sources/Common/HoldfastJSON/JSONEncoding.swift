@@ -12,10 +12,6 @@ extension JSON {
         _ document: some Encodable, pretty: Bool = false
     ) throws(JSONError) -> [UInt8] {
         var writer = JSONWriter(isPretty: pretty)
-        if !pretty, let object = document as? any JSONWritable {
-            try writer.write(object)
-            return writer.bytes
-        }
         let root = JSONValueEncoder()
         do {
             try document.encode(to: root)

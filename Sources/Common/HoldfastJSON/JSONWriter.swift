@@ -36,16 +36,6 @@ package struct JSONWriter {
         self.indent()
     }
 
-    /// Starts a field of a compact object, whose name needs no escapes.
-    mutating func beginField(_ name: StaticString) {
-        // No value ends with an opening brace.
-        if self.bytes.last != UInt8(ascii: "{") { self.append(",") }
-        self.append("\"")
-        name.withUTF8Buffer { self.bytes.append(contentsOf: $0) }
-        self.append("\"")
-        self.append(":")
-    }
-
     mutating func write(name: String) {
         self.write(string: name)
         if self.isPretty { self.write(literal: " : ") } else { self.append(":") }
