@@ -72,18 +72,6 @@ struct CommandTests {
         }
     }
 
-    @Test(
-        "A former state name is rejected with its replacement",
-        arguments: [
-            (["ps", "--state", "waiting"], "'backoff'"), (["ps", "--state", "paused"], "'frozen'"),
-            (["queue", "ls", "q", "--state", "waiting"], "'pending'"),
-        ])
-    func renamedState(arguments: [String], replacement: String) throws {
-        let result = try CommandOutput.runCLI(arguments, socket: "/nonexistent")
-        #expect(result.status == 64)
-        #expect(result.errorOutput.contains("renamed") && result.errorOutput.contains(replacement))
-    }
-
     /// Key states, each with the exit status and the message that `whereis` must produce.
     static let states: [(KeyDocument.State, Int32, String)] = [
         (.stopped, 3, "its state is stopped\nhint: start it with 'holdfast start x'"),

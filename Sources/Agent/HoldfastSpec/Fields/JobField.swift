@@ -111,7 +111,7 @@ package enum JobField: String, Hashable, Sendable, CaseIterable {
 
     private static let commonMistakes: [String: YAMLFieldRejection] = [
         "policy": .belongs(under: "restart"), "delay": .belongs(under: "restart"),
-        "max_delay": .belongs(under: "restart"), "give_up": .synonymFor("restart: {limit: …}"),
+        "max_delay": .belongs(under: "restart"),
         "signal": .belongs(under: "stop"), "grace": .belongs(under: "stop"),
         "require": .belongs(under: "hosts"), "prefer": .belongs(under: "hosts"),
         "spread": .belongs(under: "hosts"),

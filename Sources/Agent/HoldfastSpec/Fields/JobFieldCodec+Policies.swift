@@ -48,7 +48,7 @@ extension JobFieldCodec {
                 if case .scalar = node.content { return condition(node, of: "restart") }
                 let restart = YAMLFieldTable(
                     node, of: "restart", known: Self.restartPolicySubfields + ["move_after"],
-                    renamed: .restart, &diagnostics)
+                    &diagnostics)
                 if let policy = restart["policy"] { condition(policy, of: "policy") }
                 Self.parseDelays(restart, &job, &diagnostics)
                 job.spec.restart.limit = restart["limit"].flatMap {

@@ -168,10 +168,9 @@ extension JobFieldCodec {
                 let table = YAMLFieldTable(
                     isShorthand ? .mapping([(subfields[0], node)]) : node, of: field.rawValue,
                     known: subfields + ["timeout", "idle_timeout", "proxy"],
-                    renamed: field == .port ? .port : .socket,
                     &diagnostics)
                 guard let primary = table[subfields[0]] else {
-                    // Add no second error if a renamed or misspelled field was already reported.
+                    // Add no second error if a misspelled field was already reported.
                     guard table.isValid else { return }
                     return diagnostics.report(
                         node.position, "'\(field.rawValue)' requires '\(subfields[0])'")

@@ -28,7 +28,7 @@ extension JobFieldCodec {
         -> QueuePolicy
     {
         let table = YAMLFieldTable(
-            node, of: "a queue", known: Self.queueSubfields, renamed: .queue, &diagnostics)
+            node, of: "a queue", known: Self.queueSubfields, &diagnostics)
         func count(_ name: String, _ range: ClosedRange<Int64>) -> UInt16? {
             table[name].flatMap { diagnostics.parseInteger($0, of: name, in: range) }.map {
                 UInt16($0)
@@ -125,7 +125,7 @@ extension YAMLNode {
             YAMLFieldTable(
                 self, of: "a queue", known: JobFieldCodec.queueSubfields + jobFields,
                 rejected: rejected,
-                renamed: .queue, &diagnostics
+                &diagnostics
             ).isValid
         else { return nil }
         return self.nestingSettings(under: .queue)

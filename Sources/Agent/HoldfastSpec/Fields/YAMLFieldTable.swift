@@ -13,11 +13,10 @@ struct YAMLFieldTable {
     /// A null node counts as an empty mapping.
     ///
     /// `subject` names the mapping in error messages, such as "a job". `rejected` lists common
-    /// wrong field names, each with an explanation. `renamed` lists the former names of valid
-    /// fields.
+    /// wrong field names, each with an explanation.
     init(
         _ node: YAMLNode, of subject: String, known: [String],
-        rejected: [String: YAMLFieldRejection] = [:], renamed: DeprecatedNames? = nil,
+        rejected: [String: YAMLFieldRejection] = [:],
         _ diagnostics: inout DiagnosticCollector
     ) {
         guard !node.isNull else { return }
@@ -28,13 +27,7 @@ struct YAMLFieldTable {
         }
         for pair in pairs {
             let initialErrorCount = diagnostics.count
-            if case .scalar(let name, _) = pair.key.content,
-                let message = renamed?.message(for: name)
-            {
-                diagnostics.report(pair.key.position, message)
-            } else {
-                self.add(pair, of: subject, known: known, rejected: rejected, &diagnostics)
-            }
+            self.add(pair, of: subject, known: known, rejected: rejected, &diagnostics)
             if diagnostics.count > initialErrorCount { self.isValid = false }
         }
     }

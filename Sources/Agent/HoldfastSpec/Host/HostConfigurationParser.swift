@@ -259,7 +259,7 @@ struct HostConfigurationParser {
         guard let node = self.table["api"] else { return nil }
         let files = ["certificate", "key", "client_ca"]
         let fields = ["listen"] + files + ["roles"]
-        let table = YAMLFieldTable(node, of: "api", known: fields, renamed: .api, &diagnostics)
+        let table = YAMLFieldTable(node, of: "api", known: fields, &diagnostics)
         for field in fields where table.isValid && table[field] == nil {
             diagnostics.report(node.position, "'api' requires '\(field)'")
         }
@@ -270,12 +270,6 @@ struct HostConfigurationParser {
         let words = RemoteClientRole.allCases.map { ($0.rawValue, $0) }
         var roles: [ByteEqualString: RemoteClientRole] = [:]
         for (name, role) in diagnostics.parseMapping(table["roles"] ?? .mapping([]), of: "roles") {
-            if case .scalar(let word, _) = role.content,
-                let message = DeprecatedNames.role.message(for: word)
-            {
-                diagnostics.report(role.position, "role \(message)")
-                continue
-            }
             roles[ByteEqualString(name.value)] = diagnostics.parseChoice(
                 role, of: name.value, among: words)
         }

@@ -74,7 +74,6 @@ struct ScheduleParser {
         self.node = node
         self.table = YAMLFieldTable(
             node, of: "a schedule", known: Self.fields, rejected: Self.rejectedFields,
-            renamed: .schedule,
             &diagnostics)
     }
 

@@ -127,8 +127,7 @@ extension AnyParameter {
     package static let defaultLogLines = 100
 
     package static let keyStates: Parameter<Set<KeyDocument.State>> = states(
-        "Only keys in one of these states.",
-        renamed: ["waiting": "'scheduled', 'pending' or 'backoff'", "paused": "'frozen'"])
+        "Only keys in one of these states.")
     package static let onlyDependents = flag("dependents", "List only jobs that have `depends_on`.")
     package static let omitDefinitions = flag("brief", "Omit the job definitions.")
     package static let start = flag("start", "Start the job first if it is an on-demand job.")

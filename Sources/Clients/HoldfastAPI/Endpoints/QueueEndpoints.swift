@@ -61,7 +61,7 @@ extension AnyParameter {
     package static let queue: Parameter<Key> = keyPath("queue", "The name of the queue.")
     package static let task: Parameter<Key> = keyPath("task", "The ID of the task.")
     package static let taskStates: Parameter<Set<TaskDocument.State>> = states(
-        "Only tasks in one of these states.", renamed: ["waiting": "'pending'"])
+        "Only tasks in one of these states.")
 }
 
 extension TaskList: Page {

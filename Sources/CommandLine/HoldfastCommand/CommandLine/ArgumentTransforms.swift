@@ -41,3 +41,16 @@ extension HostName {
         }
     }
 }
+
+/// An argument that names a case of a public enum, which this module cannot make conform itself.
+struct CaseArgument<Value: RawRepresentable<String> & CaseIterable>: ExpressibleByArgument {
+    static var allValueStrings: [String] { Value.allCases.map(\.rawValue) }
+    static var defaultCompletionKind: CompletionKind { .list(Self.allValueStrings) }
+
+    let value: Value
+
+    init?(argument: String) {
+        guard let value = Value(rawValue: argument) else { return nil }
+        self.value = value
+    }
+}

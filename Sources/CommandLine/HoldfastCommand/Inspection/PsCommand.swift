@@ -38,7 +38,7 @@ struct PsCommand: ParsableCommand {
     var pattern: KeyPattern?
 
     @Option(help: "List only jobs in this state. Can be repeated.")
-    var state: [KeyStateArgument<KeyDocument.State>] = []
+    var state: [CaseArgument<KeyDocument.State>] = []
 
     @Flag(help: "List only failed jobs, like --state failed, and exit with 1 if there are any.")
     var failed = false
@@ -49,14 +49,13 @@ struct PsCommand: ParsableCommand {
     @OptionGroup var connection: ConnectionOptions
 
     func validate() throws {
-        try KeyStateArgument.validate(self.state, as: .jobState)
         guard !self.failed || self.state.allSatisfy({ $0.value == .failed }) else {
             throw ValidationError("--failed selects a state, so it cannot be used with --state")
         }
     }
 
     func run() throws {
-        let states = Set(self.state.compactMap(\.value) + (self.failed ? [.failed] : []))
+        let states = Set(self.state.map(\.value) + (self.failed ? [.failed] : []))
         let client = try self.connection.client()
         var all: [KeyDocument] = []
         var table = Self.table

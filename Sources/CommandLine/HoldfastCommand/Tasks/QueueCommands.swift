@@ -178,21 +178,19 @@ struct QueueAddCommand: ParsableCommand {
 /// The `--state` and `--failed` options, which select the tasks of a queue by state.
 struct TaskStateOptions: ParsableArguments {
     @Option(help: "Select tasks in this state. Can be repeated.")
-    var state: [KeyStateArgument<TaskDocument.State>] = []
+    var state: [CaseArgument<TaskDocument.State>] = []
 
     @Flag(help: "Select failed and held tasks.")
     var failed = false
 
     var selected: Set<TaskDocument.State> {
-        Set(self.state.compactMap(\.value) + (self.failed ? [.failed, .held] : []))
+        Set(self.state.map(\.value) + (self.failed ? [.failed, .held] : []))
     }
 
     /// Returns the request that lists the selected tasks of a queue.
     func request(for queue: Key) -> EndpointRequest<TaskList> {
         EndpointRequest(.listTasks, queue.text).with(.taskStates, self.selected)
     }
-
-    func validate() throws { try KeyStateArgument.validate(self.state, as: .taskState) }
 }
 
 /// `holdfast queue ls`: lists the queues, or the tasks of one queue.

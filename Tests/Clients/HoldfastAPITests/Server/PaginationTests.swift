@@ -98,8 +98,6 @@ struct PaginationTests {
         arguments: [
             ("limit=0", "'limit'"), ("limit=x", "'limit'"), ("after=%0A", "'after'"),
             ("state=runing", "did you mean 'running'?"), ("state=", "'state'"),
-            ("state=waiting", "'waiting' was renamed to 'scheduled', 'pending' or 'backoff'"),
-            ("state=paused", "'paused' was renamed to 'frozen'"),
             ("prefx=a", "'prefx'"),
         ])
     func rejectsInvalidParameter(query: String, cause: String) throws {

@@ -126,17 +126,12 @@ extension AnyParameter {
     }
 
     /// Returns the parameter `state`, which contains a comma-separated list of states.
-    ///
-    /// `renamed` maps the former names of states to the text that names their replacements.
     static func states<State: RawRepresentable<String> & CaseIterable & Hashable>(
-        _ summary: String, renamed: [String: String]
+        _ summary: String
     ) -> Parameter<Set<State>> {
         let known = State.allCases.map(\.rawValue)
         @Sendable func state(_ word: String) throws(APIFailure) -> State {
             if let state = State(rawValue: word) { return state }
-            if let replacement = renamed[word] {
-                throw .invalidQuery("state '\(word)' was renamed to \(replacement)")
-            }
             let nearest = SpellingSuggestion.nearest(to: word, among: known)
             throw .invalidQuery(
                 "'state' is '\(word)', which is not one of \(known.joined(separator: ", "))"
