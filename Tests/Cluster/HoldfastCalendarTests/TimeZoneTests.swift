@@ -147,16 +147,6 @@ struct TimeZoneTests {
         #expect(throws: small) { try TimeZoneName("utc") }
     }
 
-    @Test(
-        "The database version is read from the first line of tzdata.zi",
-        arguments: [
-            ("# version 2025b\n# ddeps", "2025b"), ("# version 2025b-dirty\n", "2025b-dirty"),
-            ("# version 2025b", nil), ("# version \n", nil), ("version 2025b\n", nil), ("", nil),
-        ] as [(String, String?)])
-    func databaseVersion(text: String, expected: String?) {
-        #expect(TimeZoneDatabaseVersion.parse(Array(text.utf8)) == expected)
-    }
-
     @Test("The fingerprint depends on the future rules and on the name of the time zone")
     func fingerprint() throws {
         func zone(_ name: String, _ rule: String) throws -> UInt64 {

@@ -1,4 +1,4 @@
-import HoldfastCore
+package import HoldfastCore
 import HoldfastPaxos
 
 // The encodings that the sequence store and the sequence messages share.
@@ -46,7 +46,7 @@ extension ByteReader {
     }
 
     /// Reads a fixed-width sequence number or log position that can safely be incremented.
-    mutating func number(from first: UInt64 = 1) throws(WireFormatError) -> UInt64 {
+    package mutating func number(from first: UInt64 = 1) throws(WireFormatError) -> UInt64 {
         try self.integer(in: first...AllocatedIDBallotMap.maximumNumber)
     }
 
@@ -83,7 +83,7 @@ extension ByteReader {
     }
 
     /// Reads the bitmap words of a chunk, which must have at least one bit set.
-    mutating func chunk() throws(WireFormatError) -> [UInt64] {
+    package mutating func chunk() throws(WireFormatError) -> [UInt64] {
         var words: [UInt64] = []
         for _ in 0..<SparseIDBitmap.wordCount { words.append(try self.integer()) }
         guard words.contains(where: { $0 != 0 }) else { throw .unknown }

@@ -11,15 +11,15 @@ struct IDSequenceGossipState: Hashable, Sendable {
 }
 
 /// A host's own count of the numbers that it has allocated and replaced in a sequence.
-struct IDSequenceHostCounts: Hashable, Sendable {
+package struct IDSequenceHostCounts: Hashable, Sendable {
     /// Identifies an owner by its host and disk.
     ///
     /// A host that loses its disk starts a new record, and its old record remains.
-    struct ID: Hashable, Comparable, Sendable {
+    package struct ID: Hashable, Comparable, Sendable {
         var host: HostName
         var diskID: UInt64
 
-        static func < (left: Self, right: Self) -> Bool {
+        package static func < (left: Self, right: Self) -> Bool {
             (left.host, left.diskID) < (right.host, right.diskID)
         }
     }

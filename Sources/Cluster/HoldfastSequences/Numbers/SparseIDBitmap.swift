@@ -3,12 +3,14 @@ import HoldfastCore
 /// A set of sequence numbers, stored as a sparse bitmap of fixed-size chunks.
 ///
 /// Hosts that allocate in turn own interleaved numbers, so ranges would not be more compact.
-struct SparseIDBitmap: Hashable, Sendable {
+package struct SparseIDBitmap: Hashable, Sendable {
     /// The count of numbers that one bitmap chunk covers.
     ///
     /// Each chunk is one row in the store.
     static let chunkSize: UInt64 = 1024
     static let wordCount = 16
+
+    package init() {}
 
     private var chunks = SortedMap<UInt64, [UInt64]>()
 
@@ -18,7 +20,7 @@ struct SparseIDBitmap: Hashable, Sendable {
     var chunkNumbers: [UInt64] { self.chunks.map(\.key) }
 
     /// The bitmap words of a chunk, lowest first, or `nil` if the chunk is empty.
-    subscript(chunk number: UInt64) -> [UInt64]? {
+    package subscript(chunk number: UInt64) -> [UInt64]? {
         get { self.chunks[number] }
         set { self.chunks[number] = newValue }
     }
@@ -30,7 +32,7 @@ struct SparseIDBitmap: Hashable, Sendable {
     }
 
     /// Returns up to `limit` members of the set that are within `range`, in ascending order.
-    func numbers(in range: ClosedRange<UInt64>, limit: Int = .max) -> [UInt64] {
+    package func numbers(in range: ClosedRange<UInt64>, limit: Int = .max) -> [UInt64] {
         var found: [UInt64] = []
         let first = range.lowerBound / Self.chunkSize
         self.chunks.walk(after: first == 0 ? nil : first - 1) { chunk, words in

@@ -1,4 +1,4 @@
-import HoldfastCore
+package import HoldfastCore
 import HoldfastPaxos
 
 // The encoding of the rows in the sequence store. Rows are small, and each has exactly one
@@ -42,7 +42,7 @@ extension IDSequenceStoreRowKey {
         return out.bytes
     }
 
-    init(bytes: [UInt8]) throws(WireFormatError) {
+    package init(bytes: [UInt8]) throws(WireFormatError) {
         var input = ByteReader(bytes)
         let tag: Tag = try input.tag()
         switch tag {

@@ -1,7 +1,7 @@
-import HoldfastCore
+package import HoldfastCore
 
 /// The key of a row in the sequence store.
-enum IDSequenceStoreRowKey: Hashable, Sendable {
+package enum IDSequenceStoreRowKey: Hashable, Sendable {
     case promise
     case span(IDSequenceName, first: UInt64)
     case owner(IDSequenceName, IDSequenceHostCounts.ID)

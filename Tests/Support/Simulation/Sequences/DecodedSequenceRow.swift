@@ -1,8 +1,9 @@
-package import HoldfastCore
-package import HoldfastPaxos
+import HoldfastCore
+import HoldfastPaxos
+import HoldfastSequences
 
-/// The sequence numbers in one row of the sequence store, decoded for external checkers.
-package enum DecodedSequenceRow: Equatable, Sendable {
+/// The sequence numbers in one row of the sequence store.
+enum DecodedSequenceRow: Equatable, Sendable {
     /// A range of allocated numbers, with the lowest ballot under which they were allocated.
     case allocated(IDSequenceName, ClosedRange<UInt64>, Ballot)
     /// The numbers in one bitmap chunk that the host owns.
@@ -11,7 +12,7 @@ package enum DecodedSequenceRow: Equatable, Sendable {
     case lost(IDSequenceName, chunk: UInt64, [UInt64])
 
     /// Decodes a row, or returns `nil` if the row is of another kind or is malformed.
-    package init?(_ row: IDSequenceStoreWrite) {
+    init?(_ row: IDSequenceStoreWrite) {
         guard let key = try? IDSequenceStoreRowKey(bytes: row.key) else { return nil }
         var input = ByteReader(row.value ?? [])
         switch key {
@@ -29,7 +30,7 @@ package enum DecodedSequenceRow: Equatable, Sendable {
 
     /// Returns whether a row is replicated, and therefore the same on all hosts of a converged
     /// partition.
-    package static func isShared(key: [UInt8]) -> Bool {
+    static func isShared(key: [UInt8]) -> Bool {
         switch try? IDSequenceStoreRowKey(bytes: key) {
         case .span, .owner: true
         case .promise, .owned, .lost, .hostNumber, .renumbering, .reader, .announcedPosition, nil:
@@ -41,6 +42,6 @@ package enum DecodedSequenceRow: Equatable, Sendable {
         guard let words else { return [] }
         var set = SparseIDBitmap()
         set[chunk: chunk] = words
-        return set.numbers(in: 0...AllocatedIDBallotMap.maximumNumber)
+        return set.numbers(in: 0...Limits.counter)
     }
 }
