@@ -27,7 +27,7 @@ final class PrerequisiteService {
     /// How long after the start of a round `holdfast status` stops waiting for it.
     private static let statusTimeout = TimeAmount.milliseconds(500)
     /// How long a host may take to answer one page.
-    private static let pageTimeout = TimeAmount.seconds(3)
+    private static let pageTimeout = Duration.seconds(3)
     /// How long the answers of a round stand in for those that the next round still awaits.
     private static let answerLifetime = TimeAmount.seconds(60)
     /// The maximum time for which a finished round answers further requests.
@@ -38,15 +38,13 @@ final class PrerequisiteService {
     private let responder: PrerequisiteResponder
     /// The latest and the previous round over the cluster's own jobs.
     private var rounds: (current: Round?, previous: Round?)
-    /// Starts at a random value, so that an answer to an earlier agent matches no query.
-    private var lastQueryID = UInt64.random(in: 0...Limits.counter)
-    private var queries: [UInt64: (host: HostName, finish: (PrerequisiteMessage.Answer?) -> Void)] =
-        [:]
+    private let queries: PendingRequests<PrerequisiteMessage.Answer>
     private var node: APILoopNodeClient { self.context.node }
 
     init(_ context: APIServiceContext, policy: HostJobLaunchPolicy) {
         self.context = context
         self.policy = policy
+        self.queries = PendingRequests(on: context.node.loop)
         self.responder = PrerequisiteResponder(pool: context.node.blocking, loop: context.node.loop)
     }
 
@@ -91,8 +89,7 @@ final class PrerequisiteService {
                 self.node.send(.prerequisites(.answer(id: id, $0)), to: host)
             }
         case .answer(let id, let answer):
-            guard self.queries[id]?.host == host else { return }
-            self.queries.removeValue(forKey: id)?.finish(answer)
+            self.queries.finish(id, from: host, with: answer)
         }
     }
 
@@ -193,18 +190,7 @@ final class PrerequisiteService {
         _ completion: @escaping (PrerequisiteMessage.Answer?) -> Void
     ) {
         guard host != self.node.host else { return self.answer(page, completion) }
-        self.lastQueryID += 1
-        let id = self.lastQueryID
-        let timer = self.node.loop.assumeIsolated().scheduleTask(in: Self.pageTimeout) {
-            self.queries.removeValue(forKey: id)?.finish(nil)
-        }
-        self.queries[id] = (
-            host,
-            { answer in
-                timer.cancel()
-                completion(answer)
-            }
-        )
+        let id = self.queries.add(to: host, timeout: Self.pageTimeout, completion)
         self.node.send(.prerequisites(.query(id: id, page)), to: host)
     }
 

@@ -2,7 +2,6 @@ import HoldfastCore
 import HoldfastGuardCore
 import HoldfastNode
 import HoldfastRecords
-import NIOCore
 
 /// Delivers an action to the guard of a run, on this host or on another.
 ///
@@ -11,28 +10,23 @@ import NIOCore
 ///
 /// Confined to the API loop.
 final class RunControlRelay {
-    private struct Pending {
-        /// The host that must respond.
-        var host: HostName
-        var timer: Scheduled<Void>
-        var completion: (RunControl.Result?) -> Void
-    }
-
     /// The maximum number of actions in flight, and of remembered requests from other hosts.
     private static let maxRequests = 1024
     /// How long this host waits for its guard on behalf of another host.
     private static let peerTimeout = Duration.seconds(3600)
 
     private let node: APILoopNodeClient
-    private var sentToPeers: [UInt64: Pending] = [:]
-    private var sentToGuard: [UInt64: Pending] = [:]
+    private let sentToPeers: PendingRequests<RunControl.Result>
+    private let sentToGuard: PendingRequests<RunControl.Result>
     /// The IDs of the latest requests from other hosts, oldest first.
     private var received: [UInt64] = []
 
     /// Creates the relay, which the node client retains.
     init(_ node: APILoopNodeClient) {
         self.node = node
-        node.onControlResult = { Self.finish(self.sentToGuard.removeValue(forKey: $0), $1) }
+        self.sentToPeers = PendingRequests(on: node.loop)
+        self.sentToGuard = PendingRequests(on: node.loop)
+        node.onControlResult = { self.sentToGuard.finish($0, from: self.node.host, with: $1) }
     }
 
     /// Performs an action on the run that `record` shows.
@@ -49,15 +43,15 @@ final class RunControlRelay {
         guard host != self.node.host else {
             return self.sendToGuard(action, key, record, timeout, completion)
         }
-        guard let id = self.track(\.sentToPeers, host, timeout, completion) else { return }
+        guard self.sentToPeers.count < Self.maxRequests else { return completion(.refused(.busy)) }
+        let id = self.sentToPeers.add(to: host, timeout: timeout, completion)
         self.node.send(.control(.request(id: id, key, record.token, action)), to: host)
     }
 
     func receive(_ message: RunControlMessage, from host: HostName) {
         switch message {
         case .response(let id, let result):
-            guard self.sentToPeers[id]?.host == host else { return }
-            Self.finish(self.sentToPeers.removeValue(forKey: id), result)
+            self.sentToPeers.finish(id, from: host, with: result)
         case .request(let id, let key, let token, let action):
             guard self.node.cache.hosts.contains(host), !self.received.contains(id) else { return }
             self.received = self.received.suffix(Self.maxRequests - 1) + [id]
@@ -97,33 +91,8 @@ final class RunControlRelay {
             }
             control = reload
         }
-        guard let id = self.track(\.sentToGuard, self.node.host, timeout, completion) else {
-            return
-        }
+        guard self.sentToGuard.count < Self.maxRequests else { return completion(.refused(.busy)) }
+        let id = self.sentToGuard.add(to: self.node.host, timeout: timeout, completion)
         self.node.control(RunID(key: key.text, token: record.token), request: id, control)
-    }
-
-    /// Registers a request and returns its ID, or refuses it if too many are in flight.
-    ///
-    /// IDs are random, so that a response to an earlier agent matches no request.
-    private func track(
-        _ table: ReferenceWritableKeyPath<RunControlRelay, [UInt64: Pending]>, _ host: HostName,
-        _ timeout: Duration, _ completion: @escaping (RunControl.Result?) -> Void
-    ) -> UInt64? {
-        guard self[keyPath: table].count < Self.maxRequests else {
-            completion(.refused(.busy))
-            return nil
-        }
-        let id = UInt64.random(in: 1...UInt64.max)
-        let timer = self.node.loop.assumeIsolated().scheduleTask(in: TimeAmount(timeout)) {
-            Self.finish(self[keyPath: table].removeValue(forKey: id), nil)
-        }
-        self[keyPath: table][id] = Pending(host: host, timer: timer, completion: completion)
-        return id
-    }
-
-    private static func finish(_ pending: Pending?, _ result: RunControl.Result?) {
-        pending?.timer.cancel()
-        pending?.completion(result)
     }
 }
