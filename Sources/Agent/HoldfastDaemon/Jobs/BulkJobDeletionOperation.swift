@@ -13,8 +13,8 @@ final class BulkJobDeletionOperation {
     private let request: APIRequest<BulkJobDeletionRequest, BulkJobDeletionResult>
     private let loop: any EventLoop
     private let deleteJob: (Key, @escaping ReplyHandler<KeyDocument>) -> Void
-    private var remainingKeys: ArraySlice<Key>
-    private var pendingCount = 0
+    private let keys: [Key]
+    private var hasLostQuorum = false
     private var result = BulkJobDeletionResult()
 
     init(
@@ -22,27 +22,25 @@ final class BulkJobDeletionOperation {
         on loop: any EventLoop,
         deleteJob: @escaping (Key, @escaping ReplyHandler<KeyDocument>) -> Void
     ) {
-        self.remainingKeys = keys[...]
+        self.keys = keys
         self.request = request
         self.loop = loop
         self.deleteJob = deleteJob
     }
 
     func start() {
-        // Count the whole first batch before starting it, because a reply may arrive synchronously.
-        let first = self.remainingKeys.prefix(Self.concurrency)
-        self.remainingKeys = self.remainingKeys.dropFirst(first.count)
-        self.pendingCount = first.count
-        guard !first.isEmpty else { return self.finish() }
-        for key in first { self.delete(key) }
-    }
-
-    private func delete(_ key: Key) {
-        self.deleteJob(key) { result in
-            self.record(result, of: key)
-            // Start the next deletion outside this callback, so that synchronous replies do not
-            // recurse.
-            self.loop.assumeIsolated().execute { self.deleteNext() }
+        AdaptiveBatch(concurrency: Self.concurrency).run(Array(self.keys.indices)) { index, done in
+            guard !self.hasLostQuorum, self.request.isActive else {
+                self.result.notAttempted += 1
+                return done(.completed)
+            }
+            self.deleteJob(self.keys[index]) { result in
+                self.record(result, of: self.keys[index])
+                // Replies may be synchronous, and other requests must get their turn.
+                self.loop.assumeIsolated().execute { done(.completed) }
+            }
+        } then: { _ in
+            self.finish()
         }
     }
 
@@ -55,19 +53,8 @@ final class BulkJobDeletionOperation {
             self.result.add(BulkJobDeletionResult(unknownKeys: [key.text]))
         case .failure(let failure):
             self.result.failures.append(.init(key: key.text, error: failure.document))
-            guard failure.status == 503 else { return }
-            self.result.notAttempted += self.remainingKeys.count
-            self.remainingKeys = []
+            if failure.status == 503 { self.hasLostQuorum = true }
         }
-    }
-
-    private func deleteNext() {
-        if !self.request.isActive { self.remainingKeys = [] }
-        guard let key = self.remainingKeys.popFirst() else {
-            self.pendingCount -= 1
-            return self.pendingCount == 0 ? self.finish() : ()
-        }
-        self.delete(key)
     }
 
     private func finish() {
