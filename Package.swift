@@ -221,11 +221,14 @@ let package = Package(
         module(
             "Runner/HoldfastRun",
             [
-                "CCap", "CHoldfastLinux", "CHoldfastRun", "HoldfastCore", "HoldfastGuardCore",
+                "CCap", "CHoldfastLinux", "CHoldfastRun", "HoldfastCore", "HoldfastLinux",
+                "HoldfastGuardCore",
                 "HoldfastRunCore",
             ]),
         module("Runner/HoldfastRunCore", ["HoldfastCore", "HoldfastGuardCore"]),
-        module("Runner/HoldfastContainer", ["CHoldfastLinux", "CHoldfastRun", "HoldfastCore"]),
+        module(
+            "Runner/HoldfastContainer",
+            ["CHoldfastLinux", "CHoldfastRun", "HoldfastCore", "HoldfastLinux"]),
         cModule("Runner/CHoldfastRun"),
 
         // Clients: the definition of the API, and the libraries for applications.

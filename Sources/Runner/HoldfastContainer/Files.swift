@@ -1,19 +1,10 @@
 import Glibc
+import HoldfastLinux
 
 /// Whole-file operations on small files.
 enum Files {
     /// Returns the contents of a file, or an empty string if it cannot be read.
-    static func read(_ path: String) -> String {
-        let descriptor = open(path, O_RDONLY | O_CLOEXEC)
-        guard descriptor >= 0 else { return "" }
-        defer { close(descriptor) }
-        var bytes: [UInt8] = []
-        var buffer = [UInt8](repeating: 0, count: 4096)
-        while case let count = Glibc.read(descriptor, &buffer, buffer.count), count > 0 {
-            bytes += buffer[..<count]
-        }
-        return String(decoding: bytes, as: UTF8.self)
-    }
+    static func read(_ path: String) -> String { ProcFile.text(of: path) ?? "" }
 
     /// Returns the lines of a file that are not empty.
     static func lines(_ path: String) -> [Substring] { Self.read(path).split(separator: "\n") }

@@ -52,14 +52,6 @@ enum System {
         return bytes
     }
 
-    /// Returns the first megabyte of a file in /proc.
-    static func text(ofFile path: String) -> String? {
-        let fd = open(path, O_RDONLY | O_CLOEXEC)
-        guard fd >= 0 else { return nil }
-        defer { close(fd) }
-        return Self.readAll(fd, limit: 1 << 20).map { String(decoding: $0, as: UTF8.self) }
-    }
-
     static func status(of fd: Int32) -> stat? {
         var status = stat()
         return fstat(fd, &status) == 0 ? status : nil

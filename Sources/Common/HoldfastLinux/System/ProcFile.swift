@@ -1,10 +1,10 @@
 import Glibc
 
 /// Reads small files whose size is not known in advance, such as those in /proc.
-enum ProcFile {
+package enum ProcFile {
     /// Returns the contents of a file, truncated after about `limit` bytes, or `nil` if it cannot
     /// be opened.
-    static func text(of path: String, limit: Int = 4 * 1024 * 1024) -> String? {
+    package static func text(of path: String, limit: Int = 4 * 1024 * 1024) -> String? {
         let file = open(path, O_RDONLY | O_CLOEXEC)
         guard file >= 0 else { return nil }
         defer { close(file) }

@@ -1,5 +1,6 @@
 import Glibc
 import HoldfastCore
+import HoldfastLinux
 import HoldfastRunCore
 
 /// The `ulimits` of a job.
@@ -19,7 +20,7 @@ struct JobUlimits {
             getrlimit(resource, &current)
             var highest = limit.hard
             if limit.resource == .nofile, highest > current.rlim_max {
-                let text = System.text(ofFile: "/proc/sys/fs/nr_open")?.fields(separatedBy: "\n")
+                let text = ProcFile.text(of: "/proc/sys/fs/nr_open")?.fields(separatedBy: "\n")
                 highest = min(highest, text?.first.flatMap { UInt64($0) } ?? .max)
             }
             var raised = rlimit(rlim_cur: current.rlim_cur, rlim_max: rlim_t(highest))

@@ -1,5 +1,6 @@
 import CHoldfastLinux
 import Glibc
+import HoldfastLinux
 import HoldfastRunCore
 
 /// Decides which processes and sockets belong to this run.
@@ -48,7 +49,7 @@ struct RunOwnershipCheck {
         }
         var children: [Int32] = []
         for thread in System.numbers(in: "/proc/\(processID)/task") ?? [] {
-            let text = System.text(ofFile: "/proc/\(processID)/task/\(thread)/children") ?? ""
+            let text = ProcFile.text(of: "/proc/\(processID)/task/\(thread)/children") ?? ""
             for field in text.fields(separatedBy: " ") {
                 if let child = Int32(field) { children.append(child) }
             }
