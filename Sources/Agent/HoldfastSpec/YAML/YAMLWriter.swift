@@ -1,7 +1,7 @@
 internal import HoldfastJSON
 
 /// Serializes a node tree as YAML that has the same meaning in YAML 1.1 and 1.2.
-struct YAMLWriter {
+package struct YAMLWriter {
     private var lines: [String] = []
 
     /// Returns `node` as YAML text that ends with a newline.
@@ -67,7 +67,12 @@ struct YAMLWriter {
     /// Formats a string as a single-line scalar, in double quotes unless it is unambiguous without
     /// them.
     static func inlineScalar(_ text: String) -> String {
-        Self.isPlain(text) ? text : "\"" + text.unicodeScalars.map(Self.escaped).joined() + "\""
+        Self.isPlain(text) ? text : Self.doubleQuoted(text)
+    }
+
+    /// Returns a scalar in double quotes, with escapes for what a terminal or YAML would interpret.
+    package static func doubleQuoted(_ text: String) -> String {
+        "\"" + text.unicodeScalars.map(Self.escaped).joined() + "\""
     }
 
     private static func isPlain(_ text: String) -> Bool {

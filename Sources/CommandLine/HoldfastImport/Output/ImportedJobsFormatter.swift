@@ -1,4 +1,5 @@
 internal import HoldfastJSON
+internal import HoldfastSpec
 
 /// Formats imported jobs as a jobs file, with one field on each line.
 struct ImportedJobsFormatter {
@@ -134,14 +135,7 @@ struct ImportedJobsFormatter {
         if !needsEscapes, text.has(anyOf: "\"\\") {
             return "'" + text.substituting("'", with: "''") + "'"
         }
-        let escaped = text.unicodeScalars.map { scalar in
-            if scalar == "\"" || scalar == "\\" { return "\\\(scalar)" }
-            if scalar == "\n" || scalar == "\t" { return scalar.escaped(asASCII: true) }
-            guard Self.isUnprintable(scalar) else { return String(scalar) }
-            let digits = String(scalar.value, radix: 16)
-            return "\\U" + String(repeating: "0", count: 8 - digits.count) + digits
-        }
-        return "\"" + escaped.joined() + "\""
+        return YAMLWriter.doubleQuoted(text)
     }
 
     /// Whether a terminal could interpret the character, or YAML forbids it.
