@@ -256,7 +256,7 @@ package final class APIServer {
             server.connections.removeValue(forKey: identity)
             connection.releaseConnectionSlot()
         }
-        try channel.pipeline.syncOperations.addHandler(RequestPipeliningGate(for: connection))
+        try RequestPipeliningGate(for: connection).install(in: channel.pipeline)
     }
 }
 

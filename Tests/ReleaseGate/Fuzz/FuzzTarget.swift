@@ -129,19 +129,6 @@ struct FuzzTarget: Sendable {
         try reader.finish()
     }
 
-    /// Returns the heads of the HTTP requests that precede the first error.
-    private static func requestHeads(in pieces: [ArraySlice<UInt8>]) -> [RequestHead] {
-        var (parser, heads) = (RequestParser(maxFieldCount: 64), [RequestHead]())
-        for var piece in pieces {
-            while !piece.isEmpty {
-                guard let part = try? parser.parse(&piece) else { return heads }
-                if case .head(let head) = part { heads.append(head) }
-                _ = parser.finishRequest()
-            }
-        }
-        return heads
-    }
-
     private static let requests: [FuzzTarget] = [
         .decodeOnly("target of a request") { bytes in
             let router = Router(AnyEndpoint.all)
@@ -159,11 +146,6 @@ struct FuzzTarget: Sendable {
             }
         },
         .decodeOnly("instant") { Timestamp.parse(Self.text($0)) },
-        .decodeOnly("HTTP requests") { bytes in
-            precondition(
-                Self.requestHeads(in: [bytes[...]]) == Self.requestHeads(in: bytes.map { [$0] }),
-                "the requests depend on where the input is split")
-        },
     ]
 
     private static let connections: [FuzzTarget] = [

@@ -236,7 +236,7 @@ final class APIConnection {
         return request
     }
 
-    func receive(_ bytes: ArraySlice<UInt8>) {
+    func receive(_ bytes: ByteBufferView) {
         self.framingBytes = self.headBytes
         switch self.phase {
         case .receiving(let request):

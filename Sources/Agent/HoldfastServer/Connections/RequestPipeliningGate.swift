@@ -21,13 +21,13 @@ final class RequestPipeliningGate: ChannelDuplexHandler {
     ///
     /// SwiftNIO reads such a socket to its end regardless of backpressure.
     private static let inputLimit = 256 * 1024
-    /// The maximum number of lines and body pieces that one call to `parse` handles.
+    /// The maximum number of heads and body pieces that one call to `parse` handles.
     private static let partLimit = 128
 
     private(set) var context: ChannelHandlerContext?
     private let connection: APIConnection
-    private var parser: RequestParser
-    private var input: ArraySlice<UInt8> = []
+    private let parser = RequestParser()
+    private var input = ByteBuffer()
     private var isReadPending = false
     /// Whether `parse` is running or is queued in the scheduler.
     private var isScheduled = false
@@ -35,9 +35,13 @@ final class RequestPipeliningGate: ChannelDuplexHandler {
     /// Whether the connection has left HTTP, so that its input goes to the next handler.
     private var isBypassed = false
 
-    init(for connection: APIConnection) {
-        self.connection = connection
-        self.parser = RequestParser(maxFieldCount: connection.server.limits.maxHeaderCount)
+    init(for connection: APIConnection) { self.connection = connection }
+
+    /// Appends this handler and the parser to a pipeline.
+    func install(in pipeline: ChannelPipeline) throws {
+        try pipeline.syncOperations.addHandler(self)
+        try self.parser.install(
+            in: pipeline, maxFieldCount: self.connection.server.limits.maxHeaderCount)
     }
 
     func handlerAdded(context: ChannelHandlerContext) {
@@ -51,11 +55,16 @@ final class RequestPipeliningGate: ChannelDuplexHandler {
     }
 
     func channelInactive(context: ChannelHandlerContext) {
-        // Free the buffers now. Handlers are removed only after this event loop iteration, in which
-        // a thousand more clients may disconnect.
-        (self.input, self.parser) = ([], RequestParser(maxFieldCount: 0))
+        // Free the input now. Handlers are removed only after this event loop iteration, in which
+        // a thousand more clients may disconnect. The decoder keeps at most one head until then.
+        self.input = ByteBuffer()
         self.connection.tearDown()
         context.fireChannelInactive()
+    }
+
+    func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
+        // The decoder would stop at the end of the input, although this handler still has some.
+        if self.isBypassed { context.fireUserInboundEventTriggered(event) }
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
@@ -63,7 +72,7 @@ final class RequestPipeliningGate: ChannelDuplexHandler {
     }
 
     func read(context: ChannelHandlerContext) {
-        self.isReadPending = !self.input.isEmpty
+        self.isReadPending = self.input.readableBytes > 0
         if !self.isReadPending { context.read() }
     }
 
@@ -71,16 +80,15 @@ final class RequestPipeliningGate: ChannelDuplexHandler {
         guard context.channel.isActive else { return }
         guard !self.isBypassed else { return context.fireChannelRead(data) }
         let connection = self.connection
-        guard self.input.count < Self.inputLimit else { return connection.close() }
+        guard self.input.readableBytes < Self.inputLimit else { return connection.close() }
         // Copying the bytes lets SwiftNIO reuse its receive buffer.
-        Self.unwrapInboundIn(data).withUnsafeReadableBytes {
-            if self.input.isEmpty { self.input = Array($0)[...] } else { self.input += $0 }
-        }
+        self.input.discardReadBytes()
+        self.input.writeImmutableBuffer(Self.unwrapInboundIn(data))
         let isFirst = !exchange(&self.hasRead, with: true)
         guard connection.acceptsInput, !exchange(&self.isScheduled, with: true) else { return }
         // A health check is cheap and must not wait behind a flood of requests from the same user.
         if isFirst, let prefix = connection.server.router.healthCheckPrefix,
-            self.input.starts(with: prefix)
+            self.input.readableBytesView.starts(with: prefix)
         {
             return self.parse()
         }
@@ -92,9 +100,9 @@ final class RequestPipeliningGate: ChannelDuplexHandler {
     /// It never calls the parser directly.
     func resume() {
         guard !self.isScheduled else { return }
-        if self.input.isEmpty {
-            // An empty slice still retains its storage.
-            self.input = []
+        if self.input.readableBytes == 0 {
+            // An empty buffer still retains its storage.
+            self.input = ByteBuffer()
             if exchange(&self.isReadPending, with: false) { self.context?.read() }
         } else if self.connection.acceptsInput {
             self.isScheduled = true
@@ -108,7 +116,7 @@ final class RequestPipeliningGate: ChannelDuplexHandler {
     ///
     /// - Throws: An error if the channel has closed, or if the client sent data too early.
     func bypass(to handler: ChannelSplice) throws {
-        guard let context = self.context, self.input.isEmpty else {
+        guard let context = self.context, self.input.readableBytes == 0 else {
             throw ChannelError.ioOnClosedChannel
         }
         let options = context.channel.syncOptions
@@ -119,34 +127,50 @@ final class RequestPipeliningGate: ChannelDuplexHandler {
         for (option, seconds) in [(TCP_KEEPIDLE, 15), (TCP_KEEPINTVL, 5)] {
             try? options?.setOption(.tcpOption(.init(rawValue: option)), value: .init(seconds))
         }
-        try context.pipeline.syncOperations.addHandler(handler)
+        try context.pipeline.syncOperations.addHandler(handler, position: .after(self))
         self.isBypassed = true
         self.resume()
     }
 
     /// Parses at most one request.
     private func parse() {
-        let connection = self.connection
-        for _ in 0..<Self.partLimit {
-            guard !self.input.isEmpty, connection.acceptsInput else { break }
-            let count = self.input.count
-            guard let part = try? self.parser.parse(&self.input) else {
-                connection.rejectMalformedRequest()
-                break
-            }
-            let isComplete = self.parser.finishRequest()
-            if case .body(let bytes) = part {
-                connection.receive(bytes)
-            } else {
-                guard connection.admitFraming(count - self.input.count) else { break }
-                if case .head(let head) = part { connection.receive(head) }
-            }
-            if isComplete {
-                connection.receiveEnd()
-                break
-            }
+        var budget = Self.partLimit
+        while budget > 0, self.input.readableBytes > 0, self.connection.acceptsInput {
+            guard let count = self.parseNextPiece() else { break }
+            budget -= max(1, count)
         }
         self.isScheduled = false
         self.resume()
+    }
+
+    /// Passes the next piece of input through the parser to the connection.
+    ///
+    /// - Returns: The number of parts in it, or `nil` if the request is complete or was rejected.
+    private func parseNextPiece() -> Int? {
+        let connection = self.connection
+        let length = min(self.parser.pieceLength(of: self.input), Self.readBytes)
+        let isHead = self.parser.isAtHead
+        guard !isHead || connection.admitFraming(length),
+            let piece = self.input.readSlice(length: length)
+        else { return nil }
+        self.context?.fireChannelRead(NIOAny(piece))
+        let parts = self.parser.takeParts()
+        var framingBytes = isHead ? 0 : length
+        for part in parts {
+            guard connection.acceptsInput else { return nil }
+            switch part {
+            case .head(let head): connection.receive(head)
+            case .body(let bytes):
+                framingBytes -= bytes.readableBytes
+                connection.receive(bytes.readableBytesView)
+            case .end:
+                if connection.admitFraming(framingBytes) { connection.receiveEnd() }
+                return nil
+            case .malformed:
+                connection.rejectMalformedRequest()
+                return nil
+            }
+        }
+        return connection.acceptsInput && connection.admitFraming(framingBytes) ? parts.count : nil
     }
 }
