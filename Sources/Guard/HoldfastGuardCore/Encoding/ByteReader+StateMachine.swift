@@ -1,50 +1,105 @@
 import HoldfastCore
 
-/// Decodes the parts of a serialized `GuardStateMachine`.
+/// Decodes the state that a guard passes to the program that replaces it (G14).
+///
+/// Each method reads what the method of the same name in `ByteWriter+StateMachine.swift` writes, in
+/// the same order. An enum is a tag byte and then its payload, and an optional is a flag and then its
+/// value. Every count has a limit. The methods throw `GuardFrameError` or `WireFormatError`.
 extension ByteReader {
+    // MARK: The guard
+
     mutating func settings() throws -> GuardStateMachine.Settings {
-        GuardStateMachine.Settings(
-            incarnation: try self.integer(), containment: try self.value(.containment),
-            allowedUsers: try self.bool() ? .any : .only(try self.users()),
+        let incarnation = try self.integer(UInt64.self)
+        let containment: Containment = try self.value(.containment)
+        let allowsAnyUser = try self.bool()
+        let users =
+            allowsAnyUser
+            ? []
+            : try self.elements(upTo: Limits.allowedUserCount, .users) {
+                try $0.integer(UInt32.self)
+            }
+        return GuardStateMachine.Settings(
+            incarnation: incarnation, containment: containment,
+            allowedUsers: allowsAnyUser ? .any : .only(users),
             runLimit: try self.count(upTo: Limits.runCount, .runs),
             acknowledgmentTimeout: try self.guardDuration())
     }
 
-    private mutating func users() throws -> [UInt32] {
-        let count = try self.count(upTo: Limits.allowedUserCount, .users)
-        var users: [UInt32] = []
-        for _ in 0..<count { users.append(try self.integer()) }
-        return users
+    mutating func servedSession() throws -> GuardStateMachine.ServedSession {
+        GuardStateMachine.ServedSession(session: try self.guardSession(), lease: try self.lease())
     }
 
-    mutating func servedSession() throws -> GuardStateMachine.ServedSession {
-        let session = try self.guardSession()
-        let lease: GuardStateMachine.Lease
+    private mutating func lease() throws -> GuardStateMachine.Lease {
         switch try self.byte() {
-        case 1: lease = .waiting
+        case 1: .waiting
         case 2:
-            lease = .valid(
+            .valid(
                 GuardDeadlines(soft: try self.clockReading(), hard: try self.clockReading()),
                 isPastSoft: try self.bool())
-        case 3: lease = .fencing(since: try self.clockReading(), isOverdue: try self.bool())
-        case 4: lease = .fenced
+        case 3: .fencing(since: try self.clockReading(), isOverdue: try self.bool())
+        case 4: .fenced
         default: throw GuardFrameError.invalid(.state)
         }
-        return GuardStateMachine.ServedSession(session: session, lease: lease)
     }
 
+    mutating func shutdownState() throws -> GuardStateMachine.ShutdownState {
+        switch try self.byte() {
+        case 1: .notRequested
+        case 2: .stopping
+        case 3: .awaitingAcknowledgment(until: try self.deadline())
+        case 4: .finished
+        default: throw GuardFrameError.invalid(.state)
+        }
+    }
+
+    mutating func exits(upTo limit: Int) throws -> [UnacknowledgedExits.Entry] {
+        try self.elements(upTo: limit, .runs) {
+            UnacknowledgedExits.Entry(name: try $0.runName(), exit: try $0.runExit())
+        }
+    }
+
+    // MARK: Runs
+
+    /// Reads all slots, of which the empty ones are `nil`.
     mutating func runs(upTo limit: Int) throws -> [GuardRun?] {
-        let count = try self.count(upTo: limit, .runs)
-        var runs: [GuardRun?] = []
-        for _ in 0..<count { runs.append(try self.bool() ? try self.run() : nil) }
-        return runs
+        try self.elements(upTo: limit, .runs) { slot in try slot.ifPresent { try $0.run() } }
     }
 
     private mutating func run() throws -> GuardRun {
+        var run = try self.launchedRun()
+
+        // What the guard is doing to the run.
+        run.isStarting = try self.bool()
+        run.stopState = try self.stopState()
+        run.freezeState = try self.freezeState()
+        run.trialFreeze = try self.ifPresent { try $0.trialFreeze() }
+        // G11: only a run that was killed can be halted.
+        guard run.freezeState != .halted || run.stopState == .killed else {
+            throw GuardFrameError.invalid(.action)
+        }
+
+        // What the guard will report when the run has ended.
+        run.mainExit = try self.ifPresent { try $0.mainExit() }
+        run.cause = try self.value(.cause)
+        run.details = try self.runDetails()
+        run.signaledAt = try self.ifPresent { try $0.clockReading() }
+        run.ranOutOfMemory = try self.bool()
+        run.mustStayInForeground = try self.bool()
+
+        // Its relations to the runner, the agent and other runs.
+        run.runner = try self.ifPresent { try $0.runnerState() }
+        run.waitingRevocations = try self.revocations()
+        run.dependencies = try self.dependencies()
+        run.attachment = try self.ifPresent { try $0.attachmentInfo() }
+        return run
+    }
+
+    /// Reads the properties that a run has had since its launch.
+    private mutating func launchedRun() throws -> GuardRun {
         let name = try self.runName()
         let stopGrace = try self.guardDuration()
         let onDeadline: LeaseDeadlinePolicy = try self.value(.action)
-        let freezeLimit = try self.bool() ? try self.guardDuration() : nil
+        let freezeLimit = try self.ifPresent { try $0.guardDuration() }
         let waitsForOrphans = try self.bool()
         let processID = try self.integer(Int32.self)
         guard processID >= 0 else { throw GuardFrameError.invalid(.runs) }
@@ -52,32 +107,19 @@ extension ByteReader {
             name: name, stopGrace: stopGrace, onDeadline: onDeadline, freezeLimit: freezeLimit,
             waitsForOrphans: waitsForOrphans, launchedAt: try self.clockReading())
         run.processID = processID
-        run.isStarting = try self.bool()
-        run.stopState = try self.stopState()
-        run.freezeState = try self.freezeState()
-        if try self.bool() {
-            run.trialFreeze = TrialFreeze(
-                until: try self.deadline(),
-                pendingRequest: try self.bool() ? try self.integer(UInt64.self) : nil,
-                hasEscaped: try self.bool())
-        }
-        guard run.freezeState != .halted || run.stopState == .killed else {
-            throw GuardFrameError.invalid(.action)
-        }
-        if try self.bool() {
-            guard let status = try self.exitStatus() else { throw GuardFrameError.invalid(.status) }
-            run.mainExit = GuardRun.MainExit(status: status, duration: try self.guardDuration())
-        }
-        run.cause = try self.value(.cause)
-        run.details = try self.runDetails()
-        if try self.bool() { run.signaledAt = try self.clockReading() }
-        run.ranOutOfMemory = try self.bool()
-        run.mustStayInForeground = try self.bool()
-        if try self.bool() { run.runner = try self.runnerState() }
-        run.waitingRevocations = try self.revocations()
-        run.dependencies = try self.dependencies()
-        if try self.bool() { run.attachment = try self.attachmentInfo() }
         return run
+    }
+
+    private mutating func trialFreeze() throws -> TrialFreeze {
+        TrialFreeze(
+            until: try self.deadline(),
+            pendingRequest: try self.ifPresent { try $0.integer(UInt64.self) },
+            hasEscaped: try self.bool())
+    }
+
+    private mutating func mainExit() throws -> GuardRun.MainExit {
+        guard let status = try self.exitStatus() else { throw GuardFrameError.invalid(.status) }
+        return GuardRun.MainExit(status: status, duration: try self.guardDuration())
     }
 
     private mutating func attachmentInfo() throws -> ProcessAttachmentState {
@@ -106,6 +148,7 @@ extension ByteReader {
         }
     }
 
+    /// Reads the tokens whose revocation waits for the run to end, which must be in ascending order.
     private mutating func revocations() throws -> [Token] {
         let count = Int(try self.byte())
         guard count <= Limits.waitingRevocationCount else { throw GuardFrameError.tooLong(.token) }
@@ -120,26 +163,9 @@ extension ByteReader {
         return tokens
     }
 
-    mutating func exits(upTo limit: Int) throws -> [UnacknowledgedExits.Entry] {
-        let count = try self.count(upTo: limit, .runs)
-        var entries: [UnacknowledgedExits.Entry] = []
-        for _ in 0..<count {
-            entries.append(
-                UnacknowledgedExits.Entry(name: try self.runName(), exit: try self.runExit()))
-        }
-        return entries
-    }
+    // MARK: Building blocks
 
-    mutating func shutdownState() throws -> GuardStateMachine.ShutdownState {
-        switch try self.byte() {
-        case 1: .notRequested
-        case 2: .stopping
-        case 3: .awaitingAcknowledgment(until: try self.deadline())
-        case 4: .finished
-        default: throw GuardFrameError.invalid(.state)
-        }
-    }
-
+    /// Reads a time that may exceed a valid clock reading by up to the maximum duration.
     private mutating func deadline() throws -> ClockReading {
         let reading = ClockReading(
             boot: try self.integer(), monotonic: try self.integer(), raw: try self.integer())
@@ -151,6 +177,16 @@ extension ByteReader {
             }
         }
         return reading
+    }
+
+    private mutating func ifPresent<Value>(_ read: (inout Self) throws -> Value) throws -> Value? {
+        try self.bool() ? try read(&self) : nil
+    }
+
+    private mutating func elements<Value>(
+        upTo limit: Int, _ field: GuardFrameField, _ read: (inout Self) throws -> Value
+    ) throws -> [Value] {
+        try (0..<self.count(upTo: limit, field)).map { _ in try read(&self) }
     }
 
     private mutating func count(
