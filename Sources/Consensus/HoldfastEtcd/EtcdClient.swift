@@ -133,7 +133,11 @@ package final class EtcdClient: StoreClient {
             } catch {
                 // A token expires when it is unused, when etcd restarts, and when a role changes.
                 let signs = ["invalid auth token", "auth store is old", "user name is empty"]
-                guard signs.contains(where: error.message.contains) else { throw error }
+                guard signs.contains(where: error.message.contains) else {
+                    // A restored etcd never answers a token that is newer than its snapshot.
+                    self.token = nil
+                    throw error
+                }
             }
         }
         try self.logIn(by: deadline)
