@@ -22,13 +22,12 @@ struct InterfaceTests {
 
     @Test("The command reference contains the --help output of every command")
     func commandReference() throws {
-        let dump = try Self.output(of: ["holdfast", "--experimental-dump-help"])
-        let commands = try JSONDecoder().decode(HelpDump.self, from: Data(dump.utf8))
-            .command.invocations.filter { $0.last != "help" }
+        let commands = try Self.root().invocations.filter { $0.last != "help" }
         try #require(commands.contains { $0.count > 2 }, "nested subcommands were not discovered")
         var lines: [String] = []
         for words in commands + [["holdfastd"]] {
-            let help = try Self.output(of: words + ["--help"])
+            let request = words == ["holdfast"] ? ["help", "--all"] : ["--help"]
+            let help = try Self.output(of: words + request)
             #expect(help.contains("\nEXAMPLES:\n"), "\(words) has no examples")
             lines += HelpPage(words, help).markdown
         }
@@ -38,6 +37,22 @@ struct InterfaceTests {
             "## holdfast-guard", "", "```text", help.trimmingCharacters(in: .newlines), "```",
         ]
         try GoldenSet.check(referencePage: "commands.md", lines)
+    }
+
+    @Test("The short help fits one screen, and names only commands that exist")
+    func shortHelp() throws {
+        let lines = try Self.output(of: ["holdfast", "--help"]).components(separatedBy: "\n")
+        #expect(lines.count < 24 && lines.allSatisfy { $0.count <= 80 })
+        let names = try Self.root().subcommands?.map(\.commandName) ?? []
+        let listed = lines.filter { $0.hasPrefix("  ") }.compactMap {
+            $0.split(separator: " ").first { $0 != "holdfast" }.map(String.init)
+        }
+        #expect(listed.count > 10 && listed.allSatisfy(names.contains))
+    }
+
+    private static func root() throws -> Command {
+        let dump = try Self.output(of: ["holdfast", "--experimental-dump-help"])
+        return try JSONDecoder().decode(HelpDump.self, from: Data(dump.utf8)).command
     }
 
     private static func output(of words: [String]) throws -> String {

@@ -35,49 +35,51 @@ struct HoldfastCommand: ParsableCommand {
         version: Version.text,
         groupedSubcommands: [
             CommandGroup(
-                name: "Development", subcommands: [DevCommand.self]),
-            CommandGroup(
-                name: "Cluster",
-                subcommands: [
-                    InitCommand.self, InviteCommand.self, JoinCommand.self, LeaveCommand.self,
-                    RemoveCommand.self, ReachCommand.self, RekeyCommand.self,
-                    VotersCommand.self, DrainCommand.self, UndrainCommand.self,
-                    BalanceCommand.self,
-                    BackupCommand.self, RecoverCommand.self,
-                ]),
-            CommandGroup(
                 name: "Job definition",
                 subcommands: [
                     CheckCommand.self, DiffCommand.self, ApplyCommand.self, UndoCommand.self,
                     RevisionsCommand.self, DeleteCommand.self, GetCommand.self, ImportCommand.self,
                 ]),
             CommandGroup(
-                name: "Execution",
+                name: "Job control",
                 subcommands: [
-                    RunCommand.self, LockCommand.self, StartCommand.self, StopCommand.self,
-                    RestartCommand.self, MoveCommand.self, ReloadCommand.self, SignalCommand.self,
-                    DrillCommand.self,
-                    ConnectCommand.self, EachCommand.self, QueueCommand.self,
+                    RunCommand.self, StartCommand.self, StopCommand.self, RestartCommand.self,
+                    MoveCommand.self, ReloadCommand.self, SignalCommand.self, DrillCommand.self,
+                    ConnectCommand.self,
                 ]),
-            CommandGroup(
-                name: "Storage", subcommands: [KVCommand.self, SeqCommand.self]),
             CommandGroup(
                 name: "Inspection",
                 subcommands: [
-                    WhereisCommand.self, ShowCommand.self, PsCommand.self, HostsCommand.self,
-                    StatusCommand.self, EventsCommand.self, LogsCommand.self, DoctorCommand.self,
+                    PsCommand.self, ShowCommand.self, LogsCommand.self, HistoryCommand.self,
+                    WhyCommand.self, WhereisCommand.self, EventsCommand.self, AlertCommand.self,
                     UICommand.self,
                 ]),
             CommandGroup(
                 name: "Schedule",
                 subcommands: [
-                    TimersCommand.self, NextCommand.self, HistoryCommand.self, WhyCommand.self,
-                    RunNowCommand.self, PauseCommand.self, ResumeCommand.self,
-                    AcknowledgeCommand.self, AuditCommand.self,
+                    TimersCommand.self, NextCommand.self, RunNowCommand.self, PauseCommand.self,
+                    ResumeCommand.self, AcknowledgeCommand.self, AuditCommand.self,
+                    SilenceCommand.self, UnsilenceCommand.self,
                 ]),
             CommandGroup(
-                name: "Alert",
-                subcommands: [AlertCommand.self, SilenceCommand.self, UnsilenceCommand.self]),
+                name: "Application",
+                subcommands: [
+                    LockCommand.self, QueueCommand.self, EachCommand.self, KVCommand.self,
+                    SeqCommand.self,
+                ]),
+            CommandGroup(
+                name: "Cluster",
+                subcommands: [
+                    DevCommand.self, InitCommand.self, InviteCommand.self, JoinCommand.self,
+                    StatusCommand.self, HostsCommand.self, DoctorCommand.self,
+                ]),
+            CommandGroup(
+                name: "Maintenance",
+                subcommands: [
+                    DrainCommand.self, UndrainCommand.self, BalanceCommand.self, LeaveCommand.self,
+                    RemoveCommand.self, VotersCommand.self, ReachCommand.self, RekeyCommand.self,
+                    BackupCommand.self, RecoverCommand.self,
+                ]),
         ])
 
     /// The names of the read-only commands, as typed on the command line.

@@ -24,6 +24,10 @@ struct StrictCommandLineParser {
         // Handle these cases early. ArgumentParser is slow to detect them, and its parsing time
         // grows with each argument.
         if words == ["--version"] || words == ["version"] { throw CleanExit.message(Version.text) }
+        if ShortHelp.requests.contains(words) { throw CleanExit.message(ShortHelp.text) }
+        if words == ["help", "--all"] || words == ["--help", "--all"] {
+            throw CleanExit.message(HoldfastCommand.helpMessage())
+        }
         if ["run", "each", "queue"].contains(words.first),
             words.drop(while: { $0 != "--" }).count > 2 * Limits.argumentCount
         {
@@ -172,7 +176,8 @@ struct StrictCommandLineParser {
     }
 
     private static func helpHint(_ path: [String]) -> String {
-        "see '\((["holdfast"] + path).joined(separator: " ")) --help'"
+        path.isEmpty
+            ? "see 'holdfast help --all'" : "see 'holdfast \(path.joined(separator: " ")) --help'"
     }
 
     private static func unknownCommandError(
