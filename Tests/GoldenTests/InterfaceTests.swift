@@ -6,8 +6,19 @@ import Testing
 struct InterfaceTests {
     /// A command in the output of ArgumentParser's `--experimental-dump-help`.
     private struct Command: Decodable {
+        struct Argument: Decodable {
+            var names: [[String: String]]?
+            var kind: String
+            var valueName: String?
+        }
+
         var commandName: String
+        var arguments: [Argument]?
         var subcommands: [Command]?
+
+        var allArguments: [Argument] {
+            (self.arguments ?? []) + (self.subcommands ?? []).flatMap(\.allArguments)
+        }
 
         /// The command lines that invoke this command and each of its subcommands.
         var invocations: [[String]] {
@@ -48,6 +59,19 @@ struct InterfaceTests {
             $0.split(separator: " ").first { $0 != "holdfast" }.map(String.init)
         }
         #expect(listed.count > 10 && listed.allSatisfy(names.contains))
+    }
+
+    @Test("An option takes the same kind of value in every command")
+    func optionTypes() throws {
+        var values: [String: Set<String?>] = [:]
+        for argument in try Self.root().allArguments {
+            for name in argument.names ?? [] where name["kind"] == "long" {
+                values[name["name"] ?? "", default: []]
+                    .insert(argument.kind == "option" ? argument.valueName : nil)
+            }
+        }
+        #expect(values.count > 80)
+        #expect(values.filter { $0.value.count > 1 } == [:])
     }
 
     private static func root() throws -> Command {

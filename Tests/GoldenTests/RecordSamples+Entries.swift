@@ -34,7 +34,7 @@ extension RecordSamples {
             command: ["/bin/convert", "a.png"],
             environment: [EnvironmentVariable(name: "A", value: "b")], directory: "/srv",
             priority: -5, added: self.time(0), delay: .seconds(30))
-        assigned.phase = .assigned(assignment, isDropped: true)
+        assigned.phase = .assigned(assignment, isDeleted: true)
         (assigned.assignedHost, assigned.isStaged) = (self.runOutcome().session.host, true)
         (assigned.failureCount, assigned.attemptCount) = (1, 2)
         assigned.attempts = [QueuedTask.Attempt(assignment: assignment, outcome: self.runOutcome())]

@@ -196,7 +196,7 @@ struct SmokeTests {
             }
             let ticks = Self.lines(of: "ticks", cluster)
             #expect(ticks == Set(ticks).sorted())
-            try cluster.expectCommand("holdfast audit")
+            try cluster.expectCommand("holdfast timers --verify")
         }
     }
 

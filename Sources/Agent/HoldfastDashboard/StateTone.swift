@@ -28,7 +28,7 @@ enum StateTone: String, TemplateValue {
         case .done: self = .good
         case .failed, .held: self = .bad
         case .running: self = .info
-        case .pending, .dropped, .unknown: self = .idle
+        case .pending, .deleted, .unknown: self = .idle
         }
     }
 

@@ -58,8 +58,7 @@ struct HoldfastCommand: ParsableCommand {
                 name: "Schedule",
                 subcommands: [
                     TimersCommand.self, NextCommand.self, RunNowCommand.self, PauseCommand.self,
-                    ResumeCommand.self, AcknowledgeCommand.self, AuditCommand.self,
-                    SilenceCommand.self, UnsilenceCommand.self,
+                    ResumeCommand.self, AcknowledgeCommand.self,
                 ]),
             CommandGroup(
                 name: "Application",
@@ -86,8 +85,8 @@ struct HoldfastCommand: ParsableCommand {
     static let readOnlyCommandNames: Set = [
         "check", "diff", "get", "show", "whereis", "ps", "hosts", "status", "events", "logs",
         "doctor", "import", "timers", "next",
-        "history", "why", "audit", "kv", "kv get", "kv list", "kv owner", "kv watch",
-        "seq", "seq info", "seq map", "seq watch", "queue", "queue ls", "queue show",
+        "history", "why", "kv", "kv get", "kv list", "kv owner", "kv watch",
+        "seq", "seq list", "seq map", "seq watch", "queue", "queue list", "queue show",
         "alert", "alert list",
         "queue wait",
     ]

@@ -83,7 +83,7 @@ enum JobLatencyBenchmark {
         let socket = cluster.hosts[0].hostDirectory + "/holdfast.sock"
         let sample = try LatencySample.measure(Self.rounds) {
             let command = [
-                BenchmarkExecutables.cli, "whereis", "--socket", socket, key, "--wait", "10s",
+                BenchmarkExecutables.cli, "whereis", "--socket", socket, key, "--timeout", "10s",
             ]
             guard try SpawnedProcess.run(command) == 0 else {
                 throw BenchmarkError("whereis failed")

@@ -44,7 +44,7 @@ struct ClientOperationTests {
         }
     }
 
-    @Test("A task is added once, listed, retried and dropped")
+    @Test("A task is added once, listed, retried and deleted")
     func queues() async throws {
         try await Self.withClient { _, holdfast async throws in
             var request = TaskRequest(command: ["/bin/true"])
@@ -63,7 +63,7 @@ struct ClientOperationTests {
             #expect(
                 await Self.code { try await holdfast.retryTask("pay", in: "q", ifIn: [.held]) }
                     == .conflict)
-            #expect(try await holdfast.dropTask("pay", in: "q").state == .dropped)
+            #expect(try await holdfast.deleteTask("pay", in: "q").state == .deleted)
             #expect(await Self.code { try await holdfast.task("x", in: "q") } == .notFound)
             request.delay = .nan
             #expect(

@@ -142,7 +142,7 @@ struct AlertControllerTests {
             let outcome = self.failure()
             var task = QueuedTask(command: ["/a"], added: self.now.wall)
             task.phase = .assigned(
-                .init(slot: 1, turn: outcome.token, entryToken: 1), isDropped: false)
+                .init(slot: 1, turn: outcome.token, entryToken: 1), isDeleted: false)
             self.write(
                 try #require(QueuedTaskID(try Key(id), in: queue)).entry,
                 task.afterAssignment(outcome, QueuePolicy(), at: self.now.wall)?.bytes)

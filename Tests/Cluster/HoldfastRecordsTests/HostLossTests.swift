@@ -15,7 +15,7 @@ struct HostLossTests {
         _ policy: QueuePolicy = .init()
     ) throws -> QueuedTask {
         var task = task
-        task.phase = .assigned(.init(slot: 1, turn: 1, entryToken: 1), isDropped: false)
+        task.phase = .assigned(.init(slot: 1, turn: 1, entryToken: 1), isDeleted: false)
         task.due = Self.now
         let session = SessionID(host: try HostName("h1"), epoch: 1)
         let outcome = RunOutcome(

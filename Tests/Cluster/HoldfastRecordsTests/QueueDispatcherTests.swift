@@ -63,7 +63,7 @@ struct QueueDispatcherTests {
             case 3, 4: self.dispatch(host)
             case 5, 6, 7: self.deliver(isFaultFree: isFaultFree)
             case 8: self.runSlot(key, isFaultFree: isFaultFree)
-            default: if !isFaultFree { self.addOrDropTask(name) }
+            default: if !isFaultFree { self.addOrDeleteTask(name) }
             }
         }
 
@@ -149,14 +149,14 @@ struct QueueDispatcherTests {
             self.runs[command, default: []].append(token)
         }
 
-        private func addOrDropTask(_ name: QueuedTaskID) {
+        private func addOrDeleteTask(_ name: QueuedTaskID) {
             guard var task = self.entries[name.entry]?.task, task.phase != .done else {
                 return self.write(
                     QueuedTask(command: ["\(self.random.next())"], added: self.now), name)
             }
             guard self.pick(10) == 0 else { return }
             guard let assignment = task.assignment else { return self.write(nil, name) }
-            task.phase = .assigned(assignment, isDropped: true)
+            task.phase = .assigned(assignment, isDeleted: true)
             self.write(task, name)
         }
     }
@@ -186,7 +186,7 @@ struct QueueDispatcherTests {
         var spec = JobSpec(command: QueuePolicy.placeholderCommand)
         spec.queue = QueuePolicy()
         var task = QueuedTask(command: ["task"], added: now)
-        task.phase = .assigned(.init(slot: 1, turn: 1, entryToken: 1), isDropped: false)
+        task.phase = .assigned(.init(slot: 1, turn: 1, entryToken: 1), isDeleted: false)
         var slot = KeyRecord()
         slot.job = task.attempt(old, in: spec, preferring: nil).map {
             JobDefinition(spec: $0, generation: 1, isWanted: false, isTransient: true)

@@ -79,7 +79,7 @@ struct TaskDependencyTests {
         #expect(queue.index.waitingCount == 1 && queue.index.dependencies.count == 0)
     }
 
-    @Test("A failed, held or dropped task blocks its indirect dependents until it succeeds")
+    @Test("A failed, held or deleted task blocks its indirect dependents until it succeeds")
     func blockers() throws {
         var queue = Queue()
         let (first, second) = (try Key("a"), try Key("b"))

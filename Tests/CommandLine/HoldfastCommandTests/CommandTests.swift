@@ -55,7 +55,8 @@ struct CommandTests {
             try Self.startJobs(on: server)
             let cases: [([String], start: Bool, stale: Bool, wait: Duration?)] = [
                 ([], true, false, nil), (["--no-start"], false, false, nil),
-                (["--stale"], false, true, nil), (["--wait", "1m30s"], true, false, .seconds(90)),
+                (["--stale"], false, true, nil),
+                (["--timeout", "1m30s"], true, false, .seconds(90)),
             ]
             for (options, start, stale, wait) in cases {
                 let result = try CommandOutput.runCLI(
@@ -271,10 +272,10 @@ struct CommandTests {
         "An invalid command line exits 64 with an error and a hint",
         arguments: [
             [], ["whereis"], ["whereis", "a", "b"], ["whereis", ""], ["whereis", "a\nb"],
-            ["fly"], ["whereis", "x", "--wait", "5"], ["whereis", "x", "--wait", "61m"],
-            ["stop", "x", "--wait", "2h"], ["whereis", "x", "--jsn"], ["run", "x"],
+            ["fly"], ["whereis", "x", "--timeout", "5"], ["whereis", "x", "--timeout", "61m"],
+            ["stop", "x", "--timeout", "2h"], ["whereis", "x", "--jsn"], ["run", "x"],
             ["run", "x", "--restart", "often", "--", "a"], ["run", "x", "--env", "A", "--", "a"],
-            ["stop", "x", "--wait", "1s", "--no-wait"], ["logs", "x", "-n", "-1"],
+            ["stop", "x", "--timeout", "1s", "--no-wait"], ["logs", "x", "-n", "-1"],
             ["get", "-o", "xml"], ["dev", "--hosts", "0"], ["dev", "--hosts", "16"],
             ["dev", "--term", "1ms"], ["dev", "--base-port", "0"],
         ])
@@ -301,7 +302,7 @@ struct CommandTests {
             #expect(
                 first.output.replacing(/412[12]/, with: "N").split(separator: "\n").sorted() == [
                     "'odd key'       created    running on h1 (pid N)",
-                    "KEY             OUTCOME    NOTE",
+                    "JOB             OUTCOME    NOTE",
                     "billing-worker  created    running on h1 (pid N)",
                 ])
             #expect(first.status == 0)
@@ -342,7 +343,7 @@ struct CommandTests {
         let missingProgram = "version: 1\njobs:\n  a: {command: [/no/such/program]}\n"
         #expect(try CommandOutput.runCLI(["check", "-"], input: missingProgram).status == 0)
         #expect(
-            try CommandOutput.runCLI(["check", "-", "--host"], input: missingProgram).status == 1)
+            try CommandOutput.runCLI(["check", "-", "--local"], input: missingProgram).status == 1)
     }
 
     @Test("check exits 1 for a large file that has only a comment", .gateOnly)
@@ -471,7 +472,7 @@ struct CommandTests {
             try Self.startJobs(on: server)
             let listed = try CommandOutput.runCLI(["ps"], socket: server.socket)
             let lines = listed.output.split(separator: "\n").map(String.init)
-            #expect(lines[0].hasPrefix("KEY             STATE    HOST   PID"))
+            #expect(lines[0].hasPrefix("JOB             STATE    HOST   PID"))
             #expect(lines[1].hasPrefix("billing-worker  running  h1    4121"))
             #expect(lines[2].hasPrefix("'odd key'       running  h1    4122"))
             #expect(!listed.output.contains("\u{1B}"))

@@ -114,7 +114,7 @@ struct CrontabImportTests {
             .crontab, ["-": "@daily flock -n /run/db /opt/a\n@daily flock /run/db /opt/b >x"])
         #expect(
             fixture.jobs.map(\.spec.command.last) == [
-                "holdfast lock files/run/db --wait 0 -- flock -n /run/db /opt/a",
+                "holdfast lock files/run/db --timeout 0 -- flock -n /run/db /opt/a",
                 "holdfast lock files/run/db -- flock /run/db /opt/b >x",
             ])
         #expect(fixture.result.warningCount == 0)

@@ -348,7 +348,7 @@ private struct SingleSlotQueueHarness {
     mutating func stage(_ id: String) -> JobSpec? {
         guard let name = Self.name(id) else { return nil }
         var task = QueuedTask(command: [id], added: Self.now)
-        task.phase = .assigned(.init(slot: 1, turn: 2, entryToken: self.counter), isDropped: false)
+        task.phase = .assigned(.init(slot: 1, turn: 2, entryToken: self.counter), isDeleted: false)
         (task.assignedHost, task.isStaged) = (MutationTest.host, true)
         self.write(task, name)
         return task.attempt(name, in: nil, preferring: nil)

@@ -118,7 +118,7 @@ private struct SoleVoter {
         host.change(MutationTest.key.text, change)
         let now = WallTime(milliseconds: 0)
         var task = QueuedTask(command: ["task"], added: now)
-        task.phase = .assigned(.init(slot: 1, turn: 1, entryToken: 1), isDropped: false)
+        task.phase = .assigned(.init(slot: 1, turn: 1, entryToken: 1), isDeleted: false)
         task.assignedHost = MutationTest.hostNames[0]
         guard let name = QueuedTaskID(MutationTest.key, in: MutationTest.key) else { return false }
         let put = EntryPut(value: task.bytes, condition: .absent, at: now)

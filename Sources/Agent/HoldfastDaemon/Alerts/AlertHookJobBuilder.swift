@@ -192,7 +192,7 @@ struct AlertHookJobBuilder {
         let (key, state) = (TerminalSanitizer.shellQuote(updates[0].key.text), updates[0].state)
         if state.reason == AlertPolicy.JobStatus.deletedReason { return text }
         if updates[0].spec.queue != nil {
-            return text + "\nFor details, run:\n    holdfast queue ls \(key) --failed\n"
+            return text + "\nFor details, run:\n    holdfast queue list \(key) --failed\n"
         }
         text += "\nFor details, run:\n    holdfast show \(key)\n"
         if state.host != nil, !state.reason.hasPrefix("failed to start") {

@@ -287,7 +287,7 @@ final class DashboardPages {
             throw APIFailure(
                 status: 404, summary: "cannot find task '\(id)'",
                 why: "queue '\(queue)' has no task with this ID",
-                next: "the task may have been dropped, or removed after its retention time",
+                next: "the task may have been deleted, or removed after its retention time",
                 exit: .unknownKey)
         }
         guard let slot = task.slot.flatMap({ try? Key($0) }),

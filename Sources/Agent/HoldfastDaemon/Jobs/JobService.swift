@@ -279,7 +279,7 @@ final class JobService {
         APIFailure(
             status: 409, summary: "\(summary) '\(key)'", why: "'\(key)' is a queue, not a job",
             next:
-                "list its tasks with 'holdfast queue ls \(TerminalSanitizer.shellQuote(key.text))', "
+                "list its tasks with 'holdfast queue list \(TerminalSanitizer.shellQuote(key.text))', "
                 + "then inspect one with 'holdfast queue show'",
             exit: .badData)
     }

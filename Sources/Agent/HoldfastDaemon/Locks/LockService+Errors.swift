@@ -64,7 +64,7 @@ extension LockService {
         case .busy(let lock):
             return fail(
                 409, LockStateDocument.text(lock),
-                "try again later, or use --wait; \(LockBreakHints.breakLock(key.text))",
+                "try again later, or use --timeout; \(LockBreakHints.breakLock(key.text))",
                 .temporary)
         case .usedByJob:
             return fail(

@@ -32,7 +32,7 @@ package enum FaultToleranceCheck {
             let risk = "no further host failure is tolerated while \(names) cannot vote."
             guard let nonVoter else {
                 return "\(risk) Bring \(missing) back, or replace it: run 'holdfast invite' here "
-                    + "and 'holdfast join --replace \(missing)' on a new host."
+                    + "and 'holdfast join --in-place-of \(missing)' on a new host."
             }
             let automatic = delay.map {
                 " That happens automatically once a voter has been down for "
@@ -49,6 +49,6 @@ package enum FaultToleranceCheck {
             + "'holdfast join'."
             + (suggestsWitness ? " A small witness is enough: 'holdfast join --witness'." : "")
             + " With three hosts, replace a failed one with "
-            + "'holdfast join --replace HOST' instead of removing it."
+            + "'holdfast join --in-place-of HOST' instead of removing it."
     }
 }

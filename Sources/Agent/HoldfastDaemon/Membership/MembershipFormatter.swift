@@ -93,7 +93,7 @@ enum MembershipFormatter {
         case .nameTaken(let host):
             return refused(
                 "\(cluster) already has a host named \(host), with a different data directory",
-                next: "if that host is permanently lost, add --replace \(host). Otherwise, "
+                next: "if that host is permanently lost, add --in-place-of \(host). Otherwise, "
                     + "give this host another name", .configuration)
         case .outdatedRelease(let host):
             return refused(
@@ -102,7 +102,7 @@ enum MembershipFormatter {
         case .hostIsAlive(let host):
             return refused(
                 "\(host) is still up, and only a host that is down can be replaced",
-                next: "stop \(host) and wait a few seconds, or omit --replace", .temporary)
+                next: "stop \(host) and wait a few seconds, or omit --in-place-of", .temporary)
         case .wasRemoved:
             return refused(
                 "this host was removed from \(cluster), and its data is out of date",

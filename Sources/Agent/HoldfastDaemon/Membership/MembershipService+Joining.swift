@@ -101,7 +101,7 @@ extension MembershipService {
         guard !addresses.isEmpty else {
             return fail(
                 "the invitation contains no address, because it was created before the cluster",
-                next: "add --at ADDRESS, or set 'discover' in the host configuration", .usage)
+                next: "add --via ADDRESS, or set 'discover' in the host configuration", .usage)
         }
         self.node.refresh {
             let configuration = self.cache.configuration
@@ -236,7 +236,7 @@ extension MembershipService {
 
     private static let otherAddressHint =
         "specify a reachable address of a member "
-        + "('holdfast join --at ADDRESS' or 'holdfast reach ADDRESS')"
+        + "('holdfast join --via ADDRESS' or 'holdfast reach ADDRESS')"
 
     /// Authenticates and decodes a join response.
     ///

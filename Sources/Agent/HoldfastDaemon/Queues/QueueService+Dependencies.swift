@@ -47,7 +47,7 @@ extension QueueService {
                 guard let found = TaskDependency.on(name.id, entry) else {
                     let failure = APIFailure(
                         status: 404, summary: summary,
-                        why: "the dependency '\(name.id)' was never added, was dropped, or is "
+                        why: "the dependency '\(name.id)' was never added, was deleted, or is "
                             + "older than the queue's 'retention' period",
                         next: "add that task first, or omit the dependency; nothing was added",
                         exit: .unknownKey)

@@ -46,7 +46,7 @@ extension QueueService {
             self.task($0[.task], of: $0[.queue], in: $0[.taskStates], wait: $0[.wait], reply)
         }
         router.handle(.retryTask) { self.change($0, .retry) }
-        router.handle(.dropTask) { self.change($0, .drop) }
+        router.handle(.deleteTask) { self.change($0, .delete) }
     }
 
     private func change(_ request: APIRequest<Void, TaskDocument>, _ action: Action) {

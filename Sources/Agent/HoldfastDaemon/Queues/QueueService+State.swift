@@ -24,7 +24,7 @@ extension QueueService {
         let advice =
             isAdding && !isTaken
             ? "define the queue in a jobs file, or pass --create; nothing was added"
-            : "run 'holdfast queue ls' to list the queues"
+            : "run 'holdfast queue list' to list the queues"
         return APIFailure(
             status: 404, summary: "cannot find queue '\(queue)'",
             why: isTaken ? "the name belongs to a job or a lock" : "no queue has this name",
@@ -91,7 +91,7 @@ extension QueueService {
                 if let task = record.task {
                     document = self.describe(name, task)
                 } else {
-                    document.state = record.deletionCause == .until ? .done : .dropped
+                    document.state = record.deletionCause == .until ? .done : .deleted
                     (document.due, document.host, document.token) = (nil, nil, nil)
                     document.waitingFor = nil
                 }
@@ -133,7 +133,8 @@ extension QueueService {
                 default:
                     completion(
                         .failure(
-                            self.context.failure(summary, response, checkWith: "holdfast queue ls"))
+                            self.context.failure(
+                                summary, response, checkWith: "holdfast queue list"))
                     )
                 }
             }

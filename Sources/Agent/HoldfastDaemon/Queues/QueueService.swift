@@ -85,7 +85,7 @@ final class QueueService {
 
     /// Returns the state of a task, which is `pending` until its slot has reached a staged turn.
     ///
-    /// The slot may start a staged task at any moment (C22). Dropping the task then stops it.
+    /// The slot may start a staged task at any moment (C22). Deleting the task then stops it.
     private func displayedState(of task: QueuedTask, in queue: Key) -> TaskDocument.State {
         guard task.isStaged, task.state == .running, let assignment = task.assignment,
             let slot = TaskAttempt.key(of: assignment.slot, in: queue),
@@ -198,7 +198,7 @@ final class QueueService {
         guard case .entry(let entry, let refusal) = response, let found = entry?.task else {
             return .failure(self.failure("add", name, response))
         }
-        guard !found.isDropped else { return .failure(Self.refusal("add", name, found)) }
+        guard !found.isDeleted else { return .failure(Self.refusal("add", name, found)) }
         guard found.phase != .failed, found.phase != .held else {
             let retry = TaskDocument.retryCommand(name.id.text, in: name.queue.text)
             return .failure(
@@ -249,7 +249,7 @@ final class QueueService {
                 Self.invalidTaskError(
                     queue, "the queue was deleted but still has tasks",
                     "apply the queue's jobs file again, or remove the tasks with "
-                        + "'holdfast queue drop'"))
+                        + "'holdfast queue delete'"))
         }
         guard let role else { return onFailure(self.unknownQueue(queue, isAdding: true)) }
         var spec = JobSpec(command: QueuePolicy.placeholderCommand)
@@ -350,7 +350,7 @@ final class QueueService {
         /// Runs a failed, held or delayed task now, and resets its retries.
         case retry
         /// Deletes the task, and stops it first if it is running.
-        case drop
+        case delete
     }
 
     /// Performs an action on a task, which must be in one of `states` unless that set is empty.
@@ -360,9 +360,9 @@ final class QueueService {
     ) {
         let notFound = APIFailure(
             status: 404, summary: "cannot find the task '\(id)' of '\(queue)'",
-            why: "the task was never added, was dropped, or is older than the queue's "
+            why: "the task was never added, was deleted, or is older than the queue's "
                 + "'retention' period",
-            next: "see 'holdfast queue ls \(TerminalSanitizer.shellQuote(queue.text))'",
+            next: "see 'holdfast queue list \(TerminalSanitizer.shellQuote(queue.text))'",
             exit: .unknownKey)
         func reportMissing() {
             self.context.refreshAll { isComplete in
@@ -377,7 +377,7 @@ final class QueueService {
                 return completion(.failure(self.failure("\(action)", name, response)))
             }
             guard let entry, let task = entry.task else { return reportMissing() }
-            let next = action == .retry ? task.retried(at: self.now) : task.dropped
+            let next = action == .retry ? task.retried(at: self.now) : task.deleted
             let state = self.displayedState(of: task, in: queue)
             guard states.isEmpty || states.contains(state) else {
                 return completion(.failure(Self.refusal("\(action)", name, task, state: state)))
@@ -387,7 +387,7 @@ final class QueueService {
             }
             if action == .show { return completion(.success(self.describe(name, task))) }
             var document = self.describe(name, next ?? task)
-            if action == .drop { document.state = .dropped }
+            if action == .delete { document.state = .deleted }
             self.node.request(.write(next, name, if: .token(entry.token), at: WallClock.read())) {
                 if case .entry(_, nil) = $0 {
                     completion(.success(document))
@@ -410,8 +410,8 @@ final class QueueService {
     {
         APIFailure(
             status: 409, summary: "cannot \(verb) the task '\(name.id)'",
-            why: task.isDropped
-                ? "the task was dropped and is being stopped"
+            why: task.isDeleted
+                ? "the task was deleted and is being stopped"
                 : "the task is \((state ?? task.state).rawValue)",
             next: "see '\(Self.command(showing: name))'; nothing was changed", exit: .negative)
     }
@@ -439,7 +439,7 @@ extension KeyAlert {
     func withListHint(for queue: Key) -> KeyAlert {
         var alert = self
         alert.text +=
-            "; see 'holdfast queue ls \(TerminalSanitizer.shellQuote(queue.text)) --failed'"
+            "; see 'holdfast queue list \(TerminalSanitizer.shellQuote(queue.text)) --failed'"
         return alert
     }
 }
@@ -448,7 +448,7 @@ extension QueuedTask {
     var state: TaskDocument.State {
         switch self.phase {
         case .waiting: .pending
-        case .assigned(_, let isDropped): isDropped ? .dropped : .running
+        case .assigned(_, let isDeleted): isDeleted ? .deleted : .running
         case .done: .done
         case .failed: .failed
         case .held: .held
@@ -493,7 +493,7 @@ extension KeyDocumentBuilder {
                     pause.map { "stopped, and \($0)" } ?? "stopped; use 'holdfast start' to resume"
             }
         } else {
-            document.note = "deleted; apply the queue again, or drop its tasks"
+            document.note = "deleted; apply the queue again, or delete its tasks"
         }
         let count = index.dependencies.count
         if count > 0 { document.dependent = count }

@@ -194,7 +194,7 @@ final class RunControlService {
         -> APIFailure
     {
         let (name, host) = (TerminalSanitizer.shellQuote(document.key), document.host ?? "its host")
-        let wait = "wait with 'holdfast whereis \(name) --wait 5m', then try again"
+        let wait = "wait with 'holdfast whereis \(name) --timeout 5m', then try again"
         let (why, next, exit): (String, String, ExitStatusCode) =
             switch refusal {
             case .notRunning:

@@ -267,7 +267,7 @@ final class ScheduleService {
         guard key != ClusterAlerts.key else {
             return APIFailure(
                 status: 409, summary: summary, why: "it is the 'cluster_alerts' section",
-                next: "to suppress its alerts, run 'holdfast silence \(key) --for 1h'",
+                next: "to suppress its alerts, run 'holdfast alert silence \(key) --for 1h'",
                 exit: .badData)
         }
         return APIFailure(

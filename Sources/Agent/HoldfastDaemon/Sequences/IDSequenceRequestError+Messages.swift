@@ -24,7 +24,7 @@ extension IDSequenceRequestError {
     fileprivate var next: String {
         switch self {
         case .storageFailed: "check the holdfastd log on this host"
-        case .failure(.unknownSequence): "run 'holdfast seq info' to list the sequences"
+        case .failure(.unknownSequence): "run 'holdfast seq list' to list the sequences"
         case .failure(.unknownNumber): "run the command on the host that received the number"
         case .failure(.badCount): "split the request into several calls"
         case .failure(.exhausted): "use another sequence"
@@ -81,7 +81,7 @@ extension AgreedSequenceRecord.Conflict {
         "replace each void number using 'holdfast seq next \(name) --agreed'"
     }
 
-    /// Returns the conflict warning for `holdfast status`, `events` and `seq info`.
+    /// Returns the conflict warning for `holdfast status`, `events` and `seq list`.
     func text(_ name: IDSequenceName) -> String {
         "sequence '\(name)': \(self.why); \(self.advice(name))"
     }

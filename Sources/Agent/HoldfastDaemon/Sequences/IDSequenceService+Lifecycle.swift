@@ -24,7 +24,7 @@ extension IDSequenceService {
         }
         let exists = APIFailure(
             status: 409, summary: summary, why: "the sequence exists with other settings",
-            next: "see 'holdfast seq info \(name)', or choose another name", exit: .negative)
+            next: "see 'holdfast seq list \(name)', or choose another name", exit: .negative)
         self.checkKind(name, isAgreed: true) { refusal in
             guard refusal == nil else { return completion(.failure(exists)) }
             let put = EntryPut(
@@ -52,7 +52,7 @@ extension IDSequenceService {
         }
         func refuseUnknown() {
             refuse(
-                "no sequence has this name", "run 'holdfast seq info' to list the sequences",
+                "no sequence has this name", "run 'holdfast seq list' to list the sequences",
                 status: 404, .unknownKey)
         }
         guard let entry = EntryID(sequence: name) else { return refuseUnknown() }
@@ -69,7 +69,7 @@ extension IDSequenceService {
             guard record.fence == 0 else {
                 return refuse(
                     "the sequence is held after a recovery",
-                    "first run 'holdfast seq resume \(name) --after NUMBER'", .negative)
+                    "first run 'holdfast seq resume \(name) --above NUMBER'", .negative)
             }
             guard tries > 0 else {
                 return refuse(
@@ -96,6 +96,6 @@ extension IDSequenceService {
     }
 
     private func failure(_ summary: String, _ response: NodeResponse) -> APIFailure {
-        self.context.failure(summary, response, checkWith: "holdfast seq info")
+        self.context.failure(summary, response, checkWith: "holdfast seq list")
     }
 }

@@ -151,9 +151,9 @@ struct DataDirectoryAdvice: Sendable {
     func rejoinSteps(_ host: String, when condition: String = "") -> [String] {
         [
             condition + self.resetStep,
-            "then \(Self.startStep), and run 'holdfast join --replace \(host)' with a new invitation",
+            "then \(Self.startStep), and run 'holdfast join --in-place-of \(host)' with a new invitation",
             "if the other hosts have no quorum, run 'holdfast recover --lost \(host)' there first, "
-                + "and omit --replace",
+                + "and omit --in-place-of",
         ]
     }
 

@@ -21,7 +21,7 @@ package struct AuditRecord: Hashable, Sendable {
     package enum Category: Hashable, Sendable {
         /// Changes to jobs or to the cluster, and backups.
         case change
-        /// Queue tasks that are added, retried or dropped, and connections to attached runs.
+        /// Queue tasks that are added, retried or deleted, and connections to attached runs.
         case task
         /// Key-value writes and sequence allocations, which are recorded only if the host
         /// configuration enables it.

@@ -118,9 +118,11 @@ extension HoldfastClient {
     ///   ``HoldfastError/Code/conflict`` if it is in another state;
     ///   ``HoldfastError/Code/unavailable`` if there is no quorum.
     @discardableResult
-    public func dropTask(_ id: String, in queue: String, ifIn states: Set<TaskDocument.State> = [])
+    public func deleteTask(
+        _ id: String, in queue: String, ifIn states: Set<TaskDocument.State> = []
+    )
         async throws(HoldfastError) -> TaskDocument
     {
-        try await self.call(EndpointRequest(.dropTask, queue, id).with(.taskStates, states))
+        try await self.call(EndpointRequest(.deleteTask, queue, id).with(.taskStates, states))
     }
 }

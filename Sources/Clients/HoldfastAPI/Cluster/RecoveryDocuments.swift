@@ -2,7 +2,7 @@
 public struct RecoveryHoldDocument: Codable, Hashable, Sendable {
     /// A kind of record that a recovery puts on hold.
     public enum Kind: String, Codable, Hashable, Sendable, CaseIterable {
-        /// Unfinished tasks, which are held until they are retried or dropped.
+        /// Unfinished tasks, which are held until they are retried or deleted.
         case tasks
         /// Jobs with `restart: never`, which are held until they are started.
         case jobs

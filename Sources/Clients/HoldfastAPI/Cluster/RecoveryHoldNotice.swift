@@ -28,9 +28,9 @@ package enum RecoveryHoldNotice {
             (
                 "unfinished task", "will be held, in",
                 [
-                    "list:     holdfast queue ls QUEUE --state held",
+                    "list:     holdfast queue list QUEUE --state held",
                     "run:      holdfast queue retry QUEUE TASK (or --state held for all)",
-                    "discard:  holdfast queue drop QUEUE TASK",
+                    "discard:  holdfast queue delete QUEUE TASK",
                 ]
             )
         case .jobs: ("job", "with 'restart: never' will be held", ["run:      holdfast start JOB"])
@@ -42,7 +42,7 @@ package enum RecoveryHoldNotice {
         case .sequences:
             (
                 "agreed sequence", "will be held",
-                ["resume:   holdfast seq resume NAME --after HIGHEST-NUMBER-IN-USE"]
+                ["resume:   holdfast seq resume NAME --above HIGHEST-NUMBER-IN-USE"]
             )
         case .fences:
             (

@@ -4,7 +4,7 @@ package import HoldfastCore
 extension AnyEndpoint {
     static let queues: [AnyEndpoint] = [
         listQueues, getQueue, pauseQueue, resumeQueue, listTasks, addTask, getTask, retryTask,
-        dropTask,
+        deleteTask,
     ]
 
     package static let listQueues = Endpoint(
@@ -21,11 +21,11 @@ extension AnyEndpoint {
         .post, "/v1/queues/{queue}/pause", permission: .write,
         summary: "Keep the tasks of a queue from starting. Running tasks continue.",
         parameters: [.queue, .pauseDuration, .note], response: .json(QueueDocument.self),
-        checkWith: "holdfast queue ls")
+        checkWith: "holdfast queue list")
 
     package static let resumeQueue = Endpoint(
         .post, "/v1/queues/{queue}/resume", permission: .write, summary: "Resume a paused queue.",
-        parameters: [.queue], response: .json(QueueDocument.self), checkWith: "holdfast queue ls")
+        parameters: [.queue], response: .json(QueueDocument.self), checkWith: "holdfast queue list")
 
     package static let listTasks = Endpoint(
         .get, "/v1/queues/{queue}/tasks", permission: .readSecrets,
@@ -36,7 +36,7 @@ extension AnyEndpoint {
         .post, "/v1/queues/{queue}/tasks", permission: .write,
         summary: "Add a task. Returns after a quorum has stored it.", parameters: [.queue],
         body: .json(TaskRequest.self, maxBytes: commandBodyBytes),
-        response: .json(TaskDocument.self), checkWith: "holdfast queue ls")
+        response: .json(TaskDocument.self), checkWith: "holdfast queue list")
 
     package static let getTask = Endpoint(
         .get, "/v1/queues/{queue}/tasks/{task}", permission: .readSecrets,
@@ -48,13 +48,13 @@ extension AnyEndpoint {
         .post, "/v1/queues/{queue}/tasks/{task}/retry", permission: .write,
         summary: "Run a failed, held or delayed task now.",
         parameters: [.queue, .task, .taskStates], response: .json(TaskDocument.self),
-        checkWith: "holdfast queue ls")
+        checkWith: "holdfast queue list")
 
-    package static let dropTask = Endpoint(
+    package static let deleteTask = Endpoint(
         .delete, "/v1/queues/{queue}/tasks/{task}", permission: .write,
         summary: "Delete a task, and stop it if it is running.",
         parameters: [.queue, .task, .taskStates], response: .json(TaskDocument.self),
-        checkWith: "holdfast queue ls")
+        checkWith: "holdfast queue list")
 }
 
 extension AnyParameter {

@@ -19,31 +19,31 @@ extension AnyEndpoint {
         .put, "/v1/sequences/{sequence}", permission: .write,
         summary: "Create an agreed sequence with a first and a highest number.",
         parameters: [.sequence, .firstNumber, .maximumNumber],
-        response: .json(IDSequenceDocument.self), checkWith: "holdfast seq info")
+        response: .json(IDSequenceDocument.self), checkWith: "holdfast seq list")
 
     package static let deleteSequence = Endpoint(
         .delete, "/v1/sequences/{sequence}", permission: .write,
         summary: "Delete an agreed sequence, and return its last state.", parameters: [.sequence],
-        response: .json(IDSequenceDocument.self), checkWith: "holdfast seq info")
+        response: .json(IDSequenceDocument.self), checkWith: "holdfast seq list")
 
     package static let nextNumbers = Endpoint(
         .post, "/v1/sequences/{sequence}/next", permission: .write,
         summary: "Allocate the lowest unused numbers.",
         parameters: [.sequence, .numberCount, .agreed],
         response: .json(AllocatedNumbersDocument.self),
-        checkWith: "holdfast seq info")
+        checkWith: "holdfast seq list")
 
     package static let hostNumber = Endpoint(
         .post, "/v1/sequences/{sequence}/mine", permission: .write,
         summary: "Get this host's own number. Repeated calls return the same number.",
         parameters: [.sequence, .agreed], response: .json(SequenceNumberDocument.self),
-        checkWith: "holdfast seq info")
+        checkWith: "holdfast seq list")
 
     package static let resumeSequence = Endpoint(
         .post, "/v1/sequences/{sequence}/resume", permission: .write,
         summary: "Resume an agreed sequence after a recovery.",
         parameters: [.sequence, .highestInUse], response: .json(SequenceNumberDocument.self),
-        checkWith: "holdfast seq info")
+        checkWith: "holdfast seq list")
 
     package static let mapNumber = Endpoint(
         .get, "/v1/sequences/{sequence}/map", permission: .read,
@@ -62,7 +62,7 @@ extension AnyEndpoint {
     package static let acknowledgeRenumberings = Endpoint(
         .post, "/v1/sequences/{sequence}/acknowledge", permission: .write,
         summary: "Acknowledge renumberings.", parameters: [.sequence, .throughIndex, .reader],
-        response: .json(RenumberingAckDocument.self), checkWith: "holdfast seq info")
+        response: .json(RenumberingAckDocument.self), checkWith: "holdfast seq list")
 }
 
 extension AnyParameter {

@@ -56,7 +56,7 @@ public struct TaskDocument: Codable, Sendable {
         /// allows, or may have run before a recovery.
         case held
         /// The task has been deleted, or will be deleted once it has stopped.
-        case dropped
+        case deleted
         /// The agent reported a state that this version of the client does not know.
         case unknown
     }
@@ -138,7 +138,7 @@ public struct QueueDocument: Codable, Sendable {
     public var done = 0
     /// The number of tasks that failed and have no retries left.
     public var failed = 0
-    /// The number of tasks that wait for an operator to retry or drop them.
+    /// The number of tasks that wait for an operator to retry or delete them.
     public var held = 0
     /// The reason why the queue is not starting any tasks, other than its rate limit.
     public var note: String?
@@ -220,10 +220,10 @@ extension TaskDocument {
 
 extension TaskDocument.State {
     /// The states that a task can have.
-    public static var allCases: [Self] { [.pending, .running, .done, .failed, .held, .dropped] }
+    public static var allCases: [Self] { [.pending, .running, .done, .failed, .held, .deleted] }
 
     /// Whether a task in this state does not run again without an operator.
-    public var isFinal: Bool { [.done, .failed, .held, .dropped].contains(self) }
+    public var isFinal: Bool { [.done, .failed, .held, .deleted].contains(self) }
 
     /// Decodes a state, and maps one that a later version added to ``unknown``.
     ///

@@ -3,7 +3,7 @@ import HoldfastRecords
 
 /// Remembers the task failures of each queue until they are reported (C24).
 ///
-/// Every voter does so. A task that is retried or dropped before its alert is therefore still
+/// Every voter does so. A task that is retried or deleted before its alert is therefore still
 /// reported, even after a failover.
 struct TaskFailureTracker: Sendable {
     /// The entries of failed tasks that were learned since the last evaluation, by queue.

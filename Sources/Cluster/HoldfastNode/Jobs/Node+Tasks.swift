@@ -8,7 +8,7 @@ extension Node {
     /// Indexes a task whose entry has changed, and takes it if its slot is idle.
     mutating func didLearnTask(_ entry: EntryID, _ record: EntryRecord) {
         self.assignedTasks.remove(entry)
-        guard let task = record.task, task.assignedHost == self.settings.host, !task.isDropped,
+        guard let task = record.task, task.assignedHost == self.settings.host, !task.isDeleted,
             let assignment = task.assignment, let name = QueuedTaskID(entry),
             let slot = TaskAttempt.key(of: assignment.slot, in: name.queue)
         else { return }

@@ -274,7 +274,7 @@ package struct QueueDispatcher: Sendable {
     private func cancellation(
         of task: QueuedTask, _ key: Key, _ record: KeyRecord, _ snapshot: Snapshot
     ) -> Step.Action? {
-        guard task.isDropped || record.holder == nil, record.shouldRun, var spec = record.job?.spec
+        guard task.isDeleted || record.holder == nil, record.shouldRun, var spec = record.job?.spec
         else { return nil }
         // A task that requires hosts which no longer match its queue's placement would wait
         // forever.
@@ -283,7 +283,7 @@ package struct QueueDispatcher: Sendable {
             && !snapshot.hosts.contains { PlacementOrder.isEligible($0, spec.placement) }
         // The same applies to a dependency that the queue no longer has.
         let isOutdated = spec.dependencies != snapshot.queue?.spec.dependencies ?? []
-        if task.isDropped || isMisplaced || isOutdated {
+        if task.isDeleted || isMisplaced || isOutdated {
             spec.task?.isCanceled = true
             return .run(key, spec)
         }
@@ -336,7 +336,7 @@ package struct QueueDispatcher: Sendable {
         // A withdrawal skips all earlier turns too, so their tasks keep their order.
         // mutant c22StalledTasksReturn: false
         let isStuck = isStalled && first.task.isStaged
-        if !mayStart || isStuck || slot.pending.contains(where: \.task.isDropped) {
+        if !mayStart || isStuck || slot.pending.contains(where: \.task.isDeleted) {
             slot.isBlocked = true
             var spec = self.job(last.id, last.task, slot, snapshot, preferring: nil)
             spec?.task?.isWithdrawn = true
@@ -433,7 +433,7 @@ package struct QueueDispatcher: Sendable {
             slot.highestTurn += 1
             let assignment = QueuedTask.Assignment(
                 slot: number, turn: slot.highestTurn, entryToken: entry.token)
-            task.phase = .assigned(assignment, isDropped: false)
+            task.phase = .assigned(assignment, isDeleted: false)
             (task.assignedHost, task.isStaged) = (host, isStaged)
             self.add(
                 .write(task, ifToken: entry.token, timeToLive: nil), id, assignment, to: &steps)

@@ -9,7 +9,7 @@ package struct QueuePolicy: Hashable, Sendable {
     package enum Delivery: UInt8, Hashable, Sendable, CaseIterable {
         /// An interrupted task runs again, up to `lostRetries` times.
         case atLeastOnce = 1
-        /// An interrupted task is held until a user retries or drops it.
+        /// An interrupted task is held until a user retries or deletes it.
         case atMostOnce = 2
     }
 

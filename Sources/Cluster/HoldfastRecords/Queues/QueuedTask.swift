@@ -21,7 +21,7 @@ package struct QueuedTask: Hashable, Sendable {
 
     package enum Phase: Hashable, Sendable {
         case waiting
-        case assigned(Assignment, isDropped: Bool)
+        case assigned(Assignment, isDeleted: Bool)
         case done
         /// The task has failed and has no retries left.
         case failed
@@ -91,15 +91,15 @@ package struct QueuedTask: Hashable, Sendable {
         if case .assigned(let assignment, _) = self.phase { assignment } else { nil }
     }
 
-    package var isDropped: Bool { if case .assigned(_, true) = self.phase { true } else { false } }
+    package var isDeleted: Bool { if case .assigned(_, true) = self.phase { true } else { false } }
 
-    /// Returns the task's state after its assignment has ended, or `nil` if the task was dropped.
+    /// Returns the task's state after its assignment has ended, or `nil` if the task was deleted.
     ///
     /// An `outcome` of `nil` means that the task did not run.
     package func afterAssignment(_ outcome: RunOutcome?, _ queue: QueuePolicy, at now: WallTime)
         -> QueuedTask?
     {
-        guard let assignment, !self.isDropped else { return nil }
+        guard let assignment, !self.isDeleted else { return nil }
         var next = self
         (next.phase, next.assignedHost, next.isStaged) = (.waiting, nil, false)
         guard let outcome, outcome.termination != .neverStarted else { return next }
@@ -168,12 +168,12 @@ package struct QueuedTask: Hashable, Sendable {
         return next
     }
 
-    /// The task's state after `queue drop`, or `nil` if it has no slot and can be deleted
+    /// The task's state after `queue delete`, or `nil` if it has no slot and can be deleted
     /// immediately.
-    package var dropped: QueuedTask? {
+    package var deleted: QueuedTask? {
         guard let assignment else { return nil }
         var next = self
-        next.phase = .assigned(assignment, isDropped: true)
+        next.phase = .assigned(assignment, isDeleted: true)
         return next
     }
 
@@ -219,7 +219,7 @@ package struct QueuedTask: Hashable, Sendable {
         if let host { spec.placement.prefer = [Label(name: "host", value: host.text)] }
         spec.task = TaskAttempt(
             id: name.id, assignment: assignment, tokenFloor: self.attempts.last?.outcome.token ?? 0,
-            timeout: queue?.queue?.timeout, isCanceled: self.isDropped)
+            timeout: queue?.queue?.timeout, isCanceled: self.isDeleted)
         return spec
     }
 
@@ -244,10 +244,10 @@ package struct QueuedTask: Hashable, Sendable {
         }
         switch self.phase {
         case .waiting: out.write(UInt8(1))
-        case .assigned(let assignment, let isDropped):
+        case .assigned(let assignment, let isDeleted):
             out.write(UInt8(2))
             out.write(assignment)
-            out.write(isDropped)
+            out.write(isDeleted)
             out.write(self.assignedHost) { $0.write($1.text) }
             out.write(self.isStaged)
         case .done: out.write(UInt8(3))
@@ -285,7 +285,7 @@ package struct QueuedTask: Hashable, Sendable {
         switch try input.byte() {
         case 1: self.phase = .waiting
         case 2:
-            self.phase = .assigned(try input.assignment(), isDropped: try input.bool())
+            self.phase = .assigned(try input.assignment(), isDeleted: try input.bool())
             self.assignedHost = try input.optional { (r) throws(WireFormatError) in
                 try r.hostName()
             }

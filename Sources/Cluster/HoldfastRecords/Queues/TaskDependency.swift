@@ -18,7 +18,7 @@ package struct TaskDependency: Hashable, Sendable {
     ///   - entry: The result of a quorum read of that task.
     /// - Returns: No dependency if the task is done, and `nil` if it does not exist.
     package static func on(_ id: Key, _ entry: EntryRecord?) -> [Self]? {
-        guard let entry, let task = entry.task, !task.isDropped else { return nil }
+        guard let entry, let task = entry.task, !task.isDeleted else { return nil }
         return task.phase == .done ? [] : [Self(id: id, token: entry.token)]
     }
 
@@ -51,7 +51,7 @@ package struct TaskDependencyGraph: Sendable {
     package enum Blocker: Hashable, Sendable {
         case failed(Key)
         case held(Key)
-        /// The task was dropped, or was garbage collected before its success was recorded.
+        /// The task was deleted, or was garbage collected before its success was recorded.
         case missing(Key)
         /// The task depends on itself through other tasks, which requires a reused ID.
         case cycle(Key)

@@ -155,7 +155,7 @@ extension QueuedTask {
     /// The task's state after a recovery, or `nil` if it would not start without an operator
     /// anyway.
     fileprivate var heldForRecovery: QueuedTask? {
-        guard self.phase == .waiting || self.assignment != nil && !self.isDropped else {
+        guard self.phase == .waiting || self.assignment != nil && !self.isDeleted else {
             return nil
         }
         var held = self

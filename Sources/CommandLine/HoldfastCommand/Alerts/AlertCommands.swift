@@ -6,10 +6,10 @@ internal import HoldfastCore
 /// `holdfast alert`: the command group for alerts.
 struct AlertCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "alert", abstract: "List and test alerts.",
+        commandName: "alert", abstract: "List, test and silence alerts.",
         discussion: """
             An alert runs the 'on_failure' or 'on_recovery' command of a job, a queue or the \
-            'cluster_alerts' section of a jobs file. Use 'holdfast silence' to suppress alerts.
+            'cluster_alerts' section of a jobs file.
 
             Exit status: see the help of each subcommand.
 
@@ -18,7 +18,10 @@ struct AlertCommand: ParsableCommand {
               holdfast alert test billing
               holdfast alert list
             """,
-        subcommands: [AlertListCommand.self, AlertTestCommand.self])
+        subcommands: [
+            AlertListCommand.self, AlertTestCommand.self, SilenceCommand.self,
+            UnsilenceCommand.self,
+        ])
 }
 
 /// `holdfast alert list`: lists unresolved alerts, silences and failing alert commands.
@@ -107,7 +110,7 @@ struct AlertTestCommand: ParsableCommand {
               4   The job does not exist.
               65  The job has no such alert command.
               69  There is no quorum, or the agent is unreachable.
-              75  The alert command had not finished when --wait expired.
+              75  The alert command had not finished when --timeout expired.
 
             EXAMPLES:
               # Test the 'on_failure' command of a job.
@@ -130,7 +133,7 @@ struct AlertTestCommand: ParsableCommand {
     @Option(
         help: .init("Maximum time to wait for the command. (default: 1m)", valueName: "duration"),
         transform: Duration.waitArgument)
-    var wait: Duration?
+    var timeout: Duration?
 
     @OptionGroup var connection: ConnectionOptions
 

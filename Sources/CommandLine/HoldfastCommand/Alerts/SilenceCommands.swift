@@ -4,7 +4,7 @@ internal import HoldfastAPI
 internal import HoldfastCore
 internal import HoldfastRecords
 
-/// `holdfast silence`: suppresses failure alerts for a time.
+/// `holdfast alert silence`: suppresses failure alerts for a time.
 struct SilenceCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "silence",
@@ -26,13 +26,13 @@ struct SilenceCommand: ParsableCommand {
 
             EXAMPLES:
               # Silence a job for two hours, and record the reason.
-              holdfast silence billing --for 2h --note 'database upgrade'
+              holdfast alert silence billing --for 2h --note 'database upgrade'
 
               # Silence all workers and the cluster alerts.
-              holdfast silence 'worker@*' .cluster --for 30m
+              holdfast alert silence 'worker@*' .cluster --for 30m
 
               # Silence the cluster alerts about one host.
-              holdfast silence '.cluster/*/h2' --for 1h
+              holdfast alert silence '.cluster/*/h2' --for 1h
             """)
 
     @Argument(
@@ -119,7 +119,7 @@ struct SilenceCommand: ParsableCommand {
     }
 }
 
-/// `holdfast unsilence`: ends silences early.
+/// `holdfast alert unsilence`: ends silences early.
 struct UnsilenceCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "unsilence",
@@ -135,10 +135,10 @@ struct UnsilenceCommand: ParsableCommand {
 
             EXAMPLES:
               # End one silence.
-              holdfast unsilence billing
+              holdfast alert unsilence billing
 
               # End all silences.
-              holdfast unsilence '*'
+              holdfast alert unsilence '*'
             """)
 
     @Argument(

@@ -2,7 +2,7 @@ internal import ArgumentParser
 internal import HoldfastCore
 internal import Synchronization
 
-/// A command with a `--timeout` or `--wait` option that limits its duration.
+/// A command with a `--timeout` option that limits its duration.
 protocol TimeLimitedCommand: ParsableCommand {
     /// The limit that the user has set, or `nil` if the defaults apply.
     var timeLimit: Duration? { get }
@@ -72,16 +72,16 @@ enum CommandDeadline {
 
 extension ApplyCommand: TimeLimitedCommand { var timeLimit: Duration? { self.options.timeout } }
 extension UndoCommand: TimeLimitedCommand { var timeLimit: Duration? { self.options.timeout } }
-extension StartCommand: TimeLimitedCommand { var timeLimit: Duration? { self.waitOptions.wait } }
-extension StopCommand: TimeLimitedCommand { var timeLimit: Duration? { self.waitOptions.wait } }
-extension RestartCommand: TimeLimitedCommand { var timeLimit: Duration? { self.waitOptions.wait } }
-extension MoveCommand: TimeLimitedCommand { var timeLimit: Duration? { self.waitOptions.wait } }
-extension ReloadCommand: TimeLimitedCommand { var timeLimit: Duration? { self.wait } }
+extension StartCommand: TimeLimitedCommand { var timeLimit: Duration? { self.waitOptions.limit } }
+extension StopCommand: TimeLimitedCommand { var timeLimit: Duration? { self.waitOptions.limit } }
+extension RestartCommand: TimeLimitedCommand { var timeLimit: Duration? { self.waitOptions.limit } }
+extension MoveCommand: TimeLimitedCommand { var timeLimit: Duration? { self.waitOptions.limit } }
+extension ReloadCommand: TimeLimitedCommand { var timeLimit: Duration? { self.timeout } }
 extension QueueWaitCommand: TimeLimitedCommand { var timeLimit: Duration? { self.timeout } }
-extension AlertTestCommand: TimeLimitedCommand { var timeLimit: Duration? { self.wait } }
-extension WhereisCommand: TimeLimitedCommand { var timeLimit: Duration? { self.wait } }
-extension DrainCommand: TimeLimitedCommand { var timeLimit: Duration? { self.wait } }
-extension LockCommand: TimeLimitedCommand { var timeLimit: Duration? { self.wait } }
+extension AlertTestCommand: TimeLimitedCommand { var timeLimit: Duration? { self.timeout } }
+extension WhereisCommand: TimeLimitedCommand { var timeLimit: Duration? { self.timeout } }
+extension DrainCommand: TimeLimitedCommand { var timeLimit: Duration? { self.timeout } }
+extension LockCommand: TimeLimitedCommand { var timeLimit: Duration? { self.timeout } }
 extension DrillCommand: TimeLimitedCommand { var timeLimit: Duration? { self.timeout } }
 extension ConnectCommand: TimeLimitedCommand { var timeLimit: Duration? { self.timeout } }
 extension RunNowCommand: TimeLimitedCommand { var timeLimit: Duration? { self.timeout } }
@@ -96,4 +96,4 @@ extension KVOwnerCommand: TimeLimitedCommand {
     var timeLimit: Duration? { self.options.quorum.timeout }
 }
 
-extension RunCommand: TimeLimitedCommand { var timeLimit: Duration? { self.waitOptions.wait } }
+extension RunCommand: TimeLimitedCommand { var timeLimit: Duration? { self.waitOptions.limit } }

@@ -17,7 +17,7 @@ struct InviteCommand: ParsableCommand {
 
             For unattended provisioning, create the invitation in advance with 'holdfast invite \
             --new > FILE'. Run 'holdfast init NAME --accept FILE --uses 2' on the first host, and \
-            'holdfast join --wait --at ADDRESS < FILE' on the others.
+            'holdfast join --wait --via ADDRESS < FILE' on the others.
 
             EXIT STATUS:
               0   The invitation was printed.
@@ -31,7 +31,7 @@ struct InviteCommand: ParsableCommand {
               holdfast invite --uses 2 --for 10m
 
               # Invite a replacement for the failed host h3.
-              holdfast invite --replace h3
+              holdfast invite --in-place-of h3
             """)
 
     @Option(help: "The number of hosts that can use the invitation. (default: 1)")
@@ -43,12 +43,12 @@ struct InviteCommand: ParsableCommand {
         transform: Duration.argument)
     var duration: Duration?
 
-    @Option(help: .init("Allow only the host with this name to join.", valueName: "name"))
+    @Option(help: .init("Allow only the host with this name to join.", valueName: "host"))
     var host: String?
 
     @Option(
         help: .init("The permanently failed host that the new host replaces.", valueName: "host"))
-    var replace: String?
+    var inPlaceOf: String?
 
     @Flag(help: "Generate an invitation offline, for 'holdfast init --accept'.")
     var new = false
@@ -64,9 +64,9 @@ struct InviteCommand: ParsableCommand {
         }
         if let duration, duration <= .zero { throw ValidationError("--for must be greater than 0") }
         guard self.new else { return }
-        if self.uses != nil || self.duration != nil || self.host != nil || self.replace != nil {
+        if self.uses != nil || self.duration != nil || self.host != nil || self.inPlaceOf != nil {
             throw ValidationError(
-                "--new cannot be used with --uses, --for, --host or --replace; pass "
+                "--new cannot be used with --uses, --for, --host or --in-place-of; pass "
                     + "--uses to 'holdfast init --accept' instead")
         }
     }
@@ -78,7 +78,7 @@ struct InviteCommand: ParsableCommand {
         }
         let document = try self.connection.client().wait {
             try await $0.invite(
-                uses: self.uses, for: self.duration, host: self.host, replacing: self.replace)
+                uses: self.uses, for: self.duration, host: self.host, replacing: self.inPlaceOf)
         }
         guard !self.json else { return try Output.json(document) }
         Output.line(document.invitation)
@@ -152,10 +152,10 @@ struct JoinCommand: ParsableCommand {
               holdfast join
 
               # Join through a specific address, and retry until that succeeds.
-              holdfast join --wait --at 10.1.0.2:7411
+              holdfast join --wait --via 10.1.0.2:7411
 
               # Take the place of the failed host h3.
-              holdfast join --replace h3
+              holdfast join --in-place-of h3
 
               # Give two servers the third vote that they need to fail over.
               holdfast join --witness
@@ -167,7 +167,7 @@ struct JoinCommand: ParsableCommand {
         help: .init(
             "The address of a cluster member. (default: from the invitation)",
             valueName: "address"))
-    var at: String?
+    var via: String?
 
     @Option(
         help: .init(
@@ -175,7 +175,7 @@ struct JoinCommand: ParsableCommand {
             The permanently failed host to replace. This host can have the same name or a \
             different one.
             """, valueName: "host"))
-    var replace: String?
+    var inPlaceOf: String?
 
     @Flag(help: "Vote, but never run a job. A host that replaces a witness becomes one too.")
     var witness = false
@@ -193,7 +193,8 @@ struct JoinCommand: ParsableCommand {
             do {
                 let document = try client.wait {
                     try await $0.join(
-                        invitation, at: self.at, replacing: self.replace, asWitness: self.witness)
+                        invitation, at: self.via, replacing: self.inPlaceOf, asWitness: self.witness
+                    )
                 }
                 return try self.options.show(document)
             } catch let failure as APIFailure

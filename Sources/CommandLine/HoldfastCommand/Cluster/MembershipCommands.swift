@@ -186,7 +186,7 @@ struct RemoveCommand: ParsableCommand {
             another host, and its jobs fail over when its lease expires.
 
             Fewer than three hosts tolerate no failure. To keep three, replace the failed host \
-            with 'holdfast join --replace HOST' instead of removing it.
+            with 'holdfast join --in-place-of HOST' instead of removing it.
 
             EXIT STATUS:
               0   The host was removed.
@@ -287,20 +287,20 @@ struct DrainCommand: ParsableCommand {
         discussion: """
             Services move to other hosts. Those that take time to become ready move in turn, and \
             a service moves before the services that it depends on. Scheduled runs and lock \
-            holders on the host continue until they finish. Use --wait to wait for all of them. A \
+            holders on the host continue until they finish. Use --timeout to wait for all of them. A \
             voter remains a voter.
 
             The drain lasts until --for expires or you run 'holdfast undrain'.
 
             EXIT STATUS:
-              0   The host is draining. With --wait, it is empty and its services are ready.
+              0   The host is draining. With --timeout, it is empty and its services are ready.
               65  The host does not exist.
               69  There is no quorum, or the agent is unreachable.
-              75  Something was still running or moving when --wait expired.
+              75  Something was still running or moving when --timeout expired.
 
             EXAMPLES:
               # Drain this host before a reboot, and wait until it is empty.
-              holdfast drain --wait 10m
+              holdfast drain --timeout 10m
 
               # Drain h2 for 30 minutes.
               holdfast drain h2 --for 30m
@@ -325,7 +325,7 @@ struct DrainCommand: ParsableCommand {
             "Maximum time to wait until the host is empty. (default: do not wait)",
             valueName: "duration"),
         transform: Duration.waitArgument)
-    var wait: Duration?
+    var timeout: Duration?
 
     @OptionGroup var options: MembershipOptions
 
@@ -346,7 +346,7 @@ struct DrainCommand: ParsableCommand {
             throw CommandFailure(
                 summary: "\(host) still has \(remaining.count) "
                     + (remaining.count == 1 ? "job or lock" : "jobs or locks"), why: names,
-                next: "use a longer --wait, or end them with 'holdfast stop JOB' "
+                next: "use a longer --timeout, or end them with 'holdfast stop JOB' "
                     + "or 'holdfast lock NAME --break'", exitStatus: .temporary)
         }
         try self.waitUntilReady(host, client, until: deadline)
@@ -382,7 +382,7 @@ struct DrainCommand: ParsableCommand {
                     why: "its state is \(first.stateText)"
                         + (first.host.map { " on \($0)" } ?? "")
                         + (first.reason.map { ": \($0)" } ?? ""),
-                    next: "run the command again with a longer --wait", exitStatus: .temporary)
+                    next: "run the command again with a longer --timeout", exitStatus: .temporary)
             }
             awaited.formUnion(moving.map(\.key))
             usleep(Self.pollIntervalMicroseconds)
@@ -447,7 +447,7 @@ struct BalanceCommand: ParsableCommand {
         }
         guard !self.json else { return try Output.json(document) }
         guard !document.moves.isEmpty else { return Output.line("the cluster is already balanced") }
-        var table = Table(["KEY", "FROM", "TO"])
+        var table = Table(["JOB", "FROM", "TO"])
         for move in document.moves {
             table.add([.init(move.key), .init(move.from), .init(move.to)])
         }

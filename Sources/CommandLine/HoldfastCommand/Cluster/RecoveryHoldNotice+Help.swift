@@ -6,5 +6,5 @@ extension RecoveryHoldNotice {
         """
         The highest fencing token ever issued. New tokens are above it even if a clock is or was \
         wrong.
-        """, valueName: "token")
+        """, valueName: "number")
 }

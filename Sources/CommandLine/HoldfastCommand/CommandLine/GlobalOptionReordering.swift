@@ -19,9 +19,8 @@ package enum GlobalOptionReordering {
         guard moved > 0 else { return arguments }
         guard arguments.count > moved, !arguments[moved].hasPrefix("-") else { return arguments }
         // The subcommands of these groups have two-word names, such as `kv get`.
-        let names = [KVCommand.configuration, SeqCommand.configuration, QueueCommand.configuration]
-            .map(\.commandName)
-        let name = arguments[moved...].prefix(names.contains(arguments[moved]) ? 2 : 1)
+        let isGroup = ["kv", "seq", "queue", "alert"].contains(arguments[moved])
+        let name = arguments[moved...].prefix(isGroup ? 2 : 1)
         return Array(name) + arguments[..<moved] + arguments[name.endIndex...]
     }
 }

@@ -33,7 +33,7 @@ struct StrictCommandLineParser {
         {
             throw ValidationError("the command has more than \(Limits.argumentCount) words")
         }
-        let words = Self.separatingCounts(in: words)
+        let words = Self.renamingWait(in: Self.separatingCounts(in: words))
         let parser = Self(words)
         if parser.needsStrictCheck, let failure = parser.findUsageError() { throw failure }
         do {
@@ -71,8 +71,6 @@ struct StrictCommandLineParser {
             return .usage(
                 "'join' takes no arguments",
                 next: "paste the invitation at the prompt, or pass it on standard input")
-        case ["run-now"] where message.contains("unexpected argument") && words.contains("--wait"):
-            return .usage(message, next: "--wait takes no value here; limit it with --timeout")
         case ["status"] where message.contains("unexpected argument"):
             return .usage(message, next: "to show the state of a job, run 'holdfast show JOB'")
         default: return .usage(message, next: Self.helpHint(path))
@@ -110,6 +108,18 @@ struct StrictCommandLineParser {
             ["-j", "-n"].contains(word.prefix(2)) && UInt(word.dropFirst(2)) != nil
                 ? [String(word.prefix(2)), String(word.dropFirst(2))] : [word]
         } + words.dropFirst(options.count)
+    }
+
+    /// Reads `--wait DURATION` as `--timeout DURATION`, as flock(1) does.
+    ///
+    /// `run-now` waits only on request, so it also keeps the flag.
+    private static func renamingWait(in words: [String]) -> [String] {
+        let options = words.prefix { $0 != "--" }
+        guard let index = options.firstIndex(of: "--wait"), index + 1 < options.count,
+            (try? Duration.waitArgument(options[index + 1])) != nil, words[0] != "join"
+        else { return words }
+        return words[..<(words[0] == "run-now" ? index + 1 : index)] + ["--timeout"]
+            + words[(index + 1)...]
     }
 
     private static func looksLikeOption(_ word: String) -> Bool {

@@ -249,7 +249,7 @@ struct ApplyOptions: ParsableArguments {
     ///     once their outcome is known.
     /// - Returns: The table with the rows that can be printed now.
     static func table(_ result: ApplyResult, waitsForRollout: Bool) -> Table {
-        var table = Table(["KEY", "OUTCOME", "NOTE"])
+        var table = Table(["JOB", "OUTCOME", "NOTE"])
         if waitsForRollout {
             // Size the columns for all jobs, including the rows that are added later.
             table.reserveWidths(

@@ -10,7 +10,7 @@ struct CheckCommand: ParsableCommand {
         abstract: "Validate jobs files or a host configuration.",
         discussion: """
             All errors are reported at once. Users, directories and programs that are missing on \
-            this machine are only notes, because the jobs may run on other hosts. Use --host to \
+            this machine are only notes, because the jobs may run on other hosts. Use --local to \
             treat them as errors. With --cluster, every host that may run a job is checked \
             instead, and anything that is missing there is an error.
 
@@ -34,7 +34,7 @@ struct CheckCommand: ParsableCommand {
               holdfast check jobs/
 
               # Also require its users, directories and programs on this machine.
-              holdfast check jobs.yaml --host
+              holdfast check jobs.yaml --local
 
               # Check every host that may run its jobs.
               holdfast check jobs.yaml --cluster
@@ -47,7 +47,7 @@ struct CheckCommand: ParsableCommand {
     var files: [String]
 
     @Flag(help: "Treat users, directories and programs missing here as errors.")
-    var host = false
+    var local = false
 
     @Flag(help: "Check the hosts of the cluster, and find jobs that run past their next tick.")
     var cluster = false
@@ -92,11 +92,11 @@ struct CheckCommand: ParsableCommand {
             report = try jobs.printMissingPrerequisites(client, all: self.allNotes)
         }
         let hostProblems =
-            self.host || report == nil ? HostPrerequisiteCheck.checkOnThisHost(jobs) : []
+            self.local || report == nil ? HostPrerequisiteCheck.checkOnThisHost(jobs) : []
         for problem in hostProblems {
-            Output.error(self.host ? "\(problem)" : "\(problem) (note; an error with --host)")
+            Output.error(self.local ? "\(problem)" : "\(problem) (note; an error with --local)")
         }
-        if self.host && !hostProblems.isEmpty || report?.missing.isEmpty == false {
+        if self.local && !hostProblems.isEmpty || report?.missing.isEmpty == false {
             throw ExitCode(ExitStatusCode.negative.rawValue)
         }
         let count = jobs.jobs.count

@@ -70,7 +70,7 @@ struct DeleteCommand: ParsableCommand {
             let name = TerminalSanitizer.shellQuote(key.text)
             Output.error(
                 "holdfast: the queue's tasks are kept, but no more will start; "
-                    + "list them with 'holdfast queue ls \(name)'")
+                    + "list them with 'holdfast queue list \(name)'")
         }
         guard let host = document.host else { return }
         Output.error(

@@ -57,7 +57,7 @@ struct ImportCommand: ParsableCommand {
             "Give the jobs at most this user's rights, instead of those of the file's owner. Jobs "
                 + "that name no user run as this one, and a crontab has no user column unless "
                 + "--system is given.",
-            valueName: "name"))
+            valueName: "user"))
     var user: String?
 
     @Flag(

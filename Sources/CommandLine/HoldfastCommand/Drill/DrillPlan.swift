@@ -56,7 +56,7 @@ struct DrillPlan {
             "it is not running: its state is \(document.stateText)",
             [.stopped, .finished, .failed].contains(document.phase)
                 ? "start it with 'holdfast start \(name)', then try again"
-                : "wait with 'holdfast whereis \(name) --wait 5m', or see 'holdfast why \(name)'",
+                : "wait with 'holdfast whereis \(name) --timeout 5m', or see 'holdfast why \(name)'",
             .notRunning)
     }
 

@@ -99,7 +99,7 @@ struct EachCommand: TimeLimitedCommand, Sendable {
             "Stop a command after this time, and count it as failed. (default: no limit)",
             valueName: "duration"),
         transform: Duration.argument)
-    var timeout: Duration?
+    var timeLimit: Duration?
 
     @Option(
         help: .init(
@@ -133,10 +133,8 @@ struct EachCommand: TimeLimitedCommand, Sendable {
         help: .init("The command to run, after '--'.", valueName: "command"))
     var command: [String] = []
 
-    var timeLimit: Duration? { self.timeout }
-
     /// The time between the stop signal and `SIGKILL`.
-    var stopGrace: Duration { self.timeout == nil ? StopPolicy().grace : .seconds(1) }
+    var stopGrace: Duration { self.timeLimit == nil ? StopPolicy().grace : .seconds(1) }
 
     func validate() throws {
         guard !self.command.isEmpty else {
@@ -152,8 +150,8 @@ struct EachCommand: TimeLimitedCommand, Sendable {
                     + "could execute or change the line; pass it as an argument, as in: sh -c 'COMMAND \"$1\"' sh {}"
             )
         }
-        guard self.timeout != .zero else {
-            throw ValidationError("--timeout must be greater than 0")
+        guard self.timeLimit != .zero else {
+            throw ValidationError("--time-limit must be greater than 0")
         }
         guard !self.resume || self.joblog != nil else {
             throw ValidationError("--resume requires --joblog")

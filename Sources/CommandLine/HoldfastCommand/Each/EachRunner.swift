@@ -167,7 +167,7 @@ final class EachRunner: Sendable {
     // MARK: Scheduling
 
     private func nextStep(_ state: inout State) -> Step? {
-        if let timeout = self.command.timeout {
+        if let timeout = self.command.timeLimit {
             for (slot, attempt) in state.attempts
             where attempt.canceledAt == nil && !attempt.isBlocked && !attempt.hasEnded
                 && attempt.clockStart.duration(to: .now) >= timeout
@@ -235,7 +235,7 @@ final class EachRunner: Sendable {
     private func deleteJobs() {
         let (slots, isLate) = self.state.update { ($0.usedSlots, !$0.abandoned.isEmpty) }
         guard !slots.isEmpty else { return }
-        let usual = self.command.timeout == nil ? .seconds(30) : CommandDeadline.gracePeriod
+        let usual = self.command.timeLimit == nil ? .seconds(30) : CommandDeadline.gracePeriod
         let request = BulkJobDeletionRequest(keys: slots.map(self.key))
         _ = try? self.client.send(
             try EndpointRequest(.deleteJobs, body: request),
@@ -332,7 +332,7 @@ final class EachRunner: Sendable {
 
     /// Changes the ending of an attempt whose timeout has expired.
     private func applyTimeout(to ending: inout Ending, hasOtherHost: Bool) {
-        let text = "timed out after \(DurationFormat.format(self.command.timeout ?? .zero))"
+        let text = "timed out after \(DurationFormat.format(self.command.timeLimit ?? .zero))"
         switch ending.outcome {
         // A host that is down must not fail a line that another host can run.
         case .notStarted where hasOtherHost: return

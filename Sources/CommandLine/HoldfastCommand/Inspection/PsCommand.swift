@@ -93,7 +93,7 @@ struct PsCommand: ParsableCommand {
     private static let maxHints = 5
 
     static let table = Table(
-        ["KEY", "STATE", "HOST", "PID", "UPTIME", "RESTARTS", "NOTE"],
+        ["JOB", "STATE", "HOST", "PID", "UPTIME", "RESTARTS", "NOTE"],
         rightAligned: ["PID", "UPTIME", "RESTARTS"])
 
     static func add(_ keys: [KeyDocument], to table: inout Table, now: WallTime) {

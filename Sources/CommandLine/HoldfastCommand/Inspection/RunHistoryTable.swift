@@ -82,9 +82,9 @@ struct RunHistoryTable: Sendable {
         let hasMemory = shown.contains { $0.peakMemoryBytes != nil }
         let usageTitles = (hasCPU ? ["CPU"] : []) + (hasMemory ? ["MEM"] : [])
         var table = Table(
-            ["STARTED"] + (hasTicks ? ["LATE"] : []) + ["HOST", "DURATION", "TOKEN"] + usageTitles
+            ["STARTED"] + (hasTicks ? ["LATE"] : []) + ["HOST", "DURATION", "RUN"] + usageTitles
                 + ["RESULT"],
-            rightAligned: ["LATE", "DURATION", "TOKEN", "CPU", "MEM"])
+            rightAligned: ["LATE", "DURATION", "RUN", "CPU", "MEM"])
         for row in shown {
             var usage = hasCPU ? [row.cpuSeconds.map(Formatting.preciseDuration) ?? ""] : []
             if hasMemory { usage.append(row.peakMemoryBytes.map(RunFormat.size) ?? "") }

@@ -13,8 +13,11 @@ struct ShowCommand: ParsableCommand {
         commandName: "show",
         abstract: "Show a job's state, definition, runs, events and recent output.",
         discussion: """
-            Start here when a job does not work. If the last run failed, its final lines of \
-            output are included.
+            Start here when a job does not work. The first lines say why the job is in its state. \
+            For a scheduled job, they also say what happened at the last tick and when the next \
+            ones are. If the last run failed, its final lines of output are included.
+
+            For more, see 'holdfast history', 'logs', 'events', 'next' and 'why --at TIME'.
 
             EXIT STATUS:
               0   The job is running, or is scheduled for its next tick.
@@ -43,6 +46,7 @@ struct ShowCommand: ParsableCommand {
         var silence: SilenceDocument?
         var runs: [RunDocument]?
         var ticks: [ScheduleTickDocument]?
+        var next: [UpcomingTickList.Tick]?
         var events: [EventDocument]?
         var output: [Lines]?
     }
@@ -69,11 +73,21 @@ struct ShowCommand: ParsableCommand {
         }
         let style = TerminalStyle.standardOutput
         func title(_ text: String) { Output.line("\n" + style.colorize(text, .dim)) }
+        let ticks = try? client.tickHistoryIfScheduled(self.key)
         let history = RunHistoryTable(
-            document, try? client.wait { try await $0.runs(of: self.key.text) },
-            try? client.tickHistoryIfScheduled(self.key))
+            document, try? client.wait { try await $0.runs(of: self.key.text) }, ticks)
         history.formatter.printZoneNotice()
         Self.printState(document, history.formatter)
+        if document.timeZone != nil, let tick = ticks?.ticks.last {
+            Output.line("last tick: " + tick.explanation(history.formatter))
+        }
+        let next = self.nextTicks(of: document, client).map { tick in
+            history.formatter.replacingTimestamps(in: tick.runs ?? tick.tick)
+                + (tick.note.map { " (\($0))" } ?? "")
+        }
+        if !next.isEmpty {
+            Output.line("next ticks: " + TerminalSanitizer.sanitize(next.joined(separator: ", ")))
+        }
         if let silence = self.silence(of: document, client) {
             Output.line("alerts: silenced \(silence.text)")
         }
@@ -109,6 +123,14 @@ struct ShowCommand: ParsableCommand {
         try Self.checkState(document)
     }
 
+    private func nextTicks(of document: KeyDocument, _ client: HoldfastClient)
+        -> [UpcomingTickList.Tick]
+    {
+        guard document.timeZone != nil else { return [] }
+        let list = try? client.wait { try await $0.nextTicks(of: self.key.text, count: 3) }
+        return list?.ticks ?? []
+    }
+
     private func silence(of document: KeyDocument, _ client: HoldfastClient) -> SilenceDocument? {
         guard document.job != nil else { return nil }
         let silence = try? client.send(EndpointRequest(.getSilence, self.key.text))
@@ -121,6 +143,7 @@ struct ShowCommand: ParsableCommand {
         report.silence = self.silence(of: document, client)
         report.runs = try? client.wait { try await $0.runs(of: self.key.text) }.runs
         report.ticks = (try? client.tickHistoryIfScheduled(self.key))?.ticks
+        if document.timeZone != nil { report.next = self.nextTicks(of: document, client) }
         report.events = try? client.wait {
             try await $0.eventHistory(of: self.key.text, count: Self.eventCount)
         }.events
@@ -212,7 +235,7 @@ struct ShowCommand: ParsableCommand {
     {
         let ran = last.durationSeconds.map { " after \(Formatting.duration($0))" } ?? ""
         let text =
-            "\(formatter.replacingTimestamps(in: last.at)), \(Formatting.outcome(last))\(ran), token \(last.token)"
+            "\(formatter.replacingTimestamps(in: last.at)), \(Formatting.outcome(last))\(ran), run \(last.token)"
         return style.colorize(TerminalSanitizer.sanitize(text), last.failed ? .failure : nil)
     }
 

@@ -12,13 +12,13 @@ struct WhereisCommand: ParsableCommand {
             The output has the form 'HOST PID'. An on-demand job is started first. The answer is \
             read from a quorum, so it was correct at some point during the request.
 
-            Without --wait, a job that has a process is printed even if it is not ready yet.
+            Without --timeout, a job that has a process is printed even if it is not ready yet.
 
             For a lock, standard error also names the user of each holder.
 
             EXIT STATUS:
               0   The job is running, or the lock is held.
-              3   The job is not running, or was not ready when --wait expired.
+              3   The job is not running, or was not ready when --timeout expired.
               4   The job or lock does not exist.
               69  There is no quorum, or the agent is unreachable.
 
@@ -27,7 +27,7 @@ struct WhereisCommand: ParsableCommand {
               holdfast whereis web
 
               # Wait up to 30 seconds for the job to be ready.
-              holdfast whereis web --wait 30s
+              holdfast whereis web --timeout 30s
 
               # Print the last known location when there is no quorum.
               holdfast whereis web --stale
@@ -43,7 +43,7 @@ struct WhereisCommand: ParsableCommand {
         help: .init(
             "Maximum time to wait for the job to be ready, such as 30s.", valueName: "duration"),
         transform: Duration.waitArgument)
-    var wait: Duration?
+    var timeout: Duration?
 
     @Flag(help: "Do not start an on-demand job.")
     var noStart = false
@@ -56,7 +56,8 @@ struct WhereisCommand: ParsableCommand {
     func run() throws {
         let client = try self.connection.client()
         let document = try TerminalWaitNotice.during(
-            "\(self.key) to start", progress: self.wait == nil ? nil : client.progress(of: self.key)
+            "\(self.key) to start",
+            progress: self.timeout == nil ? nil : client.progress(of: self.key)
         ) {
             try client.wait {
                 try await $0.describe(
@@ -71,7 +72,7 @@ struct WhereisCommand: ParsableCommand {
         if document.basis == .cached {
             Output.error("holdfast: this answer is from the host's cache and may be out of date")
         }
-        try RunLocationPrinter.show(document, quiet: self.json, mustBeReady: self.wait != nil)
+        try RunLocationPrinter.show(document, quiet: self.json, mustBeReady: self.timeout != nil)
         guard !self.json, let lock = document.lock else { return }
         for holder in lock.holders { Output.error(Self.describe(holder, of: lock)) }
         Output.error(LockBreakHints.breakLock(self.key.text))

@@ -23,7 +23,7 @@ extension HoldfastClient {
     ) throws -> KeyDocument {
         try TerminalWaitNotice.during("\(key) to \(verb)", progress: self.progress(of: key)) {
             let document = try self.send(request().with(.wait, options.timeout))
-            guard options.wait == nil, !options.noWait, document.inProgress == true else {
+            guard options.limit == nil, !options.noWait, document.inProgress == true else {
                 return document
             }
             return try self.waitForCurrentRun(key, document)

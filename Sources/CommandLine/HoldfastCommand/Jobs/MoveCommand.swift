@@ -20,7 +20,7 @@ struct MoveCommand: ParsableCommand {
             EXIT STATUS:
               0   The job is ready on the new host.
               1   The job failed there, or another host started it.
-              3   The job was not ready when --wait expired.
+              3   The job was not ready when --timeout expired.
               4   The job does not exist.
               65  The job cannot move, or the host cannot take it.
               69  There is no quorum, or the agent is unreachable.
@@ -67,7 +67,7 @@ struct MoveCommand: ParsableCommand {
         var document = try client.send(
             EndpointRequest(.moveJob, self.key.text).with(.destination, text: self.host)
                 .with(.wait, self.waitOptions.timeout))
-        guard self.waitOptions.wait == nil, !self.waitOptions.noWait else { return document }
+        guard self.waitOptions.limit == nil, !self.waitOptions.noWait else { return document }
         // The job's own timeouts bound how long it stops and starts.
         let start = ContinuousClock.now
         // No host holds the key for a moment between the old run and the new one.

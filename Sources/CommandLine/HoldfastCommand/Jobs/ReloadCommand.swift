@@ -39,7 +39,7 @@ struct ReloadCommand: ParsableCommand {
             "Maximum time to wait for the result. A timeout does not cancel the reload. "
                 + "(default: until the command times out)", valueName: "duration"),
         transform: Duration.waitArgument)
-    var wait: Duration?
+    var timeout: Duration?
 
     @Flag(help: "Print the job's status as JSON.")
     var json = false

@@ -11,13 +11,13 @@ struct RestartCommand: ParsableCommand {
             The current run is stopped before the new run starts. The output has the form 'HOST \
             PID'.
 
-            The command waits until the new run is ready. Without --wait, it keeps waiting after \
+            The command waits until the new run is ready. Without --timeout, it keeps waiting after \
             30s for a run that is still within its 'stop.grace' or 'ready.timeout'.
 
             EXIT STATUS:
               0   The job is running, or is scheduled for its next tick.
               1   The job failed.
-              3   The job was not running when --wait expired.
+              3   The job was not running when --timeout expired.
               4   The job does not exist.
               69  There is no quorum, or the agent is unreachable.
 

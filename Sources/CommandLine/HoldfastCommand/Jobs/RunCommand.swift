@@ -39,7 +39,7 @@ struct RunCommand: ParsableCommand {
             EXIT STATUS:
               0   The job is running or has finished.
               1   The job failed.
-              3   The job was not running when --wait expired.
+              3   The job was not running when --timeout expired.
               65  The options are invalid, or the name belongs to a lock or to a
                   job from a jobs file.
               69  There is no quorum, or the agent is unreachable.

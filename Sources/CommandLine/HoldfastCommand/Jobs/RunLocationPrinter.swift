@@ -103,15 +103,15 @@ enum RunLocationPrinter {
         case .failed where !hasRun: "fix the error, then run 'holdfast start \(key)'"
         case .failed: "check 'holdfast logs \(key)', then run 'holdfast start \(key)'"
         case .scheduled where document.tasks != nil:
-            "run 'holdfast queue ls \(key)' to list the queue's tasks"
+            "run 'holdfast queue list \(key)' to list the queue's tasks"
         case .scheduled where document.isClusterAlerts:
             "run 'holdfast alert list' to list the cluster's problems"
         case _ where document.phase.isWaiting && !hasRun:
             "fix the error; the job is retried automatically"
         case .scheduled, .pending, .backoff:
-            "wait with 'holdfast whereis \(key) --wait 1m', or check 'holdfast logs \(key)'"
+            "wait with 'holdfast whereis \(key) --timeout 1m', or check 'holdfast logs \(key)'"
         case .starting, .running, .locked, .stopping:
-            "wait with 'holdfast whereis \(key) --wait 1m'"
+            "wait with 'holdfast whereis \(key) --timeout 1m'"
         case .frozen:
             "the job resumes or fails over automatically; check the quorum with "
                 + "'holdfast status'"

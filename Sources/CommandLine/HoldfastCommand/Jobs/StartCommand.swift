@@ -12,13 +12,13 @@ struct StartCommand: ParsableCommand {
             its restart limit is tried again. Ticks (scheduled runs) that were due while the job \
             was stopped never run.
 
-            The command waits until the job is ready. Without --wait, it keeps waiting after 30s \
+            The command waits until the job is ready. Without --timeout, it keeps waiting after 30s \
             for a run that is still within its 'ready.timeout'.
 
             EXIT STATUS:
               0   The job is running, or is scheduled for its next tick.
               1   The job failed.
-              3   The job was not running when --wait expired.
+              3   The job was not running when --timeout expired.
               4   The job does not exist.
               69  There is no quorum, or the agent is unreachable.
 

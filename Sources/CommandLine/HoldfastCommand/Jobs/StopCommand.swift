@@ -15,13 +15,13 @@ struct StopCommand: ParsableCommand {
             with 'holdfast start'.
 
             Several jobs are stopped in the reverse order of 'depends_on': a job is stopped only \
-            after the named jobs that depend on it have exited. --wait applies to each job.
+            after the named jobs that depend on it have exited. --timeout applies to each job.
 
             EXIT STATUS:
               0   The job is stopped.
               4   The job does not exist.
               69  There is no quorum, or the agent is unreachable.
-              75  The job was still stopping when --wait expired.
+              75  The job was still stopping when --timeout expired.
 
             EXAMPLES:
               # Stop a job.
@@ -31,7 +31,7 @@ struct StopCommand: ParsableCommand {
               holdfast stop db app
 
               # Wait up to five minutes for a slow shutdown.
-              holdfast stop web --wait 5m
+              holdfast stop web --timeout 5m
             """)
 
     @Argument(
@@ -100,7 +100,7 @@ struct StopCommand: ParsableCommand {
                     + (later.isEmpty
                         ? "" : "; not stopped: \(later.map(\.text).joined(separator: ", "))"),
                 next: "the stop is still in progress; to wait for it, run the command "
-                    + "again with a longer --wait", exitStatus: .temporary)
+                    + "again with a longer --timeout", exitStatus: .temporary)
         }
     }
 }

@@ -5,11 +5,12 @@ internal import HoldfastCore
 /// take effect.
 struct WaitOptions: ParsableArguments {
     @Option(
+        name: .customLong("timeout"),
         help: .init(
             "Maximum time to wait. A timeout does not cancel the change. (default: 30s)",
             valueName: "duration"),
         transform: Duration.waitArgument)
-    var wait: Duration?
+    var limit: Duration?
 
     @Flag(help: "Return as soon as the change is committed.")
     var noWait = false
@@ -18,13 +19,13 @@ struct WaitOptions: ParsableArguments {
     var json = false
 
     func validate() throws {
-        if self.noWait, self.wait != nil {
-            throw ValidationError("--wait and --no-wait cannot be used together")
+        if self.noWait, self.limit != nil {
+            throw ValidationError("--timeout and --no-wait cannot be used together")
         }
     }
 
     /// The time that is left to wait for the change, or `nil` with `--no-wait`.
     var timeout: Duration? {
-        self.noWait ? nil : CommandDeadline.remaining ?? self.wait ?? StartTimeout.defaultLimit
+        self.noWait ? nil : CommandDeadline.remaining ?? self.limit ?? StartTimeout.defaultLimit
     }
 }

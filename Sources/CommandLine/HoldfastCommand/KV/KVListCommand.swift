@@ -19,7 +19,8 @@ struct KVListCommand: ParsableCommand {
 
               # List the buckets.
               holdfast kv list --buckets
-            """)
+            """,
+        aliases: ["ls"])
 
     @Argument(help: "List only keys with this prefix.")
     var prefix = ""

@@ -10,7 +10,7 @@ struct KVWatchCommand: ParsableCommand {
         abstract: "Print changes to a key, a prefix or a bucket as they happen.",
         discussion: """
             Changes to the same key are printed in order. Each line starts with an index. To \
-            resume a watch on the same host, pass the last index to --since. A 'skipped' line \
+            resume a watch on the same host, pass the last index to --after-index. A 'skipped' line \
             reports changes that are no longer kept or that this host never saw.
 
             Exit status: 69 the agent exited, or disconnected a reader that was too slow.
@@ -36,7 +36,7 @@ struct KVWatchCommand: ParsableCommand {
     var all = false
 
     @Option(help: .init("Resume after this index from an earlier watch.", valueName: "index"))
-    var since: String?
+    var afterIndex: String?
 
     @Flag(help: "Print each change as one line of JSON.")
     var json = false
@@ -60,7 +60,7 @@ struct KVWatchCommand: ParsableCommand {
                 EndpointRequest(.watchEntry, bucket, key.text)
             } else { EndpointRequest(.watchBucket, bucket).with(.prefix, self.prefix ?? "") }
         let (json, isAll) = (self.json, self.all)
-        try self.connection.client().follow(request.with(.sinceID, self.since)) { event in
+        try self.connection.client().follow(request.with(.sinceID, self.afterIndex)) { event in
             if json {
                 // Encoding cannot fail, because the event was decoded from JSON.
                 try? Output.json(event, singleLine: true)
@@ -71,7 +71,8 @@ struct KVWatchCommand: ParsableCommand {
         throw CommandFailure(
             summary: "the watch was interrupted",
             why: "the agent exited, or the output was read too slowly",
-            next: "resume with --since and the last index, or start a new watch on another host",
+            next:
+                "resume with --after-index and the last index, or start a new watch on another host",
             exitStatus: .unavailable)
     }
 

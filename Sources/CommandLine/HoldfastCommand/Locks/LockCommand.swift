@@ -51,7 +51,7 @@ struct LockCommand: ParsableCommand {
               65  The name belongs to a job, or to a lock with a different -n.
               69  There is no quorum, or the agent is unreachable.
               74  The command was terminated because the lock was lost.
-              75  The lock was still held by another process when --wait expired.
+              75  The lock was still held by another process when --timeout expired.
               77  Permission denied.
               126 The command cannot be executed.
               127 The command was not found.
@@ -61,7 +61,7 @@ struct LockCommand: ParsableCommand {
               holdfast lock deploy -- ./deploy.sh
 
               # Exit with status 75 instead of waiting.
-              holdfast lock deploy --wait 0 -- ./deploy.sh
+              holdfast lock deploy --timeout 0 -- ./deploy.sh
 
               # Allow three imports at a time.
               holdfast lock imports -n 3 -- ./import.sh
@@ -81,7 +81,7 @@ struct LockCommand: ParsableCommand {
             "Maximum time to wait for the lock, such as 30s. 0 does not wait. (default: no limit)",
             valueName: "duration"),
         transform: Duration.argument)
-    var wait: Duration?
+    var timeout: Duration?
 
     @Option(
         help: .init(
@@ -199,7 +199,7 @@ struct LockCommand: ParsableCommand {
     func run() throws {
         guard !self.breaks else {
             return try LockBreaker(client: try self.connection.client(), key: self.key)
-                .run(within: self.wait ?? LockBreaker.defaultTimeout, all: self.all)
+                .run(within: self.timeout ?? LockBreaker.defaultTimeout, all: self.all)
         }
         let client = try self.connection.localClient(for: "hold a lock")
         Output.warnOfDaemon(in: self.command)
@@ -209,7 +209,7 @@ struct LockCommand: ParsableCommand {
         defer { child?.cleanUp() }
         let request = AcquireLockRequest(
             pid: child?.processID ?? self.pid ?? 0, scope: child == nil ? .process : .command,
-            waits: self.wait == .zero ? false : nil, onLost: self.onLost.action,
+            waits: self.timeout == .zero ? false : nil, onLost: self.onLost.action,
             signal: self.onLost.signal, permits: self.permits, contain: self.contain)
         let lock = LockHolderCommandMonitor(self.key, request, child, client)
         let grant = try lock.acquire(wait: CommandDeadline.remaining)

@@ -206,7 +206,7 @@ final class LockHolderCommandMonitor {
     private var busyError: CommandFailure {
         CommandFailure(
             summary: "cannot lock '\(self.key)'", why: self.waitDescription,
-            next: "wait longer with --wait, or see '\(self.inspectionCommand)'; "
+            next: "wait longer with --timeout, or see '\(self.inspectionCommand)'; "
                 + LockBreakHints.breakLock(self.key.text),
             exitStatus: .temporary)
     }

@@ -65,6 +65,18 @@ extension HoldfastClient {
     }
 }
 
+extension ScheduleTickDocument {
+    /// Returns the time of the tick and what happened to it, for standard output.
+    func explanation(_ formatter: RelativeTimeFormatter) -> String {
+        let text =
+            (self.outcome == .failed ? "failed: " : "")
+            + formatter.replacingTimestamps(in: self.text)
+        return "\(formatter.replacingTimestamps(in: self.tick)): "
+            + TerminalStyle.standardOutput.colorize(
+                TerminalSanitizer.sanitize(text), self.outcome.color)
+    }
+}
+
 extension ScheduleTickDocument.Outcome {
     var color: TerminalStyle.Color? {
         switch self {
@@ -137,85 +149,13 @@ struct WhyCommand: ParsableCommand {
         if self.json {
             try Output.json(tick)
         } else {
-            let text =
-                (tick.outcome == .failed ? "failed: " : "")
-                + formatter.replacingTimestamps(in: tick.text)
-            Output.line(
-                "\(formatter.replacingTimestamps(in: tick.tick)): "
-                    + TerminalStyle.standardOutput.colorize(
-                        TerminalSanitizer.sanitize(text), tick.outcome.color))
+            Output.line(tick.explanation(formatter))
         }
         switch tick.outcome {
         case .ran, .running, .pending, .queued, .undecided: return
         case .failed, .failedToStart, .skipped, .missed, .lost, .held, .rescheduled:
             throw ExitCode(ExitStatusCode.negative.rawValue)
         case .expired, .unknown, .none: throw ExitCode(ExitStatusCode.notRunning.rawValue)
-        }
-    }
-}
-
-/// `holdfast audit`: checks the recorded history of all schedules for gaps and duplicates.
-struct AuditCommand: ParsableCommand {
-    static let configuration = CommandConfiguration(
-        commandName: "audit",
-        abstract: "Check the history of all schedules for gaps and duplicates.",
-        discussion: """
-            The command reads every schedule from a quorum. It verifies that each tick (scheduled \
-            run) has exactly one outcome. It also verifies that fencing tokens increase in the \
-            order in which runs ended, which shows that no runs overlapped.
-
-            Only the ticks within each schedule's 'history_limit' can be checked. For the record \
-            of changes made by users, see 'holdfast events --audit'.
-
-            EXIT STATUS:
-              0   No problems were found.
-              1   A problem was found, or a schedule could not be checked for gaps.
-              69  There is no quorum, or the agent is unreachable.
-
-            EXAMPLES:
-              # Check the last 24 hours.
-              holdfast audit --since 24h
-            """)
-
-    @Option(
-        help: .init("Check only ticks since this time: 2h, 'yesterday 18:00'.", valueName: "time"))
-    var since: String?
-
-    @Flag(help: "Print the result as JSON.")
-    var json = false
-
-    @OptionGroup var connection: ConnectionOptions
-
-    func run() throws {
-        // Pass a duration through unchanged, so that the agent resolves it against the cluster
-        // time.
-        let since = self.since.map { text in
-            guard (try? DurationFormat.parse(text)) == nil else { return text }
-            return RelativeTimeFormatter.local.parse(text).map(Timestamp.format) ?? text
-        }
-        let audit = try self.connection.client().wait { try await $0.auditSchedules(since: since) }
-        if self.json {
-            try Output.json(audit)
-        } else {
-            for finding in audit.findings {
-                Output.error(
-                    "\(TerminalSanitizer.sanitize(finding.key)): \(Formatting.localizingTimes(finding.text))"
-                )
-            }
-            Output.line(
-                "\(Formatting.count(audit.schedules, "schedule")), \(Formatting.count(audit.ticks, "tick")), "
-                    + "\(Formatting.count(audit.runs, "run")): "
-                    + (audit.findings.isEmpty
-                        ? "no gaps or duplicates found"
-                        : Formatting.count(audit.findings.count, "problem")))
-            if audit.uncomputed > 0 {
-                Output.error(
-                    "\(Formatting.count(audit.uncomputed, "schedule")) could not be checked for gaps: "
-                        + "this host cannot compute the ticks; run 'holdfast status' for details")
-            }
-        }
-        guard audit.findings.isEmpty, audit.uncomputed == 0 else {
-            throw ExitCode(ExitStatusCode.negative.rawValue)
         }
     }
 }

@@ -14,21 +14,45 @@ struct TimersCommand: ParsableCommand {
             machine's time zone. Some columns are omitted on a narrow terminal. --json has all \
             fields.
 
+            With --verify, the command instead reads every schedule from a quorum, and checks the \
+            ticks (scheduled runs) within its 'history_limit'. Each tick must have exactly one \
+            outcome, and no runs may have overlapped.
+
             EXIT STATUS:
               0   Success.
-              69  The agent is unreachable.
+              1   With --verify: a problem was found, or a schedule could not be checked.
+              69  The agent is unreachable, or --verify has no quorum.
 
             EXAMPLES:
               # List all schedules, with the next to run first.
               holdfast timers
+
+              # Check the last 24 hours for gaps and duplicates.
+              holdfast timers --verify --since 24h
             """)
 
-    @Flag(help: "Print the list as JSON.")
+    @Flag(help: "Check the history of all schedules for gaps and duplicates.")
+    var verify = false
+
+    @Option(
+        help: .init(
+            "With --verify, check only ticks since this time: 2h, 'yesterday 18:00'.",
+            valueName: "time"))
+    var since: String?
+
+    @Flag(help: "Print the result as JSON.")
     var json = false
 
     @OptionGroup var connection: ConnectionOptions
 
+    func validate() throws {
+        guard self.verify || self.since == nil else {
+            throw ValidationError("--since requires --verify")
+        }
+    }
+
     func run() throws {
+        guard !self.verify else { return try self.verifyHistory() }
         let list = try self.connection.client().wait { try await $0.timers() }
         guard !self.json else { return try Output.json(list) }
         guard !list.timers.isEmpty else {
@@ -50,9 +74,43 @@ struct TimersCommand: ParsableCommand {
         }
     }
 
+    /// Checks the recorded history of all schedules for gaps and duplicates.
+    private func verifyHistory() throws {
+        // Pass a duration through unchanged, so that the agent resolves it against the cluster
+        // time.
+        let since = self.since.map { text in
+            guard (try? DurationFormat.parse(text)) == nil else { return text }
+            return RelativeTimeFormatter.local.parse(text).map(Timestamp.format) ?? text
+        }
+        let audit = try self.connection.client().wait { try await $0.auditSchedules(since: since) }
+        if self.json {
+            try Output.json(audit)
+        } else {
+            for finding in audit.findings {
+                Output.error(
+                    "\(TerminalSanitizer.sanitize(finding.key)): \(Formatting.localizingTimes(finding.text))"
+                )
+            }
+            Output.line(
+                "\(Formatting.count(audit.schedules, "schedule")), \(Formatting.count(audit.ticks, "tick")), "
+                    + "\(Formatting.count(audit.runs, "run")): "
+                    + (audit.findings.isEmpty
+                        ? "no gaps or duplicates found"
+                        : Formatting.count(audit.findings.count, "problem")))
+            if audit.uncomputed > 0 {
+                Output.error(
+                    "\(Formatting.count(audit.uncomputed, "schedule")) could not be checked for gaps: "
+                        + "this host cannot compute the ticks; run 'holdfast status' for details")
+            }
+        }
+        guard audit.findings.isEmpty, audit.uncomputed == 0 else {
+            throw ExitCode(ExitStatusCode.negative.rawValue)
+        }
+    }
+
     static func table(_ list: ScheduledJobList) -> Table {
         var table = Table(
-            ["KEY", "SCHEDULE", "NEXT", "LEFT", "LAST", "PASSED", "HOST", "RESULT"],
+            ["JOB", "SCHEDULE", "NEXT", "LEFT", "LAST", "PASSED", "HOST", "RESULT"],
             rightAligned: ["LEFT", "PASSED"])
         for timer in list.timers {
             let next =
@@ -112,8 +170,10 @@ struct NextCommand: ParsableCommand {
     @Argument(help: "The job's name.", completion: .keys, transform: Key.argument)
     var key: Key
 
-    @Option(name: .shortAndLong, help: .init("The number of ticks to list.", valueName: "count"))
-    var number = 10
+    @Option(
+        name: [.customShort("n"), .long],
+        help: .init("The number of ticks to list.", valueName: "count"))
+    var count = 10
 
     @Flag(help: "Print the list as JSON.")
     var json = false
@@ -121,14 +181,14 @@ struct NextCommand: ParsableCommand {
     @OptionGroup var connection: ConnectionOptions
 
     func validate() throws {
-        guard (1...1000).contains(self.number) else {
-            throw ValidationError("--number must be between 1 and 1000, not \(self.number)")
+        guard (1...1000).contains(self.count) else {
+            throw ValidationError("--count must be between 1 and 1000, not \(self.count)")
         }
     }
 
     func run() throws {
         let next = try self.connection.client().wait {
-            try await $0.nextTicks(of: self.key.text, count: self.number)
+            try await $0.nextTicks(of: self.key.text, count: self.count)
         }
         guard !self.json else { return try Output.json(next) }
         guard !next.ticks.isEmpty else {

@@ -23,7 +23,7 @@ struct SeqCommand: ParsableCommand {
               holdfast seq mine workers
             """,
         subcommands: [
-            SeqNextCommand.self, SeqMineCommand.self, SeqInfoCommand.self, SeqMapCommand.self,
+            SeqNextCommand.self, SeqMineCommand.self, SeqListCommand.self, SeqMapCommand.self,
             SeqWatchCommand.self, SeqResumeCommand.self, SeqCreateCommand.self,
             SeqDeleteCommand.self,
         ])

@@ -14,19 +14,19 @@ struct SeqResumeCommand: ParsableCommand {
             application's data, or choose one that is certainly higher. A sequence never moves \
             backward.
 
-            Exit status: 0 resumed; 65 the sequence is not agreed, or ends below --after; 69 no \
+            Exit status: 0 resumed; 65 the sequence is not agreed, or ends below --above; 69 no \
             quorum; 75 outcome unknown; 77 permission denied.
 
             EXAMPLES:
               # Continue with invoice number 5001.
-              holdfast seq resume invoices --after 5000
+              holdfast seq resume invoices --above 5000
             """)
 
     @Argument(help: "The name of the sequence.", transform: IDSequenceName.argument)
     var name: IDSequenceName
 
     @Option(help: .init("The highest number that is in use.", valueName: "number"))
-    var after: UInt64
+    var above: UInt64
 
     @Flag(help: "Print the highest issued number as JSON.")
     var json = false
@@ -36,7 +36,7 @@ struct SeqResumeCommand: ParsableCommand {
     func run() throws {
         let client = try self.connection.client()
         let last = try client.wait {
-            try await $0.sequence(self.name.text).resume(after: self.after)
+            try await $0.sequence(self.name.text).resume(after: self.above)
         }
         guard !self.json else { return try Output.json(last) }
         let list = try? client.wait { try await $0.sequences(named: self.name.text) }

@@ -216,7 +216,7 @@ final class ForegroundRun: Sendable {
         }
         return CommandFailure(
             summary: "job '\(self.key)' did not run", why: "no host started it before the timeout",
-            next: "check 'holdfast hosts' for a matching host, or wait longer with --wait",
+            next: "check 'holdfast hosts' for a matching host, or wait longer with --timeout",
             exitStatus: .notRunning)
     }
 

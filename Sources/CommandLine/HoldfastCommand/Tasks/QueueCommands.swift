@@ -20,19 +20,19 @@ struct QueueCommand: ParsableCommand {
             EXAMPLES:
               # Add a task, then list the tasks of the queue.
               holdfast queue add media -- /opt/app/resize a.jpg
-              holdfast queue ls media
+              holdfast queue list media
 
               # Retry all failed and held tasks.
               holdfast queue retry media --failed
             """,
         subcommands: [
             QueueAddCommand.self, QueueListCommand.self, QueueShowCommand.self,
-            QueueWaitCommand.self, QueueRetryCommand.self, QueueDropCommand.self,
+            QueueWaitCommand.self, QueueRetryCommand.self, QueueDeleteCommand.self,
         ])
 
     /// Returns the command that lists the tasks of a queue.
     static func list(_ queue: Key) -> String {
-        "holdfast queue ls \(TerminalSanitizer.shellQuote(queue.text))"
+        "holdfast queue list \(TerminalSanitizer.shellQuote(queue.text))"
     }
 }
 
@@ -49,7 +49,7 @@ struct QueueAddCommand: ParsableCommand {
             HOLDFAST_TOKEN, a fencing token that increases with each attempt.
 
             With --after, the task stays pending until the named tasks have succeeded. If one of \
-            them fails, is held or is dropped, the task is blocked until you retry that task or \
+            them fails, is held or is deleted, the task is blocked until you retry that task or \
             add it again.
 
             Exit status: 0 added, or the task with this --key is pending, running or done; 1 the \
@@ -193,10 +193,10 @@ struct TaskStateOptions: ParsableArguments {
     }
 }
 
-/// `holdfast queue ls`: lists the queues, or the tasks of one queue.
+/// `holdfast queue list`: lists the queues, or the tasks of one queue.
 struct QueueListCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "ls", abstract: "List the queues, or the tasks of one queue.",
+        commandName: "list", abstract: "List the queues, or the tasks of one queue.",
         discussion: """
             Without a queue name, the command prints the number of tasks in each state for every \
             queue.
@@ -205,12 +205,12 @@ struct QueueListCommand: ParsableCommand {
 
             EXAMPLES:
               # List all queues.
-              holdfast queue ls
+              holdfast queue list
 
               # List the failed and held tasks of a queue.
-              holdfast queue ls media --failed
+              holdfast queue list media --failed
             """,
-        aliases: ["list"])
+        aliases: ["ls"])
 
     @Argument(help: "The queue whose tasks to list.", completion: .keys, transform: Key.argument)
     var queue: Key?
@@ -370,7 +370,7 @@ struct QueueShowCommand: ParsableCommand {
     }
 }
 
-/// The arguments with which `queue retry` and `queue drop` select tasks, by ID or by state.
+/// The arguments with which `queue retry` and `queue delete` select tasks, by ID or by state.
 struct TaskSelection: ParsableArguments {
     @Argument(help: "The name of the queue.", completion: .keys, transform: Key.argument)
     var queue: Key
@@ -445,10 +445,10 @@ struct QueueRetryCommand: ParsableCommand {
     func run() throws { try self.selection.perform(.retryTask, "requeued") }
 }
 
-/// `holdfast queue drop`: deletes tasks from a queue.
-struct QueueDropCommand: ParsableCommand {
+/// `holdfast queue delete`: deletes tasks from a queue.
+struct QueueDeleteCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "drop", abstract: "Delete tasks from a queue.",
+        commandName: "delete", abstract: "Delete tasks from a queue.",
         discussion: """
             Select the tasks by ID, or with --failed or --state. A running task is stopped.
 
@@ -456,15 +456,15 @@ struct QueueDropCommand: ParsableCommand {
 
             EXAMPLES:
               # Delete one task.
-              holdfast queue drop media a.jpg
+              holdfast queue delete media a.jpg
 
               # Delete all held tasks.
-              holdfast queue drop media --state held
+              holdfast queue delete media --state held
             """)
 
     @OptionGroup var selection: TaskSelection
 
-    func run() throws { try self.selection.perform(.dropTask, "dropped") }
+    func run() throws { try self.selection.perform(.deleteTask, "deleted") }
 }
 
 extension QueueDocument {
@@ -511,7 +511,7 @@ extension TaskDocument.State {
         switch self {
         case .running: .success
         case .failed, .held: .failure
-        case .done, .dropped: .dim
+        case .done, .deleted: .dim
         case .pending, .unknown: nil
         }
     }

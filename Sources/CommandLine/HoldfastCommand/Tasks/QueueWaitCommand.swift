@@ -10,17 +10,17 @@ struct QueueWaitCommand: ParsableCommand {
         commandName: "wait", abstract: "Wait for a task, or for all tasks of a queue.",
         discussion: """
             With a task ID, the command waits until the task is done, has failed after its last \
-            retry, is held or is dropped. Without one, it waits until no task is pending or \
+            retry, is held or is deleted. Without one, it waits until no task is pending or \
             running, including delayed tasks and tasks that are added in the meantime.
 
             The wait also ends if the task, or every pending task, is blocked by a dependency \
-            that has failed, is held or was dropped.
+            that has failed, is held or was deleted.
 
             The wait continues if the queue is paused or stopped, the agent restarts, or the \
             cluster loses its quorum.
 
             Exit status: 0 the task is done, or the queue has no failed, held or blocked task; 1 \
-            the task failed, is held, is blocked or was dropped, or the queue has a failed, held \
+            the task failed, is held, is blocked or was deleted, or the queue has a failed, held \
             or blocked task; 3 the timeout expired; 4 unknown queue or task; 69 no agent or no \
             quorum at the start.
 

@@ -209,10 +209,10 @@ enum SharedMachineCheck {
         while let option = options.popFirst() {
             switch option {
             case "-x", "-e", "--exclusive": break
-            case "-n", "-xn", "-nx", "--nb", "--nonblock": wait = ["--wait", "0"]
+            case "-n", "-xn", "-nx", "--nb", "--nonblock": wait = ["--timeout", "0"]
             case "-w", "--wait", "--timeout":
                 guard let seconds = options.popFirst().flatMap({ UInt32($0) }) else { return nil }
-                wait = ["--wait", "\(seconds)s"]
+                wait = ["--timeout", "\(seconds)s"]
             default: return nil
             }
         }

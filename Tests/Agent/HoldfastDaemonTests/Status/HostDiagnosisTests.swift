@@ -86,9 +86,9 @@ struct HostDiagnosisTests {
     @Test(
         "The fault tolerance warning appears exactly when one more failure loses the quorum",
         arguments: [
-            (1, 1, 0, "Add two hosts"), (2, 1, 0, "join --replace HOST"), (3, 1, 0, "voters 3"),
+            (1, 1, 0, "Add two hosts"), (2, 1, 0, "join --in-place-of HOST"), (3, 1, 0, "voters 3"),
             (2, 1, 0, "join --witness"),
-            (3, 3, 0, nil), (3, 3, 1, "join --replace h1"), (3, 3, 2, nil), (5, 5, 1, nil),
+            (3, 3, 0, nil), (3, 3, 1, "join --in-place-of h1"), (3, 3, 2, nil), (5, 5, 1, nil),
             (5, 5, 2, "h1, h2 cannot vote"), (0, 0, 0, nil),
         ] as [(Int, Int, Int, String?)])
     func faultTolerance(hosts: Int, voters: Int, unavailable: Int, text: String?) throws {

@@ -81,10 +81,10 @@ struct QueueBallotTests {
             self.cluster.run(for: .milliseconds(5))
         }
 
-        /// Drops the task with the given position in the queue.
-        mutating func drop(_ index: Int) throws {
+        /// Deletes the task with the given position in the queue.
+        mutating func delete(_ index: Int) throws {
             let entry = try #require(self.cache.entries[self.names[index].entry]?.record)
-            _ = self.write(entry.task?.dropped, self.names[index], if: .token(entry.token))
+            _ = self.write(entry.task?.deleted, self.names[index], if: .token(entry.token))
             self.cluster.run(for: .milliseconds(20))
         }
 
@@ -213,7 +213,7 @@ struct QueueBallotTests {
         #expect(queue.launched == (10..<16).map { "\($0)" })
     }
 
-    @Test("Staged tasks do not start after a stop or a drop, and keep their order")
+    @Test("Staged tasks do not start after a stop or a delete, and keep their order")
     func stopAndDrop() throws {
         var queue = try Harness(concurrency: 1, taskCount: 6)
         queue.endless = ["11", "13"]
@@ -226,7 +226,7 @@ struct QueueBallotTests {
         queue.change(.start)
         queue.run { $0.launched.count == 4 }
         try #require(queue.tasks[4].isStaged)
-        try queue.drop(4)
+        try queue.delete(4)
         queue.endless = []
         queue.run { $0.doneCount == 5 }
         #expect(queue.launched == ["10", "11", "12", "13", "15"] && queue.tasks.count == 5)

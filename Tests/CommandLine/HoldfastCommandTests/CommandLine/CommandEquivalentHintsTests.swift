@@ -21,9 +21,9 @@ struct CommandEquivalentHintsTests {
             ("list", "ps"), ("ls", "ps"), ("nodes", "hosts"), ("members", "hosts"),
             ("validate x", "check FILE"), ("plan x", "diff FILE"), ("rollback x", "undo JOB"),
             ("restore x", "init NAME --from FILE"), ("describe x", "show JOB"),
-            ("kv del k", "kv delete KEY"), ("queue rm q t", "queue drop QUEUE TASK"),
-            ("seq list", "seq info"), ("apply --dry-run x", "diff FILE"),
-            ("status web", "show JOB"), ("replace h3", "join --replace HOST"),
+            ("kv del k", "kv delete KEY"), ("queue rm q t", "queue delete QUEUE TASK"),
+            ("seq info", "seq list"), ("apply --dry-run x", "diff FILE"),
+            ("status web", "show JOB"), ("replace h3", "join --in-place-of HOST"),
             ("queue create q", "apply FILE"),
         ])
     func suggestsCommand(line: String, usage: String) {
@@ -52,7 +52,8 @@ struct CommandEquivalentHintsTests {
             ("logs web --timestamps", "did you mean --times?"),
             ("kv put k v --ttl 5s", "did you mean --until?"),
             ("kv put k v --force", "did you mean --replace?"),
-            ("lock k --timeout 5s -- true", "did you mean --wait?"),
+            ("lock k --deadline 5s -- true", "did you mean --timeout?"),
+            ("join --replace h3", "did you mean --in-place-of?"),
             ("ps -o json", "did you mean --json?"), ("ps -json", "did you mean --json?"),
             (
                 "kv get k --zzz",

@@ -67,8 +67,8 @@ struct StrictCommandLineParserTests {
             (["kv", "put", "k", "v", "--while-host", "h2", "--while-host", "h3"], "--while-host"),
             (["kv", "put", "k", "v", "--until=1s", "--until", "2s"], "--until"),
             (["logs", "k", "-n", "1", "--lines", "2"], "--lines"),
-            (["next", "k", "--number=1", "-n", "2"], "-n"),
-            (["lock", "k", "--wait", "1s", "--wait", "2s", "--", "true"], "--wait"),
+            (["next", "k", "--count=1", "-n", "2"], "-n"),
+            (["lock", "k", "--timeout", "1s", "--timeout", "2s", "--", "true"], "--timeout"),
             (["logs", "k", "-f", "--follow"], "--follow"),
         ])
     func rejectsRepeatedOption(arguments: [String], name: String) throws {
@@ -103,7 +103,7 @@ struct StrictCommandLineParserTests {
             (["kv", "put", "neg", "-1"], "holdfast kv put … -- -1"),
             (["whereis", "k", "--help"], "--help comes after the argument 'k'"),
             (["kv", "put", "k", "v", "--fence", "-3"], "write --fence=-3"),
-            (["whereis", "k", "--wait", "-5s"], "write --wait=-5s"),
+            (["whereis", "k", "--timeout", "-5s"], "write --timeout=-5s"),
             (["lock", "-k", "--", "true"], "holdfast lock -- -k -- COMMAND"),
             (["whereis", "k", "--jsn"], "did you mean --json?"),
         ])
@@ -119,7 +119,7 @@ struct StrictCommandLineParserTests {
         "--help and --version succeed before the first positional argument",
         arguments: [
             ["-h"], ["--help"], ["--version"], ["kv", "put", "-h"], ["help", "kv"],
-            ["whereis", "--wait", "5s", "--help"], ["lock", "--help"], ["--help", "whereis"],
+            ["whereis", "--timeout", "5s", "--help"], ["lock", "--help"], ["--help", "whereis"],
         ])
     func helpAndVersion(arguments: [String]) throws {
         let result = try CommandOutput.runCLI(arguments)

@@ -26,7 +26,7 @@ struct BulkCommandTests {
             try Self.addKeys(server, Self.names + ["other"])
             let all = try CommandOutput.runCLI(["ps"], socket: server.socket)
             let lines = all.output.split(separator: "\n")
-            #expect(lines.count == 253 && lines.count { $0.hasPrefix("KEY") } == 1)
+            #expect(lines.count == 253 && lines.count { $0.hasPrefix("JOB") } == 1)
             #expect(server.requests(to: .listKeys).first?[.limit] ?? .max <= 100)
             for (arguments, count) in [
                 (["load-1*"], 100), (["load-?00"], 3), (["*9"], 25), (["other"], 1),

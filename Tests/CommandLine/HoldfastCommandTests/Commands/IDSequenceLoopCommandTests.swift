@@ -44,14 +44,14 @@ struct IDSequenceLoopCommandTests {
         }
     }
 
-    @Test("seq info and seq map show the issued numbers and their renumberings")
+    @Test("seq list and seq map show the issued numbers and their renumberings")
     func infoAndMap() throws {
         try CommandTests.withServer { server in
             func seq(_ arguments: String...) throws -> CommandOutput {
                 try CommandOutput.runCLI(["seq"] + arguments, socket: server.socket)
             }
-            #expect(try seq("info").errorOutput.contains("no sequences"))
-            #expect(try seq("info", "orders").status == 65)
+            #expect(try seq("list").errorOutput.contains("no sequences"))
+            #expect(try seq("list", "orders").status == 65)
             _ = try seq("next", "orders", "-n", "7")
             #expect(try seq("map", "orders", "6").output == "6\n")
             #expect(try seq("map", "orders", "9").status == 65)
@@ -68,13 +68,13 @@ struct IDSequenceLoopCommandTests {
                 server.stub(endpoint, list)
             }
             #expect(
-                try seq("info").output == """
+                try seq("list").output == """
                     SEQUENCE  KIND  ISSUED  RENUMBERED  OWNERS
                     orders    free       7           1  h1
 
                     """)
             #expect(
-                try seq("info", "orders").output == """
+                try seq("list", "orders").output == """
                     orders: 7 numbers issued, 1 renumbered, highest 7
                     in sync on h1
                     OWNER  ISSUED  RENUMBERED

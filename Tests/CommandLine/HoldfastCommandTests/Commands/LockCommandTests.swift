@@ -115,13 +115,14 @@ struct LockCommandTests {
         _ = waiter.waitForExit()
     }
 
-    @Test("A waiter keeps waiting across an agent restart, and --wait limits the time")
+    @Test("A waiter keeps waiting across an agent restart, and --timeout limits the time")
     func waiterSurvivesRestart() throws {
         let server = try TestServer()
         defer { server.stop() }
         try CommandTests.holdLock("k", on: server)
         for wait in ["0", "2s"] {
-            let busy = try Self.startLock(["--wait", wait, "--", "true"], at: server).waitForExit()
+            let busy = try Self.startLock(["--timeout", wait, "--", "true"], at: server)
+                .waitForExit()
             #expect(
                 busy.status == 75 && busy.errorOutput.contains("process "), "\(busy.errorOutput)")
         }
@@ -278,10 +279,10 @@ struct LockCommandTests {
             (["kv", "get", "k", "--timeout", "300ms"], Int32(69), "timed out after"),
             (["kv", "put", "k", "v", "--timeout", "300ms"], 75, "the agent may still carry out"),
             (["kv", "get", "k", "--no-quorum", "retry", "--timeout", "300ms"], 69, "timed out"),
-            (["whereis", "k", "--wait", "100ms"], 69, "timed out after"),
-            (["stop", "k", "--wait", "100ms"], 75, "the agent may still carry out"),
-            (["lock", "k", "--wait", "0", "--", "true"], 69, "the lock was not acquired"),
-            (["lock", "k", "--wait", "300ms", "--", "true"], 69, "the lock was not acquired"),
+            (["whereis", "k", "--timeout", "100ms"], 69, "timed out after"),
+            (["stop", "k", "--timeout", "100ms"], 75, "the agent may still carry out"),
+            (["lock", "k", "--timeout", "0", "--", "true"], 69, "the lock was not acquired"),
+            (["lock", "k", "--timeout", "300ms", "--", "true"], 69, "the lock was not acquired"),
         ])
     func timeoutWithHungAgent(arguments: [String], status: Int32, text: String) throws {
         let timeLimit = TimeLimit()

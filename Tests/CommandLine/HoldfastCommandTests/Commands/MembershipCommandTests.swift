@@ -26,7 +26,7 @@ struct MembershipCommandTests {
         let cases: [Case] = [
             (["join"], .join, { join($0) == [invitation.text, nil, nil] }),
             (
-                ["join", "--at", "[::1]:1", "--replace", "h3"], .join,
+                ["join", "--via", "[::1]:1", "--in-place-of", "h3"], .join,
                 { join($0) == [invitation.text, "[::1]:1", "h3"] }
             ),
             (["reach", "127.0.0.1:7411"], .join, { join($0) == [nil, "127.0.0.1:7411", nil] }),
@@ -73,13 +73,13 @@ struct MembershipCommandTests {
                 RebalancePlanDocument(moves: [.init(key: "web", from: "h1", to: "h2")]))
             server.stub(.drainHost, Self.document)
             let balance = try CommandOutput.runCLI(["balance", "--dry-run"], socket: server.socket)
-            #expect(balance.output == "KEY  FROM  TO\nweb  h1    h2\n")
+            #expect(balance.output == "JOB  FROM  TO\nweb  h1    h2\n")
             let empty = try CommandOutput.runCLI(
-                ["drain", "h2", "--wait", "10s"], socket: server.socket)
+                ["drain", "h2", "--timeout", "10s"], socket: server.socket)
             #expect(empty.output == "done\nh2 is empty\n" && empty.status == 0)
             try server.run("web")
             let occupied = try CommandOutput.runCLI(
-                ["drain", "h1", "--wait", "1s"], socket: server.socket)
+                ["drain", "h1", "--timeout", "1s"], socket: server.socket)
             #expect(occupied.status == 75)
             #expect(
                 occupied.errorOutput.hasPrefix("error: h1 still has 1 job or lock: web\nhint: "))

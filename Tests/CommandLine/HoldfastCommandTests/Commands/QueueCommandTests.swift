@@ -25,8 +25,9 @@ struct QueueCommandTests {
             try Self.expect("queue add pay -- /bin/true", 4, "--create", on: server)
             try Self.expect("queue add pay --create --in 1h -- /bin/true", 0, on: server)
             for line in [
-                "queue add pya -- /bin/true", "queue ls pya", "queue show pya", "queue show pya t",
-                "queue wait pya", "queue wait pya t", "queue retry pya t", "queue drop pya t",
+                "queue add pya -- /bin/true", "queue list pya", "queue show pya",
+                "queue show pya t",
+                "queue wait pya", "queue wait pya t", "queue retry pya t", "queue delete pya t",
                 "queue retry pya --failed", "pause pya", "resume pya",
             ] {
                 try Self.expect(line, 4, "did you mean 'pay'?", on: server)
@@ -82,8 +83,8 @@ struct QueueCommandTests {
                 ("queue add q --key b --after x -- /bin/true", 4, "dependency 'x'"),
                 ("queue add q --key b --after b -- /bin/true", 65, "after itself"),
                 ("queue add q --key b --after a --after a -- /bin/true", 0, ""),
-                ("queue retry q b", 0, ""), ("queue ls q", 0, "(waiting for a)"),
-                ("queue show q", 0, "1 task waits for other tasks"), ("queue drop q a", 0, ""),
+                ("queue retry q b", 0, ""), ("queue list q", 0, "(waiting for a)"),
+                ("queue show q", 0, "1 task waits for other tasks"), ("queue delete q a", 0, ""),
                 ("queue add q --key b --after a -- /bin/true", 0, "already exists"),
                 ("queue wait q b", 1, "blocked because task 'a' no longer exists"),
                 ("queue wait q", 1, "1 task is blocked by dependencies"),
@@ -111,8 +112,8 @@ struct QueueCommandTests {
                 ("seq next s --agreed -n 2", 65, "1 left"), ("seq mine s --agreed", 0, "12"),
                 ("seq next s --agreed", 65, "0 left"), ("seq mine s --agreed", 0, "12"),
                 ("seq map s 9", 65, "never issued"), ("seq map s 10", 0, "10"),
-                ("seq resume s --after 13", 65, "ends at 12"),
-                ("seq resume s --after 12", 0, "no numbers left"),
+                ("seq resume s --above 13", 65, "ends at 12"),
+                ("seq resume s --above 12", 0, "no numbers left"),
                 ("seq delete s", 64, "--yes"), ("seq delete s --yes", 0, "3 numbers"),
                 ("seq delete s --yes", 4, "no sequence"), ("seq next s", 0, "1"),
                 ("seq delete s --yes", 65, "only agreed"), ("seq create s", 1, "other settings"),

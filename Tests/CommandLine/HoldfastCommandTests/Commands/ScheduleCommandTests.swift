@@ -61,7 +61,7 @@ struct ScheduleCommandTests {
         }
         let lines = Self.cells(result.output)
         #expect(result.status == 0 && result.errorOutput == "")
-        #expect(lines[0] == ["KEY", "NEXT", "LAST", "RESULT"])
+        #expect(lines[0] == ["JOB", "NEXT", "LAST", "RESULT"])
         #expect(lines[1] == ["'nightly job'", "00:30 2 Jul 2020", "00:30 1 Jul 2020", "exited 0"])
         #expect(lines[2].prefix(2) == ["held", "held"])
         #expect(lines[2].last?.contains("acknowledge") == true)
@@ -143,7 +143,7 @@ struct ScheduleCommandTests {
             $0.stub(.listRuns, runs)
         }
         let lines = Self.cells(result.output)
-        #expect(lines[0] == ["STARTED", "LATE", "HOST", "DURATION", "TOKEN", "RESULT"])
+        #expect(lines[0] == ["STARTED", "LATE", "HOST", "DURATION", "RUN", "RESULT"])
         #expect(lines[1] == ["00:30:00 30 Jun 2020", "7 ticks missed: paused"])
         #expect(lines[2] == ["00:30:00 1 Jul 2020", "12ms", "h2", "1m30s", "1", "exited 0"])
         // A manual run has no lateness.
@@ -197,14 +197,15 @@ struct ScheduleCommandTests {
                             schedules: 1, ticks: 2, runs: 1, findings: findings ?? [])))
             }
         }
-        let clean = try Self.runWithServer(["audit"], prepare: prepare)
+        let clean = try Self.runWithServer(["timers", "--verify"], prepare: prepare)
         #expect(clean.status == 0 && clean.errorOutput == "")
         #expect(clean.output == "1 schedule, 2 ticks, 1 run: no gaps or duplicates found\n")
-        let result = try Self.runWithServer(["audit", "--since", "2h"], prepare: prepare)
+        let result = try Self.runWithServer(
+            ["timers", "--verify", "--since", "2h"], prepare: prepare)
         #expect(result.status == 1)
         #expect(result.output == "1 schedule, 2 ticks, 1 run: 1 problem\n")
         #expect(result.errorOutput == "a: since 2h\n")
-        let incomplete = try Self.runWithServer(["audit"]) {
+        let incomplete = try Self.runWithServer(["timers", "--verify"]) {
             $0.stub(
                 .auditSchedules,
                 ScheduleAuditDocument(
@@ -212,7 +213,8 @@ struct ScheduleCommandTests {
         }
         #expect(incomplete.status == 1)
         #expect(incomplete.errorOutput.contains("2 schedules could not be checked for gaps"))
-        let json = try Self.runWithServer(["audit", "--since", "2h", "--json"], prepare: prepare)
+        let json = try Self.runWithServer(
+            ["timers", "--verify", "--since", "2h", "--json"], prepare: prepare)
         #expect(json.status == 1 && json.errorOutput == "")
         let document = try JSON.decode(ScheduleAuditDocument.self, from: json.output.utf8)
         #expect(document.findings.first?.text == "since 2h")
@@ -303,7 +305,7 @@ struct ScheduleCommandTests {
         "Invalid arguments are rejected before the agent is contacted",
         arguments: [
             ["pause", "a", "--for", "0s"], ["pause", "a", "--for", "-1h"],
-            ["pause", "a", "--for", "2 fortnights"], ["next"], ["audit", "a"],
+            ["pause", "a", "--for", "2 fortnights"], ["next"], ["timers", "--verify", "a"],
         ])
     func invalidArguments(arguments: [String]) throws {
         let result = try CommandOutput.runCLI(arguments, socket: "/nonexistent/holdfast.sock")

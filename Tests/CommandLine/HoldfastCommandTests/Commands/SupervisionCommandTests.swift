@@ -26,12 +26,12 @@ struct SupervisionCommandTests {
         }
     }
 
-    @Test("A run is starting until it is ready, and only whereis without --wait names it")
+    @Test("A run is starting until it is ready, and only whereis without --timeout names it")
     func starting() throws {
         try Self.withJob(#""ready":"notify","description":"The shop""#) { server, run in
             try Self.report(server, isReady: false, "loading")
             #expect(try run(["whereis", "web"]).output == "h1 5000\n")
-            let waited = try run(["whereis", "web", "--wait", "50ms"])
+            let waited = try run(["whereis", "web", "--timeout", "50ms"])
             #expect(waited.status == 3 && waited.errorOutput.contains("is not ready"))
             #expect(
                 try run(["ps"]).output.contains(

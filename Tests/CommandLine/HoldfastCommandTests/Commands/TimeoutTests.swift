@@ -8,12 +8,14 @@ import Testing
 
 @Suite("Timeouts of commands", .serialized)
 struct TimeoutTests {
-    /// A command line for each `--timeout` and `--wait` option that takes a value.
+    /// A command line for each `--timeout` and `--time-limit` option.
     static func commandLines() throws -> [[String]] {
         Self.commandLines(of: try CommandHelpDump.load(), path: []) + [
-            ["stop", "k", "l", "m", "--wait", "2s"], ["lock", "k", "--break", "--wait", "2s"],
-            ["run-now", "k", "--wait", "--timeout", "2s"],
-            ["run", "attached", "--attach", "--require", "a=b", "--wait", "2s", "--", "true"],
+            ["stop", "k", "l", "m", "--timeout", "2s"],
+            ["lock", "k", "--break", "--timeout", "2s"],
+            ["run-now", "k", "--wait", "--timeout", "2s"], ["run-now", "k", "--wait", "2s"],
+            ["lock", "k", "--wait", "2s", "--", "true"],
+            ["run", "attached", "--attach", "--require", "a=b", "--timeout", "2s", "--", "true"],
         ]
     }
 
@@ -24,7 +26,7 @@ struct TimeoutTests {
         let arguments =
             path == ["apply"] ? ["-"] : Array(repeating: "k", count: command.positionalCount)
         return nested
-            + ["--timeout", "--wait"].filter { command.option($0)?.kind == .option }.map {
+            + ["--timeout", "--time-limit"].filter { command.option($0) != nil }.map {
                 path + arguments + [$0, "2s"] + (command.takesCommand ? ["--", "true"] : [])
             }
     }
@@ -34,7 +36,7 @@ struct TimeoutTests {
         let lines = try Self.commandLines()
         #expect(lines.count > 20)
         for line in lines {
-            let command = try HoldfastCommand.parseAsRoot(line)
+            let command = try StrictCommandLineParser.parse(line)
             #expect((command as? any TimeLimitedCommand)?.timeLimit == .seconds(2), "\(line)")
         }
     }

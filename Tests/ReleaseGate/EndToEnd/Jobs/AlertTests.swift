@@ -82,7 +82,7 @@ extension EndToEndTests {
                     """, prints: "reports cluster problems")
                 try cluster.expectCommand("holdfast show .cluster", prints: "after: 1s")
                 try cluster.expectCommand("holdfast get", prints: "cluster_alerts")
-                for command in ["ps", "ps --json", "silence '*l*' --for 1s"] {
+                for command in ["ps", "ps --json", "alert silence '*l*' --for 1s"] {
                     let output = try cluster.shell("holdfast \(command)").output
                     #expect(!output.contains(".cluster"), "\(command): \(output)")
                 }
@@ -94,15 +94,17 @@ extension EndToEndTests {
                     "holdfast alert test broken", status: 1, prints: "no route", "exited 7")
 
                 try cluster.expectCommand(
-                    "holdfast silence pay pya --for 1h", status: 4, prints: "nothing was changed")
-                try cluster.expectCommand("holdfast unsilence pay", status: 1)
+                    "holdfast alert silence pay pya --for 1h", status: 4,
+                    prints: "nothing was changed")
+                try cluster.expectCommand("holdfast alert unsilence pay", status: 1)
                 try cluster.expectCommand(
-                    "holdfast pause .cluster", status: 65, prints: "holdfast silence .cluster")
+                    "holdfast pause .cluster", status: 65, prints: "holdfast alert silence .cluster"
+                )
                 try cluster.expectCommand(
-                    "holdfast silence '.cluster/*/h2' --for 1h",
+                    "holdfast alert silence '.cluster/*/h2' --for 1h",
                     prints: ".cluster/host-down/h2 is silenced", ".cluster/disk-full/h2 is")
 
-                try cluster.expectCommand("holdfast silence 'p*' --for 1h --note upgrade")
+                try cluster.expectCommand("holdfast alert silence 'p*' --for 1h --note upgrade")
                 try cluster.expectCommand("holdfast show pay", prints: "silenced", "upgrade")
                 for queue in ["pay", "broken"] {
                     try cluster.expectCommand("holdfast queue add \(queue) --key first -- false")
@@ -110,7 +112,7 @@ extension EndToEndTests {
                 try cluster.retryUntilSuccess("holdfast status | grep alert-undelivered")
                 try cluster.expectCommand(
                     "holdfast alert list", status: 1, prints: "silenced", "FAILED: broken")
-                try cluster.expectCommand("! grep first mail && holdfast unsilence pay")
+                try cluster.expectCommand("! grep first mail && holdfast alert unsilence pay")
                 try cluster.retryUntilSuccess("grep \"task 'first'\" mail")
                 try cluster.expectCommand("holdfast queue add pay --key second -- false")
                 try cluster.retryUntilSuccess("grep \"task 'second'\" mail", within: 90)

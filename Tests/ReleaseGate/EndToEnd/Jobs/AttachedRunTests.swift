@@ -23,7 +23,7 @@ extension EndToEndTests {
                     prints: "stopped")
                 for retries in 0...1 {
                     try cluster.expectCommand(
-                        "(holdfast run r\(retries) --attach --retries \(retries) --require host=h3 --wait 2m -- sh -c 'test -e go || { echo begun >&2; sleep 1000; }'; echo status $?) </dev/null &> r\(retries) &"
+                        "(holdfast run r\(retries) --attach --retries \(retries) --require host=h3 --timeout 2m -- sh -c 'test -e go || { echo begun >&2; sleep 1000; }'; echo status $?) </dev/null &> r\(retries) &"
                     )
                     try cluster.retryUntilSuccess("grep begun r\(retries)")
                 }

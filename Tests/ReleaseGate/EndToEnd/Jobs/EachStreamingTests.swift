@@ -40,7 +40,7 @@ extension EndToEndTests {
                     "seq 1000 | holdfast each -j 2 --halt now -- sh -c '[ {} = 1 ] && sleep 1000'",
                     status: 1, prints: "line 2", "halting")
                 try cluster.expectCommand(
-                    "echo 1000 | holdfast each --timeout 2s -- sh -c 'trap \"\" TERM; sleep {}'",
+                    "echo 1000 | holdfast each --time-limit 2s -- sh -c 'trap \"\" TERM; sleep {}'",
                     status: 1, prints: "timed out after 2s")
                 let resume =
                     "seq 3 | holdfast each --joblog log --resume -- sh -c 'echo {} >> ran; [ {} != 2 -o -e go ]'"
@@ -83,14 +83,14 @@ extension EndToEndTests {
             // The lease outlasts the test, so only the timeout can end a line.
             try Cluster.runFormed(.init(leaseSeconds: 60)) { cluster in
                 try cluster.expectCommand(
-                    "(seq 6 | holdfast each --timeout 5s --retries 1 -- sh -c '[ $HOLDFAST_HOST != h3 ] || { touch hit; sleep 1000; }; echo {}' > results; echo status $?) &> told &"
+                    "(seq 6 | holdfast each --time-limit 5s --retries 1 -- sh -c '[ $HOLDFAST_HOST != h3 ] || { touch hit; sleep 1000; }; echo {}' > results; echo status $?) &> told &"
                 )
                 try cluster.retryUntilSuccess("test -e hit")
                 cluster.hosts[2].agent?.signal(SIGSTOP)
                 defer { cluster.hosts[2].agent?.signal(SIGCONT) }
                 // The line that h3 does not start runs elsewhere.
                 try cluster.expectCommand(
-                    "seq 3 | holdfast each --timeout 5s -- echo | cmp - <(seq 3)")
+                    "seq 3 | holdfast each --time-limit 5s -- echo | cmp - <(seq 3)")
                 try cluster.retryUntilSuccess("grep status told")
                 try cluster.expectCommand(
                     "[ $(wc -l < results) = 5 ] && cat told", prints: "may still run on h3",

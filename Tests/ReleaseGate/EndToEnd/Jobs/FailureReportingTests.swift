@@ -199,7 +199,7 @@ extension EndToEndTests {
                     "web: {shell: sleep 1002}", "--auto-revert --min-healthy-time 60s")
                 try cluster.expectCommand(
                     "(\(slow)) 2>&1 & for i in $(seq 300); do holdfast get web | grep -q 1002 && "
-                        + "break; sleep 0.1; done; holdfast whereis web --wait 30s; sleep 1; "
+                        + "break; sleep 0.1; done; holdfast whereis web --timeout 30s; sleep 1; "
                         + apply("web: {shell: sleep 1003}") + "; wait; holdfast get web",
                     prints: "web was not reverted: another client", "sleep 1003")
             }

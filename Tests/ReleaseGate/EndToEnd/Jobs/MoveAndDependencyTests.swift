@@ -64,9 +64,9 @@ extension EndToEndTests {
                     """)
                 try cluster.expectCommand("holdfast ps web", prints: "a scheduled run of nightly")
                 try cluster.expectCommand(
-                    "holdfast run-now nightly --wait && holdfast whereis web --wait 20s")
+                    "holdfast run-now nightly --wait && holdfast whereis web --timeout 20s")
                 try cluster.expectCommand("touch bad; holdfast run-now nightly --wait", status: 1)
-                try cluster.expectCommand("holdfast restart web --wait 20s")
+                try cluster.expectCommand("holdfast restart web --timeout 20s")
                 let release =
                     "{version: 1, jobs: {nightly: {shell: id, schedule: {every: 30d}}, "
                     + "web: {command: [sleep, 9], depends_on: nightly}}}"
@@ -155,11 +155,11 @@ extension EndToEndTests {
                     """)
                 _ = try cluster.wait("db", for: .starting)
                 try cluster.expectCommand("holdfast ps app", prints: "waiting for db")
-                try cluster.expectCommand("touch up; holdfast whereis app --wait 20s")
+                try cluster.expectCommand("touch up; holdfast whereis app --timeout 20s")
                 try expectOrder("+db migrate +app")
 
                 try cluster.expectCommand("holdfast move db h2 && holdfast move app h2; : > order")
-                try cluster.expectCommand("holdfast drain h2 --wait 30s", prints: "h2 is empty")
+                try cluster.expectCommand("holdfast drain h2 --timeout 30s", prints: "h2 is empty")
                 for key in ["app", "db"] {
                     #expect(try cluster.whereis(key, at: cluster.hosts[0]).state == .running)
                 }

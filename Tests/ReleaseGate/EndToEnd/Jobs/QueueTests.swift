@@ -26,13 +26,13 @@ extension EndToEndTests {
                     "holdfast get --show-env | holdfast diff - && holdfast stop q")
                 for options in [
                     "b", "d --priority=-1", "e --in 1h --priority 9", "c", "a --priority 1", "b",
-                    "dropped",
+                    "deleted",
                 ] {
                     try cluster.expectCommand(
                         "holdfast queue add q --key \(options) --env B=task -- sh -c 'printf $HOLDFAST_TASK >> order; echo $A $B'",
                         at: worker)
                 }
-                try cluster.expectCommand("holdfast queue drop q dropped", at: worker)
+                try cluster.expectCommand("holdfast queue delete q deleted", at: worker)
                 for host in cluster.hosts { host.kill() }
                 for host in cluster.hosts { try host.start() }
                 try cluster.waitUntilServing()
@@ -41,7 +41,7 @@ extension EndToEndTests {
                 try cluster.expectCommand("holdfast queue show q e", status: 3, prints: "due ")
                 try cluster.expectCommand("holdfast queue retry q e")
                 try cluster.retryUntilSuccess(
-                    "holdfast queue ls | grep 'q  *0  *0  *5'", at: worker)
+                    "holdfast queue list | grep 'q  *0  *0  *5'", at: worker)
                 try cluster.expectCommand(
                     "holdfast queue add q --key a -- false", prints: "already exists (done)")
                 try cluster.expectCommand("holdfast queue show q a", prints: "\nqueue task\n")
@@ -63,7 +63,7 @@ extension EndToEndTests {
                 )
                 try cluster.expectCommand("holdfast queue add slow --key a -- sleep 1000")
                 try cluster.retryUntilSuccess(
-                    "grep 'queue ls q --failed' mail && ! holdfast queue ls slow --failed")
+                    "grep 'queue list q --failed' mail && ! holdfast queue list slow --failed")
                 try cluster.expectCommand(
                     "cat mail", prints: "task 'a' failed: exited with status 1", "attempt 3")
                 try cluster.expectCommand(
@@ -88,7 +88,7 @@ extension EndToEndTests {
                 try cluster.expectCommand("holdfast delete new", prints: "tasks are kept")
                 try cluster.expectCommand(
                     "holdfast queue add new -- id", status: 65, prints: "still has tasks")
-                try cluster.expectCommand("holdfast queue drop new a")
+                try cluster.expectCommand("holdfast queue delete new a")
                 try cluster.retryUntilSuccess("holdfast queue show new a; [ $? = 4 ]")
                 try cluster.expectCommand("kill -0 $(cat pid)", status: 1)
             }
@@ -144,8 +144,8 @@ extension EndToEndTests {
                 try cluster.retryUntilSuccess("grep \"2 runs were lost.*\(advice)\" mail")
                 try cluster.expectCommand(
                     "holdfast ps --failed", status: 1, prints: "a task is held",
-                    "holdfast queue ls q --failed")
-                try cluster.expectCommand("holdfast queue ls q", prints: "held", advice)
+                    "holdfast queue list q --failed")
+                try cluster.expectCommand("holdfast queue list q", prints: "held", advice)
                 try cluster.expectCommand(
                     "holdfast queue show q pill -n 0", status: 1, prints: advice)
                 try cluster.expectCommand("[ $(wc -l < runs) = 3 ] && touch fixed && \(advice)")
@@ -330,7 +330,8 @@ extension EndToEndTests {
                 try cluster.expectCommand(
                     "holdfast init new --from b", at: new, prints: "2 unfinished tasks will be held"
                 )
-                try cluster.retryUntilSuccess("holdfast queue ls | grep -E 'q( +0){4} +2'", at: new)
+                try cluster.retryUntilSuccess(
+                    "holdfast queue list | grep -E 'q( +0){4} +2'", at: new)
                 try cluster.expectCommand(
                     "holdfast queue retry q --state held", at: new, prints: "2 tasks")
                 try cluster.retryUntilSuccess(

@@ -32,7 +32,7 @@ extension EndToEndTests {
                         + "echo hi | \(peer) ask 3 \(self.port) > heard 2>&1 &")
                 try cluster.retryUntilSuccess("grep 'web is starting on h2: waiting' notice")
                 let location = try cluster.expectCommand("holdfast whereis web", prints: "h2 ")
-                try cluster.expectCommand("holdfast whereis web --wait 100ms", status: 3)
+                try cluster.expectCommand("holdfast whereis web --timeout 100ms", status: 3)
                 try cluster.expectCommand("holdfast reload web", status: 75, prints: "starting")
                 #expect(try cluster.expectCommand("cat started heard") == "")
 
@@ -44,7 +44,7 @@ extension EndToEndTests {
                 #expect(try cluster.expectCommand("cat started") == location + "0\n")
                 try cluster.hosts[1].restartAgent()
                 try cluster.waitUntilServing()
-                try cluster.expectCommand("holdfast whereis web --wait 10s", prints: location)
+                try cluster.expectCommand("holdfast whereis web --timeout 10s", prints: location)
                 try cluster.expectCommand("echo hi | holdfast connect web", prints: "hi\nbye\n")
             }
         }
@@ -126,7 +126,7 @@ extension EndToEndTests {
                     try cluster.expectCommand("holdfast show \(key)", status: 1, prints: hint)
                 }
                 try cluster.expectCommand(
-                    "holdfast whereis stubborn --wait 10s; holdfast stop stubborn")
+                    "holdfast whereis stubborn --timeout 10s; holdfast stop stubborn")
                 try cluster.expectCommand(
                     "holdfast ps --state stopped stubborn", prints: "killed after its grace period")
                 try cluster.expectCommand(

@@ -193,7 +193,7 @@ extension EndToEndTests {
                 #expect(first.last?.kind == .deleted)
 
                 unlink(output)
-                process = try startWatch(["--since", first[9].index])
+                process = try startWatch(["--after-index", first[9].index])
                 try MonotonicClock.wait(10, until: "the remaining events") { events().count >= 11 }
                 process.kill()
                 #expect(events() == Array(first[10...]))
@@ -206,7 +206,7 @@ extension EndToEndTests {
                 try watcher.startAgent()
                 try cluster.waitUntilServing()
                 unlink(output)
-                process = try startWatch(["--since", first[9].index])
+                process = try startWatch(["--after-index", first[9].index])
                 try MonotonicClock.wait(10, until: "the current value to be reported") {
                     events().contains { $0.text == "now" }
                 }
@@ -250,7 +250,7 @@ extension EndToEndTests {
                     (["list", "--bucket", "nowhere"], 4, "cannot find bucket"),
                     (["list", "x", "--buckets"], 64, "cannot be combined"),
                     (["watch", "a", "--all"], 64, "cannot be combined"),
-                    (["watch", "--since", "yesterday"], 65, "HOST:NUMBER"),
+                    (["watch", "--after-index", "yesterday"], 65, "HOST:NUMBER"),
                 ]
                 for (arguments, status, text) in cases {
                     let run = try CompletedCommand.run(

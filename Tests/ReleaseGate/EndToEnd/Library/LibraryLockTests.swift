@@ -92,7 +92,7 @@ extension EndToEndTests {
                 #expect(holder.lines.dropFirst() == ["cancelled", "returned"])
                 // The lock must already be free when `withLock` returns.
                 let next = try CompletedCommand.run(
-                    ["lock", "c", "--wait", "0", "--", "true"], socket: cluster.hosts[2].socket,
+                    ["lock", "c", "--timeout", "0", "--", "true"], socket: cluster.hosts[2].socket,
                     cluster.scratch)
                 try #require(next.status == 0, "\(next.output)")
 

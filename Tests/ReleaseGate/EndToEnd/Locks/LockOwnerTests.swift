@@ -65,8 +65,9 @@ extension EndToEndTests {
                 }
                 let advice = "holdfast lock 'a b' --break"
                 for (command, status) in [
-                    ("whereis 'a b'", Int32(0)), ("events", 0), ("lock 'a b' --wait 0 -- true", 75),
-                    ("lock 'a b' --wait 1s -- true", 75), ("lock 'a b' -n 2 -- true", 65),
+                    ("whereis 'a b'", Int32(0)), ("events", 0),
+                    ("lock 'a b' --timeout 0 -- true", 75),
+                    ("lock 'a b' --timeout 1s -- true", 75), ("lock 'a b' -n 2 -- true", 65),
                 ] {
                     try cluster.expectCommand(
                         "holdfast \(command)", at: first, status: status, prints: "user nobody",

@@ -118,12 +118,12 @@ extension EndToEndTests {
                 // If the agent does not respond, the status is 69 (unavailable) and not 75 (busy).
                 host.agent?.signal(SIGSTOP)
                 defer { host.agent?.signal(SIGCONT) }
-                #expect(try lock("a", "--wait", "500ms", "--", "true").0 == 69)
+                #expect(try lock("a", "--timeout", "500ms", "--", "true").0 == 69)
             }
         }
 
         @Test(
-            "A semaphore admits only -n holders, and others exit with 75 after --wait",
+            "A semaphore admits only -n holders, and others exit with 75 after --timeout",
             .timeLimit(.minutes(3)))
         func permits() throws {
             try Cluster.runFormed { cluster in
@@ -137,11 +137,11 @@ extension EndToEndTests {
                 let third = cluster.hosts[2]
                 #expect(
                     try LockProcess(
-                        ["pool", "-n", "2", "--wait", "0", "--", "true"], at: third, cluster
+                        ["pool", "-n", "2", "--timeout", "0", "--", "true"], at: third, cluster
                     )
                     .waitForExit() == 75)
                 let timedWaiter = try LockProcess(
-                    ["pool", "-n", "2", "--wait", "2s", "--", "true"], at: third, cluster)
+                    ["pool", "-n", "2", "--timeout", "2s", "--", "true"], at: third, cluster)
                 #expect(try timedWaiter.waitForExit() == 75)
                 #expect(timedWaiter.output.contains(/on h1, process \d+ of user \S+ on h2 hold it/))
                 #expect(
@@ -268,7 +268,7 @@ extension EndToEndTests {
                         "r", "--", "sh", "-c",
                         """
                         echo outer $HOLDFAST_TOKEN
-                        env -u HOLDFAST_KEY -u HOLDFAST_TOKEN \(command) lock r --wait 0 -- \
+                        env -u HOLDFAST_KEY -u HOLDFAST_TOKEN \(command) lock r --timeout 0 -- \
                         sh -c 'echo inner $HOLDFAST_TOKEN'
                         \(command) lock other -- echo nested
                         \(command) lock r -- sh -c 'kill -9 $$'
@@ -288,7 +288,7 @@ extension EndToEndTests {
                     cluster)
                 try otherHolder.wait(for: "in")
                 let outside = try CompletedCommand.run(
-                    ["lock", "r2", "--wait", "0", "--", "true"], socket: cluster.hosts[0].socket,
+                    ["lock", "r2", "--timeout", "0", "--", "true"], socket: cluster.hosts[0].socket,
                     cluster.scratch)
                 #expect(outside.status == 75)
                 otherHolder.process.signal(SIGTERM)
@@ -341,12 +341,12 @@ extension EndToEndTests {
                 )
                 let script = """
                     (for i in $(seq 200); do [ -e \(output).held ] || sleep 0.1; done
-                     \(lock) --wait 0 -- true 2>/dev/null; echo earlier $?) &
+                     \(lock) --timeout 0 -- true 2>/dev/null; echo earlier $?) &
                     \(lock) --pid $$ >/dev/null
                     touch \(output).held
                     wait
-                    \(lock) --wait 0 -- true; echo later $?
-                    \(lock) --wait 0 --pid $$ >/dev/null; echo again $?
+                    \(lock) --timeout 0 -- true; echo later $?
+                    \(lock) --timeout 0 --pid $$ >/dev/null; echo again $?
                     \(lock) -n 2 -- true 2>/dev/null; echo permits $?
                     """
                 let shell = try ChildProcess(

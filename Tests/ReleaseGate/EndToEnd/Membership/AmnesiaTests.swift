@@ -115,11 +115,11 @@ extension EndToEndTests {
                 }
 
                 try cluster.retryUntilSuccess(
-                    "holdfast status | grep -F \"'holdfast join --replace h3' there\"")
+                    "holdfast status | grep -F \"'holdfast join --in-place-of h3' there\"")
 
                 let failure = #expect(throws: APIFailure.self) { try third.join(first) }
                 #expect(failure?.exitStatus == .configuration)
-                #expect(failure?.next.contains("--replace h3") == true)
+                #expect(failure?.next.contains("--in-place-of h3") == true)
                 // Wait for the host's old session to expire.
                 MonotonicClock.sleep(cluster.leaseSeconds + 1)
                 let document = try third.join(first, replacing: "h3")

@@ -184,19 +184,19 @@ extension EndToEndTests {
                 #expect(log.violations.isEmpty, "\(log.violations)")
                 try cluster.retryUntilSuccess("holdfast kv get bound; test $? = 4")
                 try cluster.retryUntilSuccess("holdfast history tick | grep unknown")
-                try cluster.expectCommand("holdfast audit")
+                try cluster.expectCommand("holdfast timers --verify")
                 try cluster.expectCommand("holdfast ps --failed", status: 1, prints: "once")
                 try cluster.expectCommand(
-                    "holdfast queue ls pay", prints: "may have run before the recovery")
+                    "holdfast queue list pay", prints: "may have run before the recovery")
                 try cluster.expectCommand(
                     "holdfast seq next orders --agreed", status: 75,
-                    prints: "holdfast seq resume orders --after NUMBER")
+                    prints: "holdfast seq resume orders --above NUMBER")
                 try cluster.expectCommand("holdfast kv put state c --replace --fence 6", status: 1)
                 #expect(try cluster.expectCommand("sort ticks | uniq -d; cat paid") == "paid\n")
 
                 // The commands that the notice suggests release the holds.
                 try cluster.expectCommand(
-                    "holdfast seq resume orders --after 2", prints: "continues with 3")
+                    "holdfast seq resume orders --above 2", prints: "continues with 3")
                 #expect(try cluster.expectCommand("holdfast seq next orders --agreed") == "3\n")
                 try cluster.expectCommand(
                     "holdfast kv put state c --replace --fence 10 --reset-fence")
@@ -204,7 +204,8 @@ extension EndToEndTests {
                 try cluster.expectCommand(
                     "holdfast kv put state d --replace --fence \(run.token ?? 0)")
                 try cluster.expectCommand(
-                    "holdfast queue retry pay p1 && holdfast queue ls pay", prints: "pending", "due"
+                    "holdfast queue retry pay p1 && holdfast queue list pay", prints: "pending",
+                    "due"
                 )
                 try cluster.expectCommand(
                     "holdfast start once; holdfast show once; :", prints: "pending")

@@ -49,10 +49,10 @@ extension EndToEndTests.NetworkTests {
                 try cluster.expectCommand("holdfast invite > invitation")
                 let joiner = cluster.hosts[1]
                 try cluster.expectCommand(
-                    "holdfast join --at 10.0.2.15:7411 < invitation", at: joiner, status: 69,
-                    prints: "10.0.2.15:7411 is this host's own address", "--at ADDRESS")
+                    "holdfast join --via 10.0.2.15:7411 < invitation", at: joiner, status: 69,
+                    prints: "10.0.2.15:7411 is this host's own address", "--via ADDRESS")
                 try cluster.expectCommand(
-                    "holdfast join --at 10.88.0.1:7411 < invitation", at: joiner)
+                    "holdfast join --via 10.88.0.1:7411 < invitation", at: joiner)
             }
         }
 

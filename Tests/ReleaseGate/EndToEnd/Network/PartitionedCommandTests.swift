@@ -46,7 +46,7 @@ extension EndToEndTests.NetworkTests {
                     output: "cannot locate 'web'\(noQuorum)try again later, or run "
                         + "'holdfast whereis --stale web'"),
                 CommandExpectation(
-                    arguments: ["whereis", "web", "--wait", "30s"], status: 69,
+                    arguments: ["whereis", "web", "--timeout", "30s"], status: 69,
                     output: "cannot locate 'web'\(noQuorum)"),
                 CommandExpectation(
                     arguments: ["whereis", "web", "--stale"], status: 3,
@@ -76,7 +76,7 @@ extension EndToEndTests.NetworkTests {
                     arguments: ["run", "new", "--", "/bin/true"], status: 69,
                     output: "cannot run 'new'\(noQuorum)\(unchangedHint)"),
                 CommandExpectation(
-                    arguments: ["audit"], status: 69,
+                    arguments: ["timers", "--verify"], status: 69,
                     output: "cannot audit the schedules\(noQuorum)try again when the cluster has"),
                 CommandExpectation(
                     arguments: ["history", "yearly"], status: 69,

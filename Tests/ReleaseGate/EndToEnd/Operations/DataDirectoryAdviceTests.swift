@@ -278,7 +278,8 @@ extension EndToEndTests {
                 try cluster.expectCommand("holdfast kv put precious gold")
                 _ = try last.stop()
                 try Self.run(Self.moveDataDirectory, on: last, cluster)
-                try Self.expectStartupFailure(of: last, containing: "holdfast join --replace h3")
+                try Self.expectStartupFailure(
+                    of: last, containing: "holdfast join --in-place-of h3")
                 let lines = TestFile.read(last.directory + "/advice").split(separator: "\n")
                 #expect(lines.count == 6 && lines.dropFirst().allSatisfy { $0.hasPrefix("hint: ") })
                 let adopt = "holdfastd --config \(last.configurationPath) --adopt-data"
@@ -292,7 +293,8 @@ extension EndToEndTests {
                 try Self.run("advised reset-data", on: last, cluster)
                 try last.start()
                 try cluster.expectCommand("holdfast invite > invitation")
-                try cluster.retryUntilSuccess("holdfast join --replace h3 < invitation", at: last)
+                try cluster.retryUntilSuccess(
+                    "holdfast join --in-place-of h3 < invitation", at: last)
                 try cluster.waitUntilServing()
 
                 for host in cluster.hosts { host.kill() }

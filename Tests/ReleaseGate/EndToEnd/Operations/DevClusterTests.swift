@@ -46,7 +46,7 @@ extension EndToEndTests {
                 try #require(try run("check", jobs).status == 0)
                 try #require(try run("apply", jobs).status == 0)
 
-                let location = try run("whereis", "web", "--wait", "20s", at: 1)
+                let location = try run("whereis", "web", "--timeout", "20s", at: 1)
                 try #require(location.status == 0)
                 let fields = location.output.split(whereSeparator: \.isWhitespace).map(String.init)
                 try #require(fields.count == 2)

@@ -122,20 +122,20 @@ extension EndToEndTests {
                 try cluster.retryUntilSuccess("holdfast voters 3")
 
                 try third.wipe()
-                try expectWarning("'holdfast join --replace h3'")
-                try cluster.rejoin(third, through: first, options: "--replace h3")
+                try expectWarning("'holdfast join --in-place-of h3'")
+                try cluster.rejoin(third, through: first, options: "--in-place-of h3")
                 try expectNoWarning()
 
                 try third.wipe()
-                try expectWarning("'holdfast join --replace h3'")
+                try expectWarning("'holdfast join --in-place-of h3'")
                 try cluster.expectCommand(
-                    "holdfast remove h3", prints: "is tolerated", "join --replace")
-                try expectWarning("join --replace")
+                    "holdfast remove h3", prints: "is tolerated", "join --in-place-of")
+                try expectWarning("join --in-place-of")
                 try cluster.rejoin(third, through: first)
                 try expectNoWarning()
 
                 try cluster.expectCommand(
-                    "holdfast leave", at: third, prints: "is tolerated", "join --replace")
+                    "holdfast leave", at: third, prints: "is tolerated", "join --in-place-of")
             }
         }
 
@@ -168,7 +168,7 @@ extension EndToEndTests {
                     try cluster.expectCommand("cat old > \(key)")
                     try third.startAgent()
                     try cluster.wait(
-                        for: .keyRefused, at: third, naming: "holdfast join --replace h3")
+                        for: .keyRefused, at: third, naming: "holdfast join --in-place-of h3")
                     #expect(try third.api.send(.status).problems.map(\.kind) == [.keyRefused])
                 }
                 try useOldKey()
@@ -180,7 +180,7 @@ extension EndToEndTests {
                 _ = try third.stop()
                 try cluster.expectCommand(
                     "holdfastd --config \(third.configurationPath) --reset-data")
-                try cluster.rejoin(third, through: cluster.hosts[0], options: "--replace h3")
+                try cluster.rejoin(third, through: cluster.hosts[0], options: "--in-place-of h3")
                 try cluster.requireHealth([third], voters: 3)
             }
         }
@@ -239,7 +239,8 @@ extension EndToEndTests {
                 try cluster.wait(for: .scheduleBlocked, naming: "holdfast delete tick")
                 try cluster.expectCommand("holdfast status", status: 1)
                 #expect(try cluster.shell("holdfast ps --failed").output.contains("was set back"))
-                try cluster.expectCommand("holdfast audit", status: 1, prints: "was set back")
+                try cluster.expectCommand(
+                    "holdfast timers --verify", status: 1, prints: "was set back")
                 try cluster.expectCommand("holdfast delete tick && rm ticks")
                 try cluster.apply(job)
                 try cluster.retryUntilSuccess("[ -s ticks ]")

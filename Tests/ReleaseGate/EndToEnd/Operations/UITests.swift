@@ -45,8 +45,8 @@ extension EndToEndTests {
                     ("pause report", "holdfast timers | grep paused"),
                     ("resume report", "! holdfast timers | grep paused"),
                     ("pause-queue mail", "holdfast ps mail | grep paused"),
-                    ("retry mail t", "holdfast queue ls mail | grep '^t  *pending'"),
-                    ("resume-queue mail", "holdfast queue ls mail | grep '^t  *failed'"),
+                    ("retry mail t", "holdfast queue list mail | grep '^t  *pending'"),
+                    ("resume-queue mail", "holdfast queue list mail | grep '^t  *failed'"),
                     ("drain h1", "holdfast hosts | grep -i drain"),
                     ("undrain h1", "! holdfast hosts | grep -i drain"),
                 ] {

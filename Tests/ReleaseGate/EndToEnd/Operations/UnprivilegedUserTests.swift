@@ -80,7 +80,7 @@ extension EndToEndTests {
                 // The client exits with the command. It does not wait for the processes that the
                 // command left behind.
                 #expect(first.end == .exited(0) && first.output.contains("begun"))
-                #expect(try lock("--wait", "0", "--", "true").end == .exited(75))
+                #expect(try lock("--timeout", "0", "--", "true").end == .exited(75))
                 try TestFile.write("", to: end)
                 #expect(try lock("--", "cat", end + ".1", end + ".2").end == .exited(0))
             }

@@ -71,7 +71,7 @@ extension EndToEndTests {
                 #expect(outputs["next nightly-invoice"]?.contains("02:30") == true)
                 #expect(outputs["history nightly-invoice"]?.contains("(manual)") == true)
                 #expect(outputs["why heartbeat"]?.contains("exited 0") == true)
-                #expect(outputs["audit"]?.contains("no gaps or duplicates found") == true)
+                #expect(outputs["timers --verify"]?.contains("no gaps or duplicates found") == true)
                 try MonotonicClock.wait(15, until: "the output of the ticks") {
                     let logs = try CompletedCommand.run(
                         ["logs", "heartbeat"], socket: host.socket, cluster.scratch)

@@ -109,7 +109,7 @@ extension EndToEndTests {
                     EndpointRequest(.invite).with(.validity, .milliseconds(1))
                 ).invitation
                 try cluster.expectCommand(
-                    "sleep 1; holdfast join --at \(second.address) <<< \(short)", at: last,
+                    "sleep 1; holdfast join --via \(second.address) <<< \(short)", at: last,
                     status: 77,
                     prints: "the invitation expired")
                 try last.api.send(
@@ -138,7 +138,7 @@ extension EndToEndTests {
                 try new.waitUntilResponding()
                 try cluster.expectCommand("holdfast join < second", at: new, status: 78)
                 old.kill()
-                try cluster.retryUntilSuccess("holdfast join --replace h4 < second", at: new)
+                try cluster.retryUntilSuccess("holdfast join --in-place-of h4 < second", at: new)
                 try cluster.expectCommand("holdfast remove h4")
                 try old.start()
                 try old.waitUntilResponding()
@@ -148,7 +148,7 @@ extension EndToEndTests {
                 try cluster.expectCommand("holdfast invite > third")
                 for host in cluster.hosts[1...2] { host.kill() }
                 try cluster.expectCommand(
-                    "holdfast join --at \(first.address) < third", at: old, status: 69,
+                    "holdfast join --via \(first.address) < third", at: old, status: 69,
                     prints: "has no quorum")
             }
         }

@@ -109,7 +109,7 @@ extension EndToEndTests.NetworkTests {
                 ) &
                 trap "kill $!" EXIT
                 for try in $(seq 200); do grep -qs :1B58 /proc/net/tcp* && break; sleep 0.05; done
-                holdfast join --at 127.0.0.1:7000 <<< \(good)
+                holdfast join --via 127.0.0.1:7000 <<< \(good)
                 """, at: 3, cluster, status: 77, expecting: "was intercepted")
             try Self.runShell("holdfast events", at: 0, cluster, expecting: "rejected a join")
             #expect(try first.api.send(.listVoters).hosts == ["h1", "h2", "h3"])

@@ -170,7 +170,7 @@ extension EndToEndTests.NetworkTests {
                 try cluster.expectCommand(
                     "holdfast seq map both 2", at: minority, status: 65, prints: "void")
                 try cluster.expectCommand(
-                    "holdfast seq info both", prints: "2 numbers issued", advice)
+                    "holdfast seq list both", prints: "2 numbers issued", advice)
                 #expect(try cluster.expectCommand(advice, at: minority).hasPrefix("6"))
                 #expect(
                     try majority.api.send(EndpointRequest(.nextNumbers, alone.text)).numbers == [2])

@@ -171,7 +171,7 @@ extension EndToEndTests {
                 try cluster.expectCommand(
                     apply(free, agreed), status: 65, prints: "the job 'a' uses", "not agreed")
                 try cluster.expectCommand(apply(free, free))
-                try cluster.retryUntilSuccess("holdfast seq info ids")
+                try cluster.retryUntilSuccess("holdfast seq list ids")
                 try cluster.expectCommand(
                     apply(agreed, agreed), status: 65, prints: "'ids' is not agreed")
             }

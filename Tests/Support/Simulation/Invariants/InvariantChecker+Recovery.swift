@@ -82,7 +82,7 @@ extension InvariantChecker {
             self.ticks[key]?.launched = [:]
         }
         // Any task may be missing from the surviving rows.
-        for index in self.tasks.all.indices { self.tasks.all[index].mayBeDropped = true }
+        for index in self.tasks.all.indices { self.tasks.all[index].mayBeDeleted = true }
         self.resetRegisters()
     }
 

@@ -10,7 +10,7 @@ struct TaskCheckerState: Sendable {
         let policy: QueuePolicy
         let isPoison: Bool
         var isAcknowledged = false
-        var mayBeDropped = false
+        var mayBeDeleted = false
         /// The number of manual retries by clients.
         ///
         /// Each one resets the task's limits on runs.

@@ -15,8 +15,8 @@ struct QueueWorkload: Sendable {
         case resolving(QueuedTask, remaining: [QueuedTaskID], earlierRuns: Set<RunID>)
         /// A client that reads a task in order to retry it.
         case retrying(QueuedTaskID)
-        /// A client that reads a task in order to drop it.
-        case dropping(QueuedTaskID)
+        /// A client that reads a task in order to delete it.
+        case deleting(QueuedTaskID)
         /// A client that ignores the response.
         case other
     }

@@ -57,7 +57,7 @@ extension Simulation {
                 self.add(task, after: after, on: host, at: now)
             }
         case 28..<34: self.send(.readEntry(name.entry, within: nil), for: .retrying(name), on: host)
-        case 34..<44: self.send(.readEntry(name.entry, within: nil), for: .dropping(name), on: host)
+        case 34..<44: self.send(.readEntry(name.entry, within: nil), for: .deleting(name), on: host)
         case 44..<46: self.send(.change(queue.key, .stop), for: .other, on: host)
         case 46: self.send(.change(queue.key, .remove), for: .other, on: host)
         default:
@@ -148,11 +148,11 @@ extension Simulation {
             guard let task = entry.task?.retried(at: now) else { return }
             self.checker.tasks.all[TaskCheckerState.number(task.command)].retryCount += 1
             self.send(.write(task, name, if: .token(entry.token), at: now), for: .other, on: host)
-        case (.dropping(let name), .entry(let entry?, nil)):
+        case (.deleting(let name), .entry(let entry?, nil)):
             guard let task = entry.task else { return }
-            self.checker.tasks.all[TaskCheckerState.number(task.command)].mayBeDropped = true
+            self.checker.tasks.all[TaskCheckerState.number(task.command)].mayBeDeleted = true
             self.send(
-                .write(task.dropped, name, if: .token(entry.token), at: now), for: .other, on: host)
+                .write(task.deleted, name, if: .token(entry.token), at: now), for: .other, on: host)
         default: break
         }
     }
@@ -343,7 +343,7 @@ extension Simulation {
             }
         }
         for (number, task) in self.checker.tasks.all.enumerated()
-        where task.isAcknowledged && !task.mayBeDropped && !present.contains(number) {
+        where task.isAcknowledged && !task.mayBeDeleted && !present.contains(number) {
             self.checker.requireSuccess(of: number, "was acknowledged and is gone")
         }
     }

@@ -43,7 +43,7 @@ extension ChaosFault {
         try context.cluster.retryUntilSuccess(
             "holdfast invite > \(invitation)", at: context.others[0])
         return try Self.interrupt(
-            ["join", "--replace", context.host.name, "<", invitation], at: context)
+            ["join", "--in-place-of", context.host.name, "<", invitation], at: context)
     }
 
     /// Destroys all other hosts and recovers the cluster on the survivor (R1).

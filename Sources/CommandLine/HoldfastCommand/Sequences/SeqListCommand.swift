@@ -3,11 +3,11 @@ internal import Holdfast
 internal import HoldfastAPI
 internal import HoldfastCore
 
-/// `holdfast seq info`: lists all sequences, or shows the details of one.
-struct SeqInfoCommand: ParsableCommand {
+/// `holdfast seq list`: lists all sequences, or shows the details of one.
+struct SeqListCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "info",
-        abstract: "Show how many numbers each host has issued, and which were renumbered.",
+        commandName: "list",
+        abstract: "List the sequences, or the numbers that each host has issued in one.",
         discussion: """
             Connected hosts show the same result.
 
@@ -15,11 +15,12 @@ struct SeqInfoCommand: ParsableCommand {
 
             EXAMPLES:
               # List all sequences.
-              holdfast seq info
+              holdfast seq list
 
               # Show the details of one sequence.
-              holdfast seq info orders
-            """)
+              holdfast seq list orders
+            """,
+        aliases: ["ls"])
 
     @Argument(help: "The name of the sequence. (default: all)", transform: IDSequenceName.argument)
     var name: IDSequenceName?
@@ -76,7 +77,7 @@ struct SeqInfoCommand: ParsableCommand {
         if sequence.held == true {
             lines.append(
                 "held after a recovery; to release it, run 'holdfast seq resume "
-                    + "\(sequence.sequence) --after NUMBER'")
+                    + "\(sequence.sequence) --above NUMBER'")
         }
         if let warning = sequence.warning { lines.append("warning: \(warning)") }
         var table = Table(
