@@ -67,6 +67,19 @@ struct SmokeTests {
         }
     }
 
+    @Test("Setup commands can be repeated, and no hint advises leaving the cluster")
+    func repeatedSetup() throws {
+        try Cluster.runFormed(Self.options) { cluster in
+            try cluster.expectCommand("holdfast init test", prints: "nothing was changed")
+            try cluster.expectCommand("holdfast init other 2>&1 | grep Keep | grep -v leave")
+            try cluster.expectCommand("holdfast events --audit | grep -c 'init test' | grep -x 1")
+            let last = cluster.hosts[2]
+            try cluster.expectCommand("holdfast leave && holdfast leave", at: last)
+            try cluster.retryUntilSuccess("holdfast remove \(last.name)")
+            try cluster.expectCommand("holdfast remove h9", status: 65)
+        }
+    }
+
     @Test("Every host locates a job, and it fails over with a higher token when its host is killed")
     func failover() throws {
         try Cluster.runFormed(Self.options) { cluster in

@@ -79,9 +79,8 @@ enum MembershipFormatter {
             let names = members.map(\.text).joined(separator: ", ")
             return refused(
                 "this host is already in cluster \(name) (\(names))",
-                next: members.count > 1
-                    ? "run 'holdfast leave' first"
-                    : "to delete that cluster and its data, run 'holdfast leave --destroy \(name)'",
+                next: "nothing was changed. Keep using \(name), or run the command on a host "
+                    + "that is not in a cluster",
                 .configuration)
         case .notInCluster:
             return refused(

@@ -9,8 +9,9 @@ extension MembershipService {
     ///
     /// An audit record never contains an invitation.
     func register(with router: Router) {
-        router.handle(.createCluster) {
-            self.createCluster($0[.newClusterName], $0.auditedSteps("init \($0[.newClusterName])"))
+        router.handle(.createCluster) { request in
+            let (name, isNew) = (request[.newClusterName], self.cache.configuration == nil)
+            self.createCluster(name, isNew ? request.auditedSteps("init \(name)") : request.reply)
         }
         router.handle(.invite) { request in
             let uses = request[.uses] ?? 1
@@ -19,7 +20,7 @@ extension MembershipService {
             let pregenerated = request[.pregeneratedInvitation]
             let action = [
                 "invite --uses \(uses) --for \(DurationFormat.format(validity))",
-                Self.option("host", host?.text), Self.option("replace", replaces?.text),
+                Self.option("host", host?.text), Self.option("in-place-of", replaces?.text),
                 pregenerated == nil ? "" : " --accept",
             ]
             self.invite(
@@ -37,7 +38,8 @@ extension MembershipService {
             }
             let action = join.isWitness ? "join --witness" : "join"
             self.join(
-                join, request.auditedSteps(action + Self.option("replace", join.replaces?.text)))
+                join, request.auditedSteps(action + Self.option("in-place-of", join.replaces?.text))
+            )
         }
         router.handle(.rotateKey) { self.rekey($0.auditedSteps("rekey")) }
         router.handle(.leave) {

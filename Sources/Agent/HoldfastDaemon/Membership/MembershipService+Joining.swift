@@ -116,7 +116,8 @@ extension MembershipService {
             guard !request.isWitness || configuration == nil || self.cache.isWitness(host) else {
                 return fail(
                     "\(host) is already a member of \(self.clusterName), and is not a witness",
-                    next: "run 'holdfast leave', then join with a new invitation", .configuration)
+                    next: "nothing was changed. A host keeps the role with which it joined, so "
+                        + "omit --witness", .configuration)
             }
             let joinRequest = PeerJoinRequest(
                 admission: AdmissionRequest(
@@ -470,7 +471,8 @@ extension MembershipService {
             guard request.cluster ?? configuration.cluster == configuration.cluster else {
                 return refuse(
                     "this host is in a different cluster from \(configuration.name)",
-                    next: "run 'holdfast leave' first", .configuration)
+                    next: "nothing was changed. Check the invitation, and see 'holdfast status' "
+                        + "for this host's cluster", .configuration)
             }
             guard request.leaseDuration == configuration.leaseDuration else {
                 let leaseDuration = DurationFormat.format(configuration.leaseDuration)

@@ -64,10 +64,16 @@ final class MembershipService {
             switch result {
             case .success: break
             case .failure(let failure):
-                // Creating the same single-host cluster again succeeds.
-                let configuration = self.cache.configuration
-                guard configuration?.name == name, self.cache.hosts == [self.hostInfo.host] else {
+                guard self.cache.configuration?.name == name else {
                     return completion(.failure(failure))
+                }
+                guard !self.cache.health.isRemoved else {
+                    return completion(
+                        .failure(self.failure(.wasRemoved(self.hostInfo.host), summary)))
+                }
+                return self.waitUntil({ self.isServing }) {
+                    let text = "This host is already in cluster \(name), so nothing was changed"
+                    completion(.success(self.document(text, counts: true)))
                 }
             }
             self.waitUntil({ self.isServing }) {
@@ -124,7 +130,11 @@ final class MembershipService {
     func remove(_ host: HostName, _ completion: @escaping ReplyHandler<MembershipDocument>) {
         let isReachable = self.cache.isReachable(host, at: NodeDriver.now())
         self.request(.remove(host), "cannot remove \(host)") { result in
-            if case .failure(let failure) = result { return completion(.failure(failure)) }
+            // Removing a host again succeeds.
+            if case .failure(let failure) = result, self.cache.hostRecords[host]?.isMember != false
+            {
+                return completion(.failure(failure))
+            }
             // If the host was a voter, its vote moves to another host or the voter set shrinks.
             self.waitUntil({ self.cache.configuration?.voter(host) == nil }) {
                 let warning =
@@ -280,7 +290,9 @@ final class MembershipService {
     ) {
         self.node.refresh {
             guard let configuration = self.cache.configuration else {
-                return completion(.failure(self.failure(.notInCluster, "cannot leave")))
+                return completion(
+                    .success(self.document("This host is not in a cluster, so nothing was changed"))
+                )
             }
             let isRemoved = self.cache.health.isRemoved || self.wasReportedRemoved
             // The cluster continues without a removed host, which has only its own data to discard.

@@ -7,7 +7,7 @@ package enum LockBreakHints {
     ///   - all: Whether the waiters must also be removed, so that the key becomes free.
     /// - Returns: A sentence fragment that contains the command to run.
     package static func breakLock(_ key: String, all: Bool = false) -> String {
-        "an operator can break the lock with: holdfast lock \(TerminalSanitizer.shellQuote(key)) --break"
+        "if the holder is stuck, an operator can kill it with: holdfast lock \(TerminalSanitizer.shellQuote(key)) --break"
             + (all ? " --all" : "")
     }
 }

@@ -38,7 +38,8 @@ struct InitCommand: ParsableCommand {
         abstract: "Create a cluster on this host, or restore one from a backup.",
         discussion: """
             The new cluster can run jobs immediately. Add two more hosts with 'holdfast invite' \
-            to tolerate one failure.
+            to tolerate one failure. On a host that is already in a cluster of this name, the \
+            command succeeds and changes nothing, unless you pass --from.
 
             If the host configuration has an 'engine', the cluster keeps its state in etcd, and one \
             more host is enough. The command tests etcd first.
@@ -53,7 +54,7 @@ struct InitCommand: ParsableCommand {
               0   The cluster is running.
               65  The file is not a backup, or is damaged.
               77  The invitation is invalid.
-              78  This host is already in a cluster, its clock is wrong, or etcd is unusable.
+              78  This host is in another cluster, its clock is wrong, or etcd is unusable.
 
             EXAMPLES:
               # Create a cluster named 'prod'.
@@ -118,7 +119,8 @@ struct InitCommand: ParsableCommand {
         let document =
             try backup?.restore(self.name, above: self.above, client)
             ?? client.wait { try await $0.createCluster(self.name) }
-        if let invitation {
+        // A repeated command must not renew the invitation after other hosts have joined.
+        if let invitation, document.hosts.count <= 1 {
             _ = try client.wait {
                 try await $0.invite(
                     uses: self.uses, for: .seconds(86_400), accepting: invitation.text)
@@ -346,8 +348,8 @@ struct DrainCommand: ParsableCommand {
             throw CommandFailure(
                 summary: "\(host) still has \(remaining.count) "
                     + (remaining.count == 1 ? "job or lock" : "jobs or locks"), why: names,
-                next: "use a longer --timeout, or end them with 'holdfast stop JOB' "
-                    + "or 'holdfast lock NAME --break'", exitStatus: .temporary)
+                next: "the drain continues. Run the command again to wait longer, or see "
+                    + "'holdfast ps'", exitStatus: .temporary)
         }
         try self.waitUntilReady(host, client, until: deadline)
         if !self.options.json { Output.line("\(host) is empty") }

@@ -62,7 +62,7 @@ struct UndoCommand: ParsableCommand {
             next: hasEarlier
                 ? "choose one from 'holdfast revisions \(key)', and run 'holdfast undo \(key) "
                     + "--to REVISION'"
-                : "to remove the job, run 'holdfast delete \(key)'",
+                : "apply a corrected jobs file, or run 'holdfast stop \(key)'",
             exitStatus: .unknownKey)
     }
 }

@@ -93,7 +93,7 @@ struct MembershipCommandTests {
             let rejected = try CommandOutput.runCLI(["init", "prod"], socket: server.socket)
             #expect(rejected.status == 78 && rejected.output == "")
             #expect(
-                rejected.errorOutput.contains(/^error: .*dev.*\nhint: .*holdfast leave/),
+                rejected.errorOutput.contains(/^error: .*dev.*\nhint: nothing was changed/),
                 "\(rejected.errorOutput)")
         }
         let server = try TestServer(isInCluster: false)
