@@ -80,6 +80,19 @@ struct SmokeTests {
         }
     }
 
+    @Test("A restarted agent does not record old events again")
+    func eventsAfterRestart() throws {
+        try Cluster.runFormed(Self.options) { cluster in
+            try cluster.expectCommand(
+                "echo '{version: 1, queues: {mail: {concurrency: 1}}}' | holdfast apply -")
+            let count = "holdfast events | grep -cE 'job created|h2 .*lease 1 acquired'"
+            try cluster.retryUntilSuccess("\(count) | grep -x 2")
+            try cluster.hosts[0].restartAgent()
+            try cluster.retryUntilSuccess("holdfast queue add mail --key a -- true")
+            try cluster.expectCommand("holdfast queue wait mail a && \(count) | grep -x 2")
+        }
+    }
+
     @Test("Every host locates a job, and it fails over with a higher token when its host is killed")
     func failover() throws {
         try Cluster.runFormed(Self.options) { cluster in

@@ -33,6 +33,9 @@ struct AntiEntropy: Sendable {
     private var scan: BallotScan?
     /// The monotonic time at which the last ballot scan started.
     private var lastScanNanoseconds: Int64 = 0
+    private var hasFinishedScan = false
+    /// The registers that the first ballot scan has found, and that are still being read.
+    private var foundByFirstScan: Set<RegisterID> = []
 
     init(host: HostName) { self.host = host }
 
@@ -42,6 +45,21 @@ struct AntiEntropy: Sendable {
 
     /// Whether a ballot scan was started earlier and none is in progress.
     var hasScanned: Bool { self.scan == nil && self.lastScanNanoseconds > 0 }
+
+    /// Notes that a ballot scan has found a register whose record must be read from a quorum.
+    mutating func didFind(_ register: RegisterID) {
+        if !self.hasFinishedScan { self.foundByFirstScan.insert(register) }
+    }
+
+    /// Notes that all registers of the current page have been compared.
+    mutating func didComparePage() { if self.scan == nil { self.hasFinishedScan = true } }
+
+    /// Returns whether a record that this host has just learned may be older than the agent.
+    mutating func takeIsOld(_ register: RegisterID) -> Bool {
+        let wasFound =
+            !self.foundByFirstScan.isEmpty && self.foundByFirstScan.remove(register) != nil
+        return wasFound || self.isScanning && !self.hasFinishedScan
+    }
 
     /// Returns whether enough time has passed since the last ballot scan to start another.
     func isScanDue(at now: ClockReading) -> Bool {

@@ -83,6 +83,7 @@ extension Node {
         for (register, ballots) in registers {
             self.compare(ballots, of: register, majority: majority)
         }
+        self.antiEntropy.didComparePage()
         guard let pause else { return self.outbox.timers.cancel(.ballotScan) }
         // A sole voter responds to itself within the same step, so the next page is requested in a
         // separate step.
@@ -104,8 +105,10 @@ extension Node {
                 || ballots.count { $0.ballot == stored.ballot && $0.status != .copied } >= majority
         }
         if let local, local.ballot == chosen.map(\.ballot).max() {
+            if learned == nil { self.antiEntropy.didFind(register) }
             return self.learn(register, local)
         }
+        if learned == nil { self.antiEntropy.didFind(register) }
         self.scheduleRead(register)
     }
 

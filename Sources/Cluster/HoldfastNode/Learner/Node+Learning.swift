@@ -59,11 +59,12 @@ extension Node {
         guard let update else { return }
         self.outbox.add(.learned(update))
         self.observerFeed.notifySubscribers(register, accepted, &self.outbox)
+        // No events are emitted for old records that this host learns while it fills its cache.
+        let isOld = self.antiEntropy.takeIsOld(register) || self.subscription.isCatchingUp
         switch update {
         case .key(let key, let before, let now):
-            // No events are emitted for old records that this host learns while it fills its cache.
             if before != nil
-                || self.cachesAllRecords && !self.subscription.isCatchingUp && self.isCacheWarm
+                || !isOld && self.cachesAllRecords && self.isCacheWarm
                     && now.record.lastOutcome == nil
             {
                 self.emitEvents(key, before, now.record)
@@ -84,12 +85,12 @@ extension Node {
             self.untrackProcess(of: before)
             self.reconcile(entry)
         case .host(let host, let before, let now):
-            self.didLearnHost(host, before, now.record)
+            self.didLearnHost(host, before, now.record, isOld: isOld)
         case .nextConfiguration(let next): self.seal(for: next)
         case .session(let host, let before, let now):
             if before?.details?.address != now.record.details?.address { self.updateMembers() }
             self.placementVersion += 1
-            self.emitEvents(host, before, now.record)
+            if before != nil || !isOld { self.emitEvents(host, before, now.record) }
             self.didLearnSession(host, now.record)
             // The host's heartbeats will have started to arrive after this delay.
             if self.outbox.timers.isSet(.reconcileVoters) {

@@ -40,11 +40,13 @@ extension Node {
     }
 
     /// Handles a newly learned host record.
-    mutating func didLearnHost(_ host: HostName, _ before: HostRecord?, _ record: HostRecord) {
+    mutating func didLearnHost(
+        _ host: HostName, _ before: HostRecord?, _ record: HostRecord, isOld: Bool
+    ) {
         // A restarted agent learns existing records again, and must not report them as changes.
         let wasKnown =
-            before == nil && record.isMember
-            && self.membership.acceptor(of: host) == record.acceptor
+            before == nil
+            && (record.isMember ? self.membership.acceptor(of: host) == record.acceptor : isOld)
         self.updateMembers()
         if !wasKnown { self.emitEvents(host, before, record) }
         self.updateDrains()
