@@ -107,6 +107,7 @@ struct ReferenceTableTests {
         var job = JobMetrics.Job(key: "report", hasFailed: false)
         (job.isUp, job.restartCount) = (true, 0)
         (job.lastDurationSeconds, job.lastSuccessUnixSeconds) = (1, 1)
+        job.taskCounts = [.pending: 1]
         var snapshot = MetricsSnapshot(
             status: status, hosts: [host], timers: [timer], hostMetrics: hostMetrics)
         snapshot.jobMetrics = JobMetrics(jobs: [job])

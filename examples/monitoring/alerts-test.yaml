@@ -49,3 +49,16 @@ tests:
         exp_alerts:
           - exp_labels: {job: holdfast, severity: warning}
             exp_annotations: {summary: "7 jobs have no metrics of their own, because there are more than 5,000. Failed jobs are exported first."}
+  # One queue has a short burst, and another one a lasting backlog.
+  - interval: 1m
+    input_series:
+      - {series: 'holdfast_queue_tasks{job="holdfast",key="mail",state="pending"}', values: 5000+0x5 0+0x25}
+      - {series: 'holdfast_queue_tasks{job="holdfast",key="mail",state="done"}', values: 5000+0x30}
+      - {series: 'holdfast_queue_tasks{job="holdfast",key="media",state="pending"}', values: 2000+10x30}
+    alert_rule_test:
+      - {eval_time: 14m, alertname: HoldfastQueueBacklog}
+      - eval_time: 20m
+        alertname: HoldfastQueueBacklog
+        exp_alerts:
+          - exp_labels: {job: holdfast, key: media, severity: warning}
+            exp_annotations: {summary: "The queue media has had more than 1,000 pending tasks for 15 minutes. Run 'holdfast queue show media'."}

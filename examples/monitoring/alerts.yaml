@@ -35,6 +35,11 @@ groups:
         expr: max by (job, key) (increase(holdfast_job_restarts_total[1h])) > 5
         labels: {severity: warning}
         annotations: {summary: "The job {{ $labels.key }} was restarted more than 5 times in an hour. Run 'holdfast history {{ $labels.key }}'."}
+      - alert: HoldfastQueueBacklog
+        expr: max by (job, key) (holdfast_queue_tasks{state="pending"}) > 1000
+        for: 15m
+        labels: {severity: warning}
+        annotations: {summary: "The queue {{ $labels.key }} has had more than 1,000 pending tasks for 15 minutes. Run 'holdfast queue show {{ $labels.key }}'."}
       - alert: HoldfastJobMetricsOmitted
         expr: max by (job) (holdfast_job_metrics_omitted) > 0
         for: 10m

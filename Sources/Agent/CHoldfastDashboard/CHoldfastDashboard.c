@@ -4,11 +4,17 @@
 #pragma clang diagnostic ignored "-Wc23-extensions"
 
 static const struct holdfast_dashboard_file files[] = {
+    {"alerts.html", (const unsigned char[]){
+#embed "Files/alerts.html"
+        , 0}},
     {"bottom.html", (const unsigned char[]){
 #embed "Files/bottom.html"
         , 0}},
     {"buttons.html", (const unsigned char[]){
 #embed "Files/buttons.html"
+        , 0}},
+    {"chips.html", (const unsigned char[]){
+#embed "Files/chips.html"
         , 0}},
     {"dashboard.css", (const unsigned char[]){
 #embed "Files/dashboard.css"
@@ -60,6 +66,9 @@ static const struct holdfast_dashboard_file files[] = {
         , 0}},
     {"queues.html", (const unsigned char[]){
 #embed "Files/queues.html"
+        , 0}},
+    {"revisions.html", (const unsigned char[]){
+#embed "Files/revisions.html"
         , 0}},
     {"run-table.html", (const unsigned char[]){
 #embed "Files/run-table.html"

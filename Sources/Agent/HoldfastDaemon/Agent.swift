@@ -573,7 +573,7 @@ package final class APILoopState {
             }
         }
         self.remoteAPI = configuration.api
-        let dashboard = MetricsService(service).makeRouter()
+        let dashboard = MetricsService(service).makeRouter(prerequisites: prerequisites)
         self.dashboard = dashboard
         self.statusPage = configuration.http.map { address in
             let names = [

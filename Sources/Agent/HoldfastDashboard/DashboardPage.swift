@@ -89,7 +89,7 @@ package struct DashboardPage: Sendable {
             "notice": self.notice, "error": self.error, "caveat": self.caveat,
             "hasControls": self.hasControls, "back": self.url.description,
             "path": self.url.page, "search": self.url["q"], "servedBy": status.host,
-            "version": status.version, "clock": Self.clock(self.now),
+            "version": status.version, "clock": self.text(self.now),
         ]
         do {
             let html = try DashboardFiles.template(template).render(frame + fields)
@@ -118,7 +118,7 @@ package struct DashboardPage: Sendable {
             ("schedules", "Schedules", failed.count { $0.kind == .schedule }),
             ("queues", "Queues", failed.count { $0.kind == .queue }), ("locks", "Locks", 0),
             ("hosts", "Hosts", self.cluster.hosts.hosts.count { $0.state == .down }),
-            ("events", "Events", 0),
+            ("alerts", "Alerts", 0), ("events", "Events", 0),
         ]
         return sections.map { page, label, failed in
             [
@@ -132,13 +132,13 @@ package struct DashboardPage: Sendable {
 
     /// Returns the fields of one form in `buttons.html`, or no form if the page is read-only.
     func button(
-        _ action: String, _ label: String, for target: String, task: String? = nil,
+        _ action: String, _ label: String, for target: String, detail: String? = nil,
         question: String? = nil
     ) -> [TemplateFields] {
         guard self.hasControls else { return [] }
         return [
             [
-                "action": action, "label": label, "target": target, "taskID": task,
+                "action": action, "label": label, "target": target, "detail": detail,
                 "question": question,
             ]
         ]
@@ -157,7 +157,7 @@ package struct DashboardPage: Sendable {
             let prefix = showsKeys && !isLinked ? event.key.map { $0 + " " } : nil
             return [
                 "time": Timestamp.parse(event.at).map(self.absolute), "kind": event.kind,
-                "tone": StateTone(eventKind: event.kind),
+                "tone": StateTone(eventKind: event.kind), "eventHost": event.host,
                 "text": (prefix ?? "") + self.readable(event.text),
                 "key": showsKeys && isLinked ? event.key : nil,
             ]
@@ -173,20 +173,22 @@ package struct DashboardPage: Sendable {
         return ["at": timestamp, "text": seconds < 0 ? "in \(text)" : "\(text) ago"]
     }
 
-    /// Returns the fields of `time.html` for a time of day in UTC.
+    /// Returns the fields of `time.html` for a date and time.
     func absolute(_ time: WallTime) -> TemplateFields {
         ["at": Timestamp.format(time), "text": self.text(time)]
     }
 
-    /// Formats a time in UTC, with its day unless that is today.
+    /// Formats a time as `2026-07-01 02:30:00 UTC`, which `dashboard.js` converts to the browser's
+    /// time zone.
     func text(_ time: WallTime) -> String {
-        let text = RelativeTimeFormatter(zone: .utc, now: self.now).format(time, isAligned: true)
-        return text.hasSuffix(" today") ? Self.clock(time) : text
+        let timestamp = Timestamp.format(time)
+        return "\(timestamp.prefix(10)) \(timestamp.dropFirst(11).prefix(8)) UTC"
     }
 
-    /// Replaces the timestamps in a sentence of the API with times in UTC, such as `02:30 today`.
+    /// Replaces the timestamps in a sentence of the API with the format of `text(_:)`.
     func readable(_ sentence: String) -> String {
-        RelativeTimeFormatter(zone: .utc, now: self.now).replacingTimestamps(in: sentence)
+        RelativeTimeFormatter(zone: .utc, now: self.now)
+            .replacingTimestamps(in: sentence, with: self.text)
     }
 
     /// Formats the timestamp of a tick in its own time zone, such as `Mon 2026-07-06 04:30:00`.
@@ -200,10 +202,6 @@ package struct DashboardPage: Sendable {
 
     func seconds(since timestamp: String) -> Double? {
         Timestamp.parse(timestamp).map { Double(self.now.milliseconds - $0.milliseconds) / 1000 }
-    }
-
-    private static func clock(_ time: WallTime) -> String {
-        String(Timestamp.format(time).suffix(13).prefix(8))
     }
 
     /// Formats a duration in its two largest units, such as `2h 5m`.

@@ -52,20 +52,26 @@ extension DashboardPage {
         guard let start = runs.map(\.start.milliseconds).min() else { return nil }
         let span = max(1, Double(self.now.milliseconds - start) / 1000)
         let lanes = Set(runs.map(\.host)).sorted().map { host -> TemplateFields in
-            // Failed runs are drawn last, so that a neighbor does not cover them.
-            let own = runs.filter { $0.host == host }
-            let bars = (own.filter { $0.tone != .bad } + own.filter { $0.tone == .bad }).map {
-                let width = min(1, max($0.seconds / span, Self.minBarWidth))
-                let x = min(Double($0.start.milliseconds - start) / 1000 / span, 1 - width)
-                return self.bar($0, x: x, width: width)
+            var (bars, marks) = ([TemplateFields](), [TemplateFields]())
+            for run in runs where run.host == host {
+                let width = min(1, max(run.seconds / span, Self.minBarWidth))
+                let x = min(Double(run.start.milliseconds - start) / 1000 / span, 1 - width)
+                // A run is healthy until it fails, and a mark shows how it ended.
+                bars.append(self.bar(run, x: x, width: width) + ["tone": StateTone.good])
+                guard run.tone != .good, run.outcome != nil else { continue }
+                marks.append(
+                    self.bar(run, x: x + width - Self.minBarWidth, width: Self.minBarWidth))
             }
+            // The marks are drawn last, so that the next run does not cover them.
+            bars += marks
             return ["host": host, "bars": bars]
         }
         let labels: [(tone: StateTone, label: String)] = [
-            (.good, "succeeded"), (.bad, "failed"), (.warn, "interrupted"), (.idle, "stopped"),
-            (.info, "in progress"),
+            (.good, "running"), (.bad, "failed"), (.warn, "interrupted"), (.idle, "stopped"),
         ]
-        let legend = labels.filter { entry in runs.contains { $0.tone == entry.tone } }
+        let legend = labels.filter { entry in
+            entry.tone == .good || runs.contains { $0.tone == entry.tone }
+        }
         return [
             "lanes": lanes, "start": "\(Self.age(span)) ago", "middle": "\(Self.age(span / 2)) ago",
             "legend": legend.map { ["tone": $0.tone, "label": $0.label] as TemplateFields },

@@ -42,6 +42,10 @@ enum StateTone: String, TemplateValue {
         }
     }
 
+    init(_ status: JobRevisionDocument.Status) {
+        self = status == .good ? .good : status == .failed ? .bad : .idle
+    }
+
     init(_ run: RunDocument) {
         if run.failed {
             self = .bad

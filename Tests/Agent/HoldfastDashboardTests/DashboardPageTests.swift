@@ -42,7 +42,7 @@ struct DashboardPageTests {
     func title() throws {
         let keys = [try Self.summary("a", .failed), try Self.summary("b")]
         func overview(_ page: DashboardPage) -> String {
-            Self.text(page.overview(events: [], Self.document))
+            Self.text(page.overview(events: [], nil, Self.document))
         }
         let (healthy, isolated) = (Self.page(), Self.page(keys: keys, hasQuorum: false))
         #expect(overview(healthy).contains("<title>prod</title>"))
@@ -94,7 +94,8 @@ struct DashboardPageTests {
         details.runs = [run(1, endedAgo: 80, seconds: 20), run(2, endedAgo: 40, seconds: 10)]
         let html = Self.text(Self.page().job(details))
         #expect(html.contains(#"class="good" x="0.0%" width="20.0%" y="4""#))
-        #expect(html.contains(#"class="bad" x="50.0%" width="10.0%" y="4""#))
+        #expect(html.contains(#"class="good" x="50.0%" width="10.0%" y="4""#))
+        #expect(html.contains(#"class="bad" x="59.2%" width="0.8%" y="4""#))
         #expect(html.contains(#"y="0.0%" height="100.0%""#))
         #expect(html.contains(#"y="50.0%" height="50.0%""#))
     }
@@ -104,13 +105,12 @@ struct DashboardPageTests {
         #expect(DashboardPage.tickText("2026-07-06T00:30:00+02:00") == "Mon 2026-07-06 00:30:00")
     }
 
-    @Test("Routine events do not displace the others from the overview")
-    func routineEvents() {
-        let events = (["host-down"] + Array(repeating: "claimed", count: 20)).map {
-            EventDocument(index: 1, at: Timestamp.format(Self.now), kind: $0, text: "")
-        }
-        let html = Self.text(Self.page().overview(events: events, Self.document))
-        #expect(html.contains("host-down") && !html.contains("claimed"))
+    @Test("An event names its host, and its times have the form that the script converts")
+    func events() {
+        let time = Timestamp.format(Self.now)
+        let event = EventDocument(index: 1, at: time, kind: "late", host: "h7", text: "at \(time).")
+        let html = Self.text(Self.page().events([event], older: nil))
+        #expect(html.contains(">h7<") && html.contains("at 2026-07-01 12:00:00 UTC."))
     }
 
     @Test("Output loses its terminal colors")

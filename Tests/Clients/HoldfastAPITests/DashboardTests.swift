@@ -15,7 +15,7 @@ struct DashboardTests {
     private static let key = "key=" + PercentEncoding.encode(Self.name)
     private static let pages = [
         "", "jobs", "job?\(Self.key)", "job?key=nightly", "schedules", "queues", "queue?key=mail",
-        "task?key=mail&id=t1", "locks", "hosts", "events", "events?before=999999",
+        "task?key=mail&id=t1", "locks", "hosts", "events", "events?before=999999", "alerts",
         "output?\(Self.key)",
     ]
 
@@ -157,11 +157,44 @@ struct DashboardTests {
         func page() throws -> String { try Self.get(server, "/ui/queue?key=mail&controls=1").text }
         #expect(try page().contains(#"class="message bad">a task failed"#))
         #expect(try page().contains(#"value="pause-queue""#))
+        #expect(try page().contains(#"value="retry-failed""#))
+        #expect(try page().contains(">0 succeeded<") && page().contains(">1 failed<"))
+        for (state, isListed) in [("failed", true), ("pending", false)] {
+            let text = try Self.get(server, "/ui/queue?key=mail&state=\(state)").text
+            #expect(text.contains("The queue has no \(state) tasks") != isListed)
+        }
+        #expect(try Self.get(server, "/ui/queue?key=mail&state=x").status == 400)
+        #expect(
+            try Self.get(server, "/metrics", on: server.serveStatusPage()).text
+                .contains(#"holdfast_queue_tasks{key="mail",state="failed"} 1"#))
         try server.call(EndpointRequest(.pauseQueue, "mail"))
         #expect(try page().contains(#"value="resume-queue""#))
         #expect(try page().contains("paused until resumed"))
         try server.call(EndpointRequest(.pauseSchedule, "nightly"))
         #expect(try Self.get(server, "/ui/jobs?q=nightly").text.contains(#"warn">paused<"#))
+    }
+
+    @Test("The overview shows the warnings of status, and scheduled runs displace no event")
+    func overview() throws {
+        let server = try TestServer()
+        defer { server.stop() }
+        try server.apply(["nightly"], #"{"command":["/no/x"],"schedule":{"cron":"0 0 29 2 *"}}"#)
+        let key = try Key("nightly")
+        try server.withState { state in
+            for kind in [.hostDown]
+                + Array(repeating: ClusterEventLogEntry.Kind.started, count: 200)
+            {
+                state.node.events.append(
+                    ClusterEventLogEntry(kind: kind, key: key, text: ""),
+                    at: WallTime(milliseconds: 0))
+            }
+        }
+        try TestServer.poll(for: "the warning") {
+            try Self.get(server, "/ui/").text.contains("cannot run on h1")
+        }
+        let open = try Self.get(server, "/", on: server.serveStatusPage()).text
+        #expect(open.contains(">host-down<") && !open.contains(">started<"))
+        #expect(open.contains("cannot run on h1") && !open.contains("/no/x"))
     }
 
     @Test("The link of an event leads to the events of a job that no longer exists")

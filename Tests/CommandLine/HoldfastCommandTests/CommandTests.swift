@@ -282,7 +282,7 @@ struct CommandTests {
     func invalidCommandLine(arguments: [String]) throws {
         let result = try CommandOutput.runCLI(arguments)
         guard !arguments.isEmpty else {
-            #expect(result.status == 0 && result.output.contains("whereis"))
+            #expect(result.status == 0 && result.output.contains("help --all"))
             return
         }
         #expect(result.status == 64 && result.output == "")

@@ -1,6 +1,23 @@
-// Optional enhancements: live updates, confirmations and a shortcut for the search field.
+// Optional enhancements: local times, live updates, confirmations and a shortcut for the search field.
 // Every page works without this file.
 "use strict";
+
+// Converts each time of the form "2026-07-01 02:30:00 UTC" to the browser's time zone. Commands and
+// output stay as they are.
+function localize(root) {
+  const texts = document.createTreeWalker(root, NodeFilter.SHOW_TEXT);
+  while (texts.nextNode()) {
+    const node = texts.currentNode;
+    if (!node.nodeValue.includes(" UTC") || node.parentElement.closest("pre, code, h1, .name > a")) continue;
+    node.nodeValue = node.nodeValue.replace(/(\d{4}-\d\d-\d\d) (\d\d:\d\d:\d\d) UTC/g, (text, day, clock) => {
+      const [time, now] = [new Date(`${day}T${clock}Z`), new Date()];
+      if (isNaN(time)) return text;
+      const year = time.getFullYear() === now.getFullYear() ? undefined : "numeric";
+      const date = time.toLocaleDateString("en-GB", { day: "numeric", month: "short", year });
+      return time.toLocaleTimeString("en-GB") + (time.toDateString() === now.toDateString() ? "" : ` ${date}`);
+    });
+  }
+}
 
 // Makes `node` equal to `fresh` with as few changes as possible, which keeps the scroll positions,
 // the focus and the selection. Filters keep what the user has typed.
@@ -38,6 +55,7 @@ async function refresh() {
     offline.hidden = fresh.getElementById("page") !== null;
     if (!offline.hidden || isUserBusy()) return;
     document.title = fresh.title;
+    localize(fresh.body);
     for (const region of document.querySelectorAll("[data-live]")) {
       update(region, fresh.getElementById(region.id));
     }
@@ -75,6 +93,8 @@ if (address.searchParams.has("notice") || address.searchParams.has("error")) {
   address.searchParams.delete("error");
   history.replaceState(null, "", address);
 }
+
+localize(document.body);
 
 const refreshSeconds = Number(document.body.dataset.refresh);
 if (refreshSeconds > 0) {

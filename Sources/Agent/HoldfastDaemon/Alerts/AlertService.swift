@@ -53,7 +53,7 @@ final class AlertService {
 
     // MARK: Listing
 
-    private func list() -> AlertList {
+    func list() -> AlertList {
         let (cache, now, time) = (self.node.cache, NodeDriver.now(), self.now)
         let (candidates, settings) = (cache.candidates(at: now), ControllerDriver.defaultSettings)
         var list = AlertList()

@@ -2,6 +2,7 @@ import HoldfastAPI
 import HoldfastControllers
 import HoldfastCore
 import HoldfastDashboard
+import HoldfastNode
 import HoldfastRecords
 import HoldfastServer
 import HoldfastSpec
@@ -22,7 +23,7 @@ final class DashboardPages {
             ("queues", DashboardPages.queues), ("queue", DashboardPages.queue),
             ("task", DashboardPages.task), ("locks", DashboardPages.locks),
             ("hosts", DashboardPages.hosts), ("events", DashboardPages.events),
-            ("output", DashboardPages.output),
+            ("alerts", DashboardPages.alerts), ("output", DashboardPages.output),
         ]
     }
 
@@ -34,6 +35,7 @@ final class DashboardPages {
     private static let eventsPerPage = 100
 
     private let services: APIServices
+    private let prerequisites: PrerequisiteService
     private let summaries: ClusterSummaryCache
     private let outputs: OutputExcerptReader
     /// The users for whom the event archive is being searched.
@@ -42,7 +44,8 @@ final class DashboardPages {
     private var context: APIServiceContext { self.services.jobs.context }
     private var node: APILoopNodeClient { self.context.node }
 
-    init(_ services: APIServices) {
+    init(_ services: APIServices, _ prerequisites: PrerequisiteService) {
+        self.prerequisites = prerequisites
         self.services = services
         self.summaries = ClusterSummaryCache(services.cluster)
         self.outputs = OutputExcerptReader(services.jobs)
@@ -93,8 +96,31 @@ final class DashboardPages {
     // MARK: Lists
 
     private func overview(_ request: DashboardRequest) {
-        let events = self.node.events.recent(request.eventQuery(nil, count: Self.eventsPerPage))
-        request.send { $0.overview(events: request.visible(events), self.describer(for: request)) }
+        let query = request.eventQuery(nil, count: DashboardPage.overviewRowCount)
+        func send(_ survey: PrerequisiteSurvey?) {
+            request.send {
+                $0.overview(
+                    events: self.node.events.recent(query) { !self.isRoutine($0) },
+                    survey?.report(for: request.redaction), self.describer(for: request))
+            }
+        }
+        guard request.page.cluster.status.quorum.ok else { return send(nil) }
+        self.prerequisites.checkDefinedJobs(send)
+    }
+
+    /// Returns whether every lock, tick or one-off run causes such an event.
+    private func isRoutine(_ event: ClusterEventLogEntry) -> Bool {
+        switch event.kind {
+        case .claimed, .ready, .finished, .queued, .locked, .unlocked, .audit, .auditData: true
+        case .started, .ended, .applied, .deleted:
+            event.key.map { key in
+                let job = self.node.cache.keys[key]?.record.job
+                let isRun = event.kind == .started || event.kind == .ended
+                return ReservedKeyPrefixes.contains(key.text)
+                    || isRun && (job == nil || job?.spec.schedule != nil)
+            } ?? false
+        default: false
+        }
     }
 
     private func jobs(_ request: DashboardRequest) {
@@ -114,6 +140,17 @@ final class DashboardPages {
     }
 
     private func hosts(_ request: DashboardRequest) { request.send { $0.hosts() } }
+
+    private func alerts(_ request: DashboardRequest) {
+        request.send { page in
+            var list = AlertService(self.services.jobs).list()
+            // A note is free text, and can name a person.
+            for index in list.silences.indices where request.hidesUsers {
+                list.silences[index].note = nil
+            }
+            return page.alerts(list)
+        }
+    }
 
     private func locks(_ request: DashboardRequest) {
         let matches = JobSummary.filter(request.page.cluster.locks, by: request.page.url)
@@ -191,9 +228,12 @@ final class DashboardPages {
         let run = try request.run()
         self.services.jobs.runs(key, stale: true, for: request.redaction) { runs in
             details.runs = (try? runs.get().runs) ?? []
-            self.outputs.read(key, run: run, .onPage, for: request) { output in
-                details.output = OutputExcerpt(output)
-                request.send { $0.job(details) }
+            self.services.control.relay.usage.measure(key, record) { usage in
+                details.usage = usage.map { (Double($0.millicores) / 1000, $0.memoryBytes) }
+                self.outputs.read(key, run: run, .onPage, for: request) { output in
+                    details.output = OutputExcerpt(output)
+                    request.send { $0.job(details) }
+                }
             }
         }
     }
@@ -228,6 +268,14 @@ final class DashboardPages {
                 EnvironmentVariable(name: $0.name, value: JobDocument.hiddenValue)
             }
             details.definition = JobsFile.serializeFields(of: spec)
+            let revisions = JobUpdater(self.node).cachedRevisions(of: key)
+            let specs = revisions.map { try? $0.job?.spec(of: key) } + [nil]
+            details.revisions = revisions.enumerated().map { index, revision in
+                guard let new = specs[index], let old = specs[index + 1] else {
+                    return (revision, [])
+                }
+                return (revision, JobDifference(from: old, to: new).fields.map(\.name))
+            }
         }
         return details
     }
@@ -262,20 +310,44 @@ final class DashboardPages {
         let key = try request.key("key")
         let details = try self.details(of: key, request)
         guard details.job.tasks != nil else { return try self.job(request) }
-        guard request.redaction.seesSecrets else {
-            return request.send { $0.queue(details, tasks: nil) }
-        }
         let index = self.node.cache.tasks[key] ?? TaskIndex()
+        let throughput = index.throughput
+        guard request.redaction.seesSecrets else {
+            return request.send { $0.queue(details, throughput, tasks: nil) }
+        }
         let window = ListWindow(total: index.failedCount + index.heldCount, request.page.url)
         let failed = index.failedOrHeldIDs(limit: window.range.upperBound)
             .dropFirst(window.range.lowerBound)
             .compactMap { self.services.queues.cachedTask($0, in: key) }
         let after = request.page.url["after"] == nil ? nil : try request.key("after")
-        let range = KeyPageBounds(prefix: "", after: after, limit: ListWindow.size)
-        self.services.queues.tasks(of: key, range, in: []) { result in
-            let all = (try? result.get()) ?? TaskList()
+        let states = try request.page.url["state"].map { name -> Set<TaskDocument.State> in
+            guard let state = TaskDocument.State.allCases.first(where: { $0.rawValue == name })
+            else { throw APIFailure.invalidQuery("'state' is not the state of a task") }
+            return [state]
+        }
+        self.findTasks(of: key, in: states ?? [], after: after, request) { all in
             request.send {
-                $0.queue(details, tasks: .init(failed: failed, failedWindow: window, all: all))
+                $0.queue(
+                    details, throughput,
+                    tasks: .init(failed: failed, failedWindow: window, all: all))
+            }
+        }
+    }
+
+    /// Collects one page of tasks, which for a rare state can take several steps.
+    private func findTasks(
+        of queue: Key, in states: Set<TaskDocument.State>, after: Key?, _ request: DashboardRequest,
+        found: [TaskDocument] = [], _ completion: @escaping (TaskList) -> Void
+    ) {
+        let range = KeyPageBounds(prefix: "", after: after, limit: ListWindow.size - found.count)
+        self.services.queues.tasks(of: queue, range, in: states) { result in
+            var list = (try? result.get()) ?? TaskList()
+            list.tasks = found + list.tasks
+            guard list.tasks.count < ListWindow.size, let next = list.next.flatMap({ try? Key($0) })
+            else { return completion(list) }
+            request.api.whenScheduled {
+                self.findTasks(
+                    of: queue, in: states, after: next, request, found: list.tasks, completion)
             }
         }
     }

@@ -103,13 +103,15 @@ package final class EventLog {
     var nextIndex: UInt64 { self.lastIndex + 1 }
 
     /// Returns the newest events in memory that match `query`, oldest first.
-    func recent(_ query: EventQuery) -> [EventDocument] {
+    func recent(
+        _ query: EventQuery, where isIncluded: (ClusterEventLogEntry) -> Bool = { _ in true }
+    ) -> [EventDocument] {
         var found: [EventDocument] = []
         for entry in self.entries.reversed() {
             guard found.count < query.count else { break }
             guard query.key == nil || entry.event.key == query.key,
                 entry.at >= query.from ?? entry.at, entry.index < query.before ?? .max,
-                Category(entry.event.kind).isSelected(by: query)
+                Category(entry.event.kind).isSelected(by: query), isIncluded(entry.event)
             else { continue }
             found.append(entry.document)
         }

@@ -71,17 +71,28 @@ struct JobUpdater {
             guard case .chosen(let record) = response else { return completion(response, []) }
             self.node.request(.readEntry(Self.entry(key), within: nil)) { stored in
                 guard case .entry(let entry, _) = stored else { return completion(stored, []) }
-                let current = self.currentRevision(of: key, record)
-                let saved = JobRevision.list(in: entry)
-                // The entry was read later, so it can have revisions that are newer still.
-                let all = current.map { current in
-                    saved.filter { $0.number <= current.number }.merging(current)
-                }
-                completion(
-                    response,
-                    (all ?? saved).map { .init($0, isCurrent: $0.number == current?.number) })
+                completion(response, self.revisions(of: key, record, saved: entry))
             }
         }
+    }
+
+    /// Returns the revisions of a job from this host's cache, newest first.
+    func cachedRevisions(of key: Key) -> [JobRevisionDocument] {
+        let cache = self.node.cache
+        return self.revisions(
+            of: key, cache.keys[key]?.record, saved: cache.entries[Self.entry(key)]?.record)
+    }
+
+    private func revisions(of key: Key, _ record: KeyRecord?, saved entry: EntryRecord?)
+        -> [JobRevisionDocument]
+    {
+        let current = self.currentRevision(of: key, record)
+        let saved = JobRevision.list(in: entry)
+        // The entry was read later, so it can have revisions that are newer still.
+        let all = current.map { current in
+            saved.filter { $0.number <= current.number }.merging(current)
+        }
+        return (all ?? saved).map { .init($0, isCurrent: $0.number == current?.number) }
     }
 
     private static func entry(_ key: Key) -> EntryID { EntryID(bucket: .jobRevisions, key: key) }

@@ -1,4 +1,4 @@
-import HoldfastAPI
+package import HoldfastAPI
 import HoldfastControllers
 import HoldfastCore
 import HoldfastRecords
@@ -18,6 +18,8 @@ package struct JobMetrics: Sendable {
         package var restartCount: UInt64?
         package var lastDurationSeconds: Double?
         package var lastSuccessUnixSeconds: Double?
+        /// For a queue, the number of tasks in each state.
+        package var taskCounts: [TaskDocument.State: Int] = [:]
 
         package init(key: String, hasFailed: Bool) {
             self.key = key
@@ -52,6 +54,11 @@ package struct JobMetrics: Sendable {
         self.jobs = (failed + others).prefix(limit).enumerated().map { index, key in
             var job = Job(key: key.text, hasFailed: index < failed.count)
             guard let record = builder.cache.keys[key]?.record, record.job?.spec.queue == nil else {
+                let tasks = builder.cache.tasks[key] ?? TaskIndex()
+                job.taskCounts = [
+                    .pending: tasks.pendingCount, .running: tasks.busySlotCount,
+                    .done: tasks.doneCount, .failed: tasks.failedCount, .held: tasks.heldCount,
+                ]
                 return job
             }
             job.isUp = builder.phase(key, record) == .running

@@ -38,9 +38,9 @@ final class MetricsService {
     init(_ services: APIServices) { self.services = services }
 
     /// Returns the router for the metrics, the health checks and the pages of the dashboard.
-    func makeRouter() -> Router {
+    func makeRouter(prerequisites: PrerequisiteService) -> Router {
         let router = Router([Self.metrics, .health, .readiness] + DashboardPages.endpoints)
-        DashboardPages(self.services).register(with: router)
+        DashboardPages(self.services, prerequisites).register(with: router)
         router.handle(Self.metrics) { request in
             self.withSnapshot(for: request) {
                 request.respond($0.metrics, type: "text/plain; version=0.0.4; charset=utf-8")

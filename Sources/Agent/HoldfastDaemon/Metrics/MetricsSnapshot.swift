@@ -135,6 +135,13 @@ extension MetricsSnapshot {
             "Unix time at which the job's last successful run ended.",
             perJob { $0.lastSuccessUnixSeconds.map { "\($0)" } })
         metric(
+            "queue_tasks", "Number of tasks of the queue in each state.",
+            labeledJobs.flatMap { labels, job in
+                job.taskCounts.sorted { $0.key.rawValue < $1.key.rawValue }.map {
+                    (labels + "," + label("state", $0.key.rawValue), "\($0.value)")
+                }
+            })
+        metric(
             "job_metrics_omitted",
             "Number of jobs without metrics of their own, because there are more than "
                 + "\(JobMetrics.maxJobs).",

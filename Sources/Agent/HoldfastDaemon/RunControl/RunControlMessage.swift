@@ -14,6 +14,9 @@ enum RunControlMessage: Equatable {
     /// A request for the run with the given token. The ID is random.
     case request(id: UInt64, Key, Token, Action)
     case response(id: UInt64, RunControl.Result)
+    /// A request for the processor and memory use of a job's run on the receiving host.
+    case usageRequest(id: UInt64, Key)
+    case usage(id: UInt64, CurrentUsage?)
 
     func write(to out: inout ByteWriter) {
         switch self {
@@ -27,6 +30,16 @@ enum RunControlMessage: Equatable {
             out.write(UInt8(3))
             out.write(id)
             ByteCodec.controlResult.write(&out, result)
+        case .usageRequest(let id, let key):
+            out.write(UInt8(4))
+            out.write(id)
+            out.write(key.text)
+        case .usage(let id, let usage):
+            out.write(UInt8(usage == nil ? 5 : 6))
+            out.write(id)
+            guard let usage else { return }
+            out.write(usage.millicores)
+            out.write(usage.memoryBytes)
         }
     }
 
@@ -40,7 +53,20 @@ enum RunControlMessage: Equatable {
             if case .command = control { throw .unknown }
             self = .request(id: id, key, token, .control(control))
         case 3: self = .response(id: id, try ByteCodec.controlResult.read(&input))
+        case 4: self = .usageRequest(id: id, try input.key())
+        case 5: self = .usage(id: id, nil)
+        case 6:
+            self = .usage(
+                id: id,
+                CurrentUsage(millicores: try input.integer(), memoryBytes: try input.integer()))
         default: throw .unknown
         }
     }
+}
+
+/// The processor and memory use of a run at one moment.
+struct CurrentUsage: Equatable {
+    /// The recent processor use, in thousandths of a core.
+    var millicores: UInt32
+    var memoryBytes: UInt64
 }

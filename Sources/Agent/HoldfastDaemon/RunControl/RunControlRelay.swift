@@ -15,6 +15,7 @@ final class RunControlRelay {
     /// How long this host waits for its guard on behalf of another host.
     private static let peerTimeout = Duration.seconds(3600)
 
+    let usage: RunUsageMeter
     private let node: APILoopNodeClient
     private let sentToPeers: PendingRequests<RunControl.Result>
     private let sentToGuard: PendingRequests<RunControl.Result>
@@ -24,6 +25,7 @@ final class RunControlRelay {
     /// Creates the relay, which the node client retains.
     init(_ node: APILoopNodeClient) {
         self.node = node
+        self.usage = RunUsageMeter(node)
         self.sentToPeers = PendingRequests(on: node.loop)
         self.sentToGuard = PendingRequests(on: node.loop)
         node.onControlResult = { self.sentToGuard.finish($0, from: self.node.host, with: $1) }
@@ -50,6 +52,8 @@ final class RunControlRelay {
 
     func receive(_ message: RunControlMessage, from host: HostName) {
         switch message {
+        case .usageRequest(let id, let key): self.usage.receiveRequest(id, for: key, from: host)
+        case .usage(let id, let usage): self.usage.receive(usage, for: id, from: host)
         case .response(let id, let result):
             self.sentToPeers.finish(id, from: host, with: result)
         case .request(let id, let key, let token, let action):

@@ -20,6 +20,8 @@ final class BlockingWorkPool {
         case commands(user: UInt32)
         case boundProcesses
         case timeZones
+        /// The lane for measuring the processor and memory use of runs.
+        case usage
         /// The lane for checking the users and paths that jobs need on this host.
         case prerequisites
         /// The lane for collecting the prerequisites of many jobs, which never blocks.
@@ -31,7 +33,7 @@ final class BlockingWorkPool {
         fileprivate var isUnprivileged: Bool {
             switch self {
             case .requests(let user), .commands(let user): user != 0 && user != getuid()
-            case .boundProcesses, .timeZones, .prerequisites, .prerequisiteSurveys: false
+            case .boundProcesses, .timeZones, .usage, .prerequisites, .prerequisiteSurveys: false
             }
         }
 

@@ -22,7 +22,7 @@ extension DashboardPage {
         let badge =
             isDrained && host.state == .up
             ? StateTone.warn.badge("drained") : StateTone(host.state).badge(host.state.rawValue)
-        let until = host.drainedUntil.flatMap(Timestamp.parse).map { " until \(self.text($0)) UTC" }
+        let until = host.drainedUntil.flatMap(Timestamp.parse).map { " until \(self.text($0))" }
         let question = "Drain \(host.host)? Its services move to other hosts."
         let buttons =
             isDrained
@@ -42,6 +42,44 @@ extension DashboardPage {
                 ? "this host" : host.lastSeenSeconds.map { "\(Self.age($0)) ago" },
             "buttons": host.state == .removed ? [] : buttons,
         ]
+    }
+
+    /// Returns the page of the unresolved alerts, the silences and the failing alert commands.
+    package func alerts(_ list: AlertList) -> Response {
+        func subject(_ key: String) -> TemplateFields {
+            // An alert about the cluster belongs to no job.
+            let page =
+                key.hasPrefix(".cluster") ? DashboardURL("") : DashboardURL("job", ["key": key])
+            return ["key": key, "link": page.description]
+        }
+        let window = ListWindow(total: list.alerts.count, self.url)
+        let alerts = list.alerts[window.range].map { alert -> TemplateFields in
+            let isMuted = alert.state == .silenced || alert.state == .paused
+            let tone: StateTone = isMuted ? .idle : alert.state == .firing ? .bad : .warn
+            return subject(alert.key) + tone.badge(alert.state.rawValue) + [
+                "reason": self.readable(alert.reason), "reported": self.relative(alert.reported),
+                "buttons": isMuted ? [] : self.button("silence", "Silence for 1h", for: alert.key),
+            ]
+        }
+        let silences = list.silences.prefix(10 * ListWindow.size).map { silence -> TemplateFields in
+            subject(silence.key) + [
+                "until": self.relative(silence.until), "note": silence.note,
+                "buttons": self.button("unsilence", "End", for: silence.key),
+            ]
+        }
+        let undelivered = list.undelivered.prefix(ListWindow.size).map { delivery in
+            self.message(
+                .bad,
+                "The alert '\(delivery.subject)' was not delivered, "
+                    + (delivery.retrying ? "and is being retried" : "and is no longer retried")
+                    + ". Run 'holdfast show \(delivery.key)'.")
+        }
+        return self.render(
+            "alerts", title: "Alerts", section: "alerts",
+            [
+                "alerts": alerts, "hasAlerts": !alerts.isEmpty, "pager": window.pager(self.url),
+                "silences": silences, "hasSilences": !silences.isEmpty, "messages": undelivered,
+            ])
     }
 
     /// Returns the page of the locks in `window`.

@@ -16,6 +16,10 @@ extension DashboardPage {
         package var pastTicks: [ScheduleTickDocument] = []
         /// The definition in the syntax of a jobs file, if the client may see it.
         package var definition: String?
+        /// The revisions, newest first, each with the fields that differ from the one before.
+        package var revisions: [(revision: JobRevisionDocument, changes: [String])] = []
+        /// What the current run uses now.
+        package var usage: (cores: Double, memoryBytes: UInt64)?
         package var output = OutputExcerpt.text([])
         /// The sentence that replaces a definition or tasks that the client may not see.
         package var denial = ""
@@ -110,7 +114,7 @@ extension DashboardPage {
             "key": job.key, "type": Self.kind(of: job).rawValue, "description": job.description,
             "buttons": self.buttons(for: job, timer: details.timer),
             "messages": self.messages(details) + self.messages(details.silence),
-            "facts": self.facts(details),
+            "facts": self.facts(details), "revisions": self.rows(details.revisions, of: job),
             "charts": self.charts(runs), "runs": self.rows(listed) { _ in true },
             "runCount": runs.count,
             "allRunsLink": listed.count < runs.count ? "\(self.url.with("runs", "all"))" : "",
@@ -150,7 +154,7 @@ extension DashboardPage {
     func messages(_ silence: SilenceDocument?) -> [TemplateFields] {
         guard let end = silence?.until.flatMap(Timestamp.parse) else { return [] }
         let note = silence?.note.map { ": \($0)" } ?? "."
-        return [self.message(.idle, "Alerts are silenced until \(self.text(end)) UTC\(note)")]
+        return [self.message(.idle, "Alerts are silenced until \(self.text(end))\(note)")]
     }
 
     private func facts(_ details: JobDetails) -> [TemplateFields] {
@@ -162,6 +166,8 @@ extension DashboardPage {
         return Self.facts([
             ("Host", job.host), ("Process", job.pid.map { "\($0)" }),
             ("Up for", job.since.flatMap(self.seconds).map(Self.age)),
+            ("CPU", details.usage.map { "\(Int(($0.cores * 100).rounded()))% of a core" }),
+            ("Memory", details.usage.map { RunFormat.size($0.memoryBytes) }),
             ("Status", job.statusText), ("Schedule", details.timer?.schedule),
             ("Next run", details.timer?.remainingSeconds.map { "in \(Self.age($0))" }),
             ("Next attempt", job.nextAttemptSeconds.map { "in \(Self.age($0))" }),
@@ -170,6 +176,30 @@ extension DashboardPage {
             ("Revision", job.revision.map { "\($0)" }), ("Set", job.set),
             ("Waiting for", job.waitingFor?.joined(separator: ", ")),
         ])
+    }
+
+    /// Returns the fields of `revisions.html`, or `nil` if there are no revisions to show.
+    func rows(
+        _ revisions: [(revision: JobRevisionDocument, changes: [String])], of job: KeyDocument
+    )
+        -> TemplateFields?
+    {
+        let rows = revisions.map { revision, changes -> TemplateFields in
+            let number = "\(revision.revision)"
+            let question =
+                "Roll back \(job.key) to revision \(number)?"
+                + (Self.kind(of: job) == .service ? " Its command can then run again." : "")
+            return StateTone(revision.status).badge(revision.status.rawValue) + [
+                "number": number, "isCurrent": revision.current,
+                "applied": self.relative(revision.applied),
+                "changes": changes.joined(separator: ", "),
+                "buttons": revision.current || revision.job == nil
+                    ? []
+                    : self.button(
+                        "roll-back", "Roll back", for: job.key, detail: number, question: question),
+            ]
+        }
+        return rows.isEmpty ? nil : ["rows": rows]
     }
 
     private static func ticks(_ details: JobDetails) -> TemplateFields {

@@ -5,23 +5,31 @@ extension DashboardPage {
     /// The maximum number of rows in each list of the overview.
     package static let overviewRowCount = 10
 
-    /// The kinds of events that the overview omits, because every run, task or lock causes them.
-    private static let routineEventKinds: Set = [
-        "claimed", "ready", "finished", "queued", "locked", "unlocked", "audit", "audit-data",
-    ]
-
-    /// Returns the page that shows what needs attention, and the newest notable `events`.
+    /// Returns the page that shows what needs attention, and the `events`.
     ///
     /// Here and on the other pages, `describe` returns `nil` for a key that no longer exists.
-    package func overview(events: [EventDocument], _ describe: (Key) -> KeyDocument?) -> Response {
+    package func overview(
+        events: [EventDocument], _ prerequisites: PrerequisiteReport?,
+        _ describe: (Key) -> KeyDocument?
+    ) -> Response {
         let (status, jobs) = (self.cluster.status, self.cluster.jobs)
         let failed = jobs.filter { $0.state == .failed }
         let stuck = jobs.filter { $0.state == .frozen || $0.state == .unknown }
         let shown = (failed + stuck).prefix(Self.overviewRowCount).compactMap { describe($0.key) }
+        let missing = prerequisites?.missing ?? []
+        var warnings = status.warnings.map { Self.finding(.warn, "warning", self.readable($0)) }
+        warnings += missing.prefix(Self.overviewRowCount).map {
+            Self.finding(.warn, "warning", $0.text, hint: $0.hint)
+        }
+        let more = "more prerequisites of jobs are missing; see 'holdfast status --json'"
+        warnings += [
+            missing.count > Self.overviewRowCount ? more : nil, prerequisites?.uncheckedNotice,
+        ]
+        .compactMap { $0.map { Self.finding(.warn, "warning", $0) } }
         let findings =
             status.problems.map { Self.finding(.bad, "problem", $0.text, hint: $0.hint) }
             + status.missing.map { Self.finding(.bad, "host", $0.text, subject: $0.host) }
-            + shown.map(self.finding) + status.warnings.map { Self.finding(.warn, "warning", $0) }
+            + shown.map(self.finding) + warnings
         let attention: TemplateFields = [
             "findings": findings,
             "moreFailed": failed.count > Self.overviewRowCount ? failed.count : 0,
@@ -30,7 +38,6 @@ extension DashboardPage {
             .prefix(Self.overviewRowCount).compactMap { describe($0.key) }
         let members = self.cluster.hosts.hosts.filter { $0.state != .removed }
         let hosts = members.filter { $0.state != .up } + members.filter { $0.state == .up }
-        let events = events.filter { !Self.routineEventKinds.contains($0.kind) }
         let troubles = self.troubles(failed: failed.count)
         let tone: StateTone = !troubles.isEmpty ? .bad : findings.isEmpty ? .good : .warn
         let verdict =

@@ -9,6 +9,13 @@ public struct PrerequisiteReport: Codable, Hashable, Sendable {
 
     package init() {}
 
+    /// The warning about `uncheckedHosts`, or `nil` if there are none.
+    package var uncheckedNotice: String? {
+        guard !self.uncheckedHosts.isEmpty else { return nil }
+        return "\(self.uncheckedHosts.joined(separator: ", ")) did not finish checking the "
+            + "programs, users and directories of jobs. If this persists, a file system may hang"
+    }
+
     enum CodingKeys: String, CodingKey {
         case missing
         case uncheckedHosts = "unchecked_hosts"

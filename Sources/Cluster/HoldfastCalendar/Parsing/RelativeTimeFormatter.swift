@@ -88,6 +88,13 @@ package struct RelativeTimeFormatter: Sendable {
     ///
     /// A quoted timestamp is left unchanged, because it is a user-chosen name.
     package func replacingTimestamps(in sentence: String) -> String {
+        self.replacingTimestamps(in: sentence) { self.format($0) }
+    }
+
+    /// Replaces each unquoted RFC 3339 timestamp in `sentence` with the result of `format`.
+    package func replacingTimestamps(in sentence: String, with format: (WallTime) -> String)
+        -> String
+    {
         // Every timestamp has a hyphen, and splitting a sentence into words is slow.
         guard sentence.utf8.contains(UInt8(ascii: "-")) else { return sentence }
         // Keep timestamps that are examples of a format.
@@ -97,7 +104,7 @@ package struct RelativeTimeFormatter: Sendable {
             guard word.count - punctuationCount >= 20, word.first?.isNumber == true,
                 let instant = self.parseTimestamp(String(word.dropLast(punctuationCount)))
             else { return String(word) }
-            return self.format(instant) + word.suffix(punctuationCount)
+            return format(instant) + word.suffix(punctuationCount)
         }.joined(separator: " ")
     }
 }

@@ -27,6 +27,11 @@ package struct TaskIndex: Sendable {
     /// The latest time at which an attempt started that failed its task permanently.
     package private(set) var lastFailureStart: WallTime?
 
+    /// The attempts that this host has seen end in each of about the last 60 minutes with any.
+    ///
+    /// The key counts minutes since the Unix epoch.
+    package private(set) var throughput: [Int64: (succeeded: Int, failed: Int)] = [:]
+
     package init() {}
 
     package var waitingCount: Int { self.waiting.count }
@@ -68,6 +73,7 @@ package struct TaskIndex: Sendable {
         if let before { self.adjust(id, before, -1) }
         if let after { self.adjust(id, after, 1) }
         guard let after, let run = after.attempts.last?.outcome else { return }
+        if run != before?.attempts.last?.outcome { self.count(run) }
         let start = WallTime(
             milliseconds: run.endedAt.milliseconds - run.duration.wholeNanoseconds / 1_000_000)
         if after.phase == .done {
@@ -75,6 +81,17 @@ package struct TaskIndex: Sendable {
         } else if after.phase == .failed {
             self.lastFailureStart = max(start, self.lastFailureStart ?? start)
         }
+    }
+
+    private mutating func count(_ run: RunOutcome) {
+        let minute = run.endedAt.milliseconds / 60_000
+        if run.status == .succeeded {
+            self.throughput[minute, default: (0, 0)].succeeded += 1
+        } else {
+            self.throughput[minute, default: (0, 0)].failed += 1
+        }
+        guard self.throughput.count > 64, let oldest = self.throughput.keys.min() else { return }
+        self.throughput[oldest] = nil
     }
 
     private mutating func adjust(_ id: Key, _ task: QueuedTask, _ delta: Int) {

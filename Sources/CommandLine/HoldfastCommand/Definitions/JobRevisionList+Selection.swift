@@ -32,6 +32,19 @@ extension JobRevisionList {
             + "(\(target.status.rawValue))"
     }
 
+    /// Returns the change that restores a revision, unless another client changes the job first.
+    ///
+    /// - Throws: `CommandFailure` if the revision or its definition was not kept.
+    func restoration(of number: UInt64, of key: Key) throws(CommandFailure) -> ApplyRequest.Job {
+        let (target, job) = try self.revision(number, of: key)
+        // A deleted job returns to its last set. Any other job stays in its set.
+        var restored = ApplyRequest.Job(
+            key: key.text, job: job, set: self.current == nil ? self.revisions.first?.set : nil,
+            ifRevision: self.current?.revision ?? 0)
+        restored.asOperator = target.byOperator
+        return restored
+    }
+
     /// Returns the revision with a number, and its definition.
     ///
     /// - Throws: `CommandFailure` if the revision or its definition was not kept.

@@ -19,12 +19,6 @@ extension PrerequisiteReport {
         }
         return rows + (self.uncheckedNotice.map { [("warning", $0)] } ?? [])
     }
-
-    fileprivate var uncheckedNotice: String? {
-        guard !self.uncheckedHosts.isEmpty else { return nil }
-        return "\(self.uncheckedHosts.joined(separator: ", ")) did not finish checking the "
-            + "programs, users and directories of jobs. If this persists, a file system may hang"
-    }
 }
 
 extension HoldfastClient {

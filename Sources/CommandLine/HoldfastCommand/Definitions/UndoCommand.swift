@@ -43,13 +43,9 @@ struct UndoCommand: ParsableCommand {
         let client = try self.options.connection.client()
         let list = try client.revisionList(of: self.key.text)
         guard let number = self.to ?? list.undoTarget?.revision else { throw self.noTarget(list) }
-        let (target, job) = try list.revision(number, of: self.key)
+        let restored = try list.restoration(of: number, of: self.key)
+        let target = try list.revision(number, of: self.key).revision
         Output.error(list.announcement(of: target, key: self.key.text))
-        // A deleted job returns to its last set. Any other job stays in its set.
-        let set = list.current == nil ? list.revisions.first?.set : nil
-        var restored = ApplyRequest.Job(
-            key: self.key.text, job: job, set: set, ifRevision: list.current?.revision ?? 0)
-        restored.asOperator = target.byOperator
         try self.options.apply([restored], from: "revision \(number)", onFailure: .report, client)
     }
 

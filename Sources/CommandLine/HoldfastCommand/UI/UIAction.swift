@@ -8,17 +8,23 @@ enum UIAction: String, CaseIterable {
     case restart, stop, start, pause, resume
     case pauseQueue = "pause-queue"
     case resumeQueue = "resume-queue"
-    case retry, drain, undrain
+    case retry
+    case deleteTask = "drop"
+    case retryFailed = "retry-failed"
+    case deleteFailed = "drop-failed"
+    case rollBack = "roll-back"
+    case silence, unsilence, drain, undrain
 
     /// How long a job may take to reach its new state before the page is shown again.
     private static let wait = Duration.seconds(2)
 
     /// Sends the API request of this action, and returns a sentence that describes the result.
     ///
-    /// `key` names a job, a queue or a host. Only `retry` uses `task`.
+    /// `key` names a job, a queue or a host. `detail` is the ID of a task, or a revision number.
     ///
     /// - Throws: `HoldfastError` if the request fails, or the agent does not permit it.
-    func perform(on key: String, task: String, with client: HoldfastClient) async throws -> String {
+    func perform(on key: String, detail: String, with client: HoldfastClient) async throws -> String
+    {
         func change(_ endpoint: Endpoint<Void, KeyDocument>, _ verb: String) async throws -> String
         {
             let job = try await client.call(EndpointRequest(endpoint, key).with(.wait, Self.wait))
@@ -44,12 +50,60 @@ enum UIAction: String, CaseIterable {
             _ = try await client.call(EndpointRequest(.resumeQueue, key))
             return "Resumed the queue '\(key)'."
         case .retry:
-            _ = try await client.call(EndpointRequest(.retryTask, key, task))
-            return "Task '\(task)' will run again."
+            _ = try await client.call(EndpointRequest(.retryTask, key, detail))
+            return "Task '\(detail)' will run again."
+        case .deleteTask:
+            _ = try await client.call(EndpointRequest(.deleteTask, key, detail))
+            return "Deleted task '\(detail)'."
+        case .retryFailed:
+            return
+                "\(try await Self.changeFailedTasks(of: key, .retryTask, client)) will run again."
+        case .deleteFailed:
+            return "Deleted \(try await Self.changeFailedTasks(of: key, .deleteTask, client))."
+        case .rollBack:
+            let list = try await client.revisions(of: key)
+            let job = try list.restoration(of: UInt64(detail) ?? 0, of: Key(key))
+            guard let error = try await client.apply([job]).results.first?.error else {
+                return "Restored revision \(detail) of '\(key)'. Change its jobs file too."
+            }
+            throw CommandFailure(
+                summary: "cannot roll back '\(key)'", why: error,
+                next: "check the revisions, and try again", exitStatus: .negative)
+        case .silence:
+            _ = try await client.call(
+                EndpointRequest(.silence, key).with(.silenceDuration, .seconds(3600)))
+            return "Silenced '\(key)' for one hour."
+        case .unsilence:
+            _ = try await client.call(EndpointRequest(.unsilence, key))
+            return "'\(key)' is no longer silenced."
         case .drain:
             return try await client.call(EndpointRequest(.drainHost, key)).summary
         case .undrain:
             return try await client.call(EndpointRequest(.undrainHost, key)).summary
         }
+    }
+
+    /// Retries or deletes the failed tasks of a queue, and returns their number as text.
+    private static func changeFailedTasks(
+        of queue: String, _ endpoint: Endpoint<Void, TaskDocument>, _ client: HoldfastClient
+    ) async throws -> String {
+        var (count, after) = (0, Key?.none)
+        repeat {
+            let page = try await client.call(
+                EndpointRequest(.listTasks, queue).with(.taskStates, [.failed]).with(.after, after))
+            for task in page.tasks {
+                do {
+                    _ = try await client.call(
+                        EndpointRequest(endpoint, queue, task.id).with(.taskStates, [.failed]))
+                    count += 1
+                } catch {
+                    // Skip a task that has changed since it was listed.
+                    let status = client.failure(for: error).exitStatus
+                    guard status == .negative || status == .unknownKey else { throw error }
+                }
+            }
+            after = page.next.flatMap { try? Key($0) }
+        } while after != nil
+        return Formatting.count(count, "task")
     }
 }

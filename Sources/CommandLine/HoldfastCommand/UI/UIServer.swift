@@ -80,12 +80,13 @@ final class UIServer: Sendable {
             }
             let result: (name: String, message: String)
             do {
-                let task = form["task"] ?? ""
+                let detail = form["detail"] ?? ""
                 result = (
-                    "notice", try await action.perform(on: key, task: task, with: self.client)
+                    "notice", try await action.perform(on: key, detail: detail, with: self.client)
                 )
             } catch {
-                let failure = self.client.failure(for: error)
+                let failure: any UserFacingError =
+                    error as? CommandFailure ?? self.client.failure(for: error)
                 result = ("error", "\(failure.summary): \(failure.why). Hint: \(failure.next)")
             }
             let location = session.location(
