@@ -260,6 +260,7 @@ final class DashboardPages {
         let time = self.node.cache.clusterTime(at: NodeDriver.now())
         details.silence = AlertService.describe(
             self.node.cache.alerts.silences[key], of: key, at: time)
+        if request.hidesUsers { details.silence?.note = nil }
         if var spec = self.node.cache.keys[key]?.record.job?.spec,
             request.redaction.seesSecrets || request.redaction.owns(jobOf: spec.user)
         {
