@@ -58,7 +58,8 @@ enum StateTone: String, TemplateValue {
 
     init(eventKind: String) {
         switch eventKind {
-        case "run-failed", "lost", "held", "restart-limit-reached", "host-down", "quorum-lost",
+        case "run-failed", "task-failed", "lost", "held", "restart-limit-reached", "host-down",
+            "quorum-lost",
             "rolled-back":
             self = .bad
         case "missed", "late", "frozen", "host-suspected", "move-blocked", "warning": self = .warn

@@ -114,6 +114,7 @@ package struct ClusterEventLogEntry: Hashable, Sendable {
         case runFailed = "run-failed"
         case lost, finished
         case restartLimitReached = "restart-limit-reached"
+        case taskFailed = "task-failed"
         case queued, locked, unlocked
         case missed, skipped, late, held
         case rescheduled = "rescheduled"

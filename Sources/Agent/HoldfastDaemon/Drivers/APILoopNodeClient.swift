@@ -381,7 +381,7 @@ package final class APILoopNodeClient {
             let alert = now.task?.alert(nil)?.withListHint(for: name.queue)
         else { return }
         let event = ClusterEventLogEntry(
-            kind: alert.kind == .held ? .held : .restartLimitReached, key: name.queue,
+            kind: alert.kind == .held ? .held : .taskFailed, key: name.queue,
             host: alert.host, token: alert.token, text: alert.text)
         self.recordEvent(event, at: WallClock.read())
     }
@@ -416,8 +416,7 @@ package final class APILoopNodeClient {
         switch kind {
         case .amnesic: .error
         case .warning, .frozen, .quorumLost, .hostDown, .hostSuspected, .restartLimitReached, .lost,
-            .missed,
-            .late, .held:
+            .missed, .late, .held, .taskFailed:
             .warning
         case .audit: .notice
         // Users can cause any number of these events, and `holdfast events` shows them.
