@@ -77,7 +77,8 @@ enum CommandEquivalentHints {
         .init(
             "show a task", "queue show QUEUE TASK",
             "queue get,queue describe,queue inspect,queue logs"),
-        .init("retry tasks", "queue retry QUEUE --failed", "retry,queue requeue,queue restart"),
+        .init(
+            "retry tasks", "queue retry QUEUE --state failed", "retry,queue requeue,queue restart"),
         .init(
             "delete a task", "queue delete QUEUE TASK",
             "queue drop,queue del,queue rm,queue remove,queue cancel,queue purge"),
