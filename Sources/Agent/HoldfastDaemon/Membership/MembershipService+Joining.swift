@@ -119,6 +119,16 @@ extension MembershipService {
                     next: "nothing was changed. A host keeps the role with which it joined, so "
                         + "omit --witness", .configuration)
             }
+            if let other = request.replaces, other != host, configuration != nil,
+                self.cache.hosts.contains(host), self.cache.hosts.contains(other)
+            {
+                return fail(
+                    "\(host) is already a member of \(self.clusterName), so it cannot take the "
+                        + "place of \(other)",
+                    next:
+                        "nothing was changed. Omit --in-place-of, or run the command on a new host",
+                    .configuration)
+            }
             let joinRequest = PeerJoinRequest(
                 admission: AdmissionRequest(
                     host: self.hostInfo.host, acceptor: self.hostInfo.acceptor,

@@ -128,7 +128,8 @@ final class MembershipService {
     // MARK: Membership changes
 
     func remove(_ host: HostName, _ completion: @escaping ReplyHandler<MembershipDocument>) {
-        let isReachable = self.cache.isReachable(host, at: NodeDriver.now())
+        let isReachable =
+            self.cache.hosts.contains(host) && self.cache.isReachable(host, at: NodeDriver.now())
         self.request(.remove(host), "cannot remove \(host)") { result in
             // Removing a host again succeeds.
             if case .failure(let failure) = result, self.cache.hostRecords[host]?.isMember != false

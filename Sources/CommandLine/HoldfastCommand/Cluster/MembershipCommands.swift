@@ -39,7 +39,8 @@ struct InitCommand: ParsableCommand {
         discussion: """
             The new cluster can run jobs immediately. Add two more hosts with 'holdfast invite' \
             to tolerate one failure. On a host that is already in a cluster of this name, the \
-            command succeeds and changes nothing, unless you pass --from.
+            command succeeds and changes nothing, unless you pass --from. Until another host has \
+            joined, --accept renews the invitation.
 
             If the host configuration has an 'engine', the cluster keeps its state in etcd, and one \
             more host is enough. The command tests etcd first.
@@ -116,7 +117,7 @@ struct InitCommand: ParsableCommand {
         }
         let client = try self.options.connection.bootstrapClient()
         let invitation = try self.accept.map(InvitationInput.read)
-        let document =
+        var document =
             try backup?.restore(self.name, above: self.above, client)
             ?? client.wait { try await $0.createCluster(self.name) }
         // A repeated command must not renew the invitation after other hosts have joined.
@@ -125,6 +126,12 @@ struct InitCommand: ParsableCommand {
                 try await $0.invite(
                     uses: self.uses, for: .seconds(86_400), accepting: invitation.text)
             }
+            document.summary = document.summary.replacing(
+                "so nothing was changed", with: "and accepts the invitation for 24 hours")
+        } else if invitation != nil {
+            document.warning =
+                "--accept has no effect once other hosts have joined; to add more hosts, run "
+                + "'holdfast invite'"
         }
         try self.options.show(document)
     }

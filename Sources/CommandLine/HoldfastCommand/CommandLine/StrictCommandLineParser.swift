@@ -33,7 +33,14 @@ struct StrictCommandLineParser {
         {
             throw ValidationError("the command has more than \(Limits.argumentCount) words")
         }
-        let words = Self.renamingWait(in: Self.separatingCounts(in: words))
+        let typed = Self.separatingCounts(in: words)
+        var words = Self.renamingWait(in: typed)
+        // An error must not name an option that the user did not type.
+        if words != typed,
+            Self(words).findUsageError()?.why.hasSuffix("no option '--timeout'") == true
+        {
+            words = typed
+        }
         let parser = Self(words)
         if parser.needsStrictCheck, let failure = parser.findUsageError() { throw failure }
         do {

@@ -22,8 +22,8 @@ struct QueueCommand: ParsableCommand {
               holdfast queue add media -- /opt/app/resize a.jpg
               holdfast queue list media
 
-              # Retry all failed and held tasks.
-              holdfast queue retry media --failed
+              # Retry all failed tasks, but no held ones.
+              holdfast queue retry media --state failed
             """,
         subcommands: [
             QueueAddCommand.self, QueueListCommand.self, QueueShowCommand.self,
@@ -436,8 +436,8 @@ struct QueueRetryCommand: ParsableCommand {
               # Retry one task.
               holdfast queue retry media a.jpg
 
-              # Retry all failed and held tasks.
-              holdfast queue retry media --failed
+              # Retry all failed tasks, but no held ones.
+              holdfast queue retry media --state failed
             """)
 
     @OptionGroup var selection: TaskSelection
