@@ -680,6 +680,9 @@ extension APIAuthorizationPolicy {
             agentUserID: getuid(), adminGroupID: UserAccount.groupID(of: name),
             operatorGroupID: access.operators.flatMap(UserAccount.groupID), others: access.others)
         self.lockNames = access.locks
+        for grant in access.grants {
+            if let id = grant.accountID { self.grants[id, default: []].append(grant) }
+        }
         self.agentUserName = UserAccount.ownEntry?.name
         self.adminGroupName = name
     }

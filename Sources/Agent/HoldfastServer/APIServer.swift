@@ -95,7 +95,7 @@ package final class APIServer {
                 // regardless of the mode.
                 let isPrivate =
                     server.access.others == .nothing && server.access.operatorGroupID == nil
-                    && hasGroup != false
+                    && server.access.grants.isEmpty && hasGroup != false
                 let mode: mode_t = isPrivate ? 0o660 : 0o666
                 guard chmod(server.path, mode) == 0 else {
                     throw APIListenFailure(path: server.path, errorNumber: errno)

@@ -141,6 +141,19 @@ package struct HostConfiguration: Equatable, Sendable {
             case everything
         }
 
+        /// The access of one user or group to named buckets, queues, locks and sequences.
+        package struct Grant: Hashable, Sendable {
+            /// The name or ID of the user or group.
+            package var account: String
+            package var isGroup = false
+            /// The names for each kind of access. A name that ends in `*` is a prefix.
+            package var names: [GrantedAccess: [String]]
+
+            package init(account: String, isGroup: Bool = false, names: [GrantedAccess: [String]]) {
+                (self.account, self.isGroup, self.names) = (account, isGroup, names)
+            }
+        }
+
         package var others: Visibility
         /// The visibility of the dashboard on the unauthenticated `http` address.
         package var http = Visibility.state
@@ -155,6 +168,7 @@ package struct HostConfiguration: Equatable, Sendable {
         ///
         /// An entry that ends in `*` is a prefix.
         package var locks: [String]?
+        package var grants: [Grant] = []
 
         package static let defaultGroup = "holdfast"
 

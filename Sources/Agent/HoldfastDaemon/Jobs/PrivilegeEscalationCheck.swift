@@ -11,13 +11,17 @@ struct PrivilegeEscalationCheck: Sendable {
     private let policy: HostJobLaunchPolicy
     /// The end of the hint, which says how to get more rights.
     private let alternative: String
+    private let client: String
 
     init<Body, Response>(for request: APIRequest<Body, Response>, _ policy: HostJobLaunchPolicy) {
         self.policy = policy
+        self.client = request.access.mayWrite(request.peer) ? "an operator" : "a user with a grant"
         self.alternative =
-            request.role == .operator
-            ? request.access.permissionHint(for: request.peer)
-            : "apply the definition from a file, if you trust the operator who wrote it"
+            !request.access.mayWrite(request.peer)
+            ? "ask an administrator to give the queue fewer rights"
+            : request.role == .operator
+                ? request.access.permissionHint(for: request.peer, needing: .administer)
+                : "apply the definition from a file, if you trust the operator who wrote it"
     }
 
     /// Checks the jobs that have the operator's role.
@@ -38,7 +42,7 @@ struct PrivilegeEscalationCheck: Sendable {
                 continue
             }
             throw APIFailure(
-                status: 403, summary: "an operator cannot \(action) '\(key)'", why: refusal.why,
+                status: 403, summary: "\(self.client) cannot \(action) '\(key)'", why: refusal.why,
                 next: "\(refusal.remedy), or \(self.alternative)", exit: .notPermitted)
         }
     }

@@ -141,6 +141,10 @@ package final class LaunchSpecBuilder {
                     reason: "\(HostJobLaunchPolicy.operatorRefusalPrefix): \(refusal.why); "
                         + "\(refusal.remedy), or have an administrator \(action)")
             }
+            guard !spec.command.starts(with: QueuePolicy.placeholderCommand) else {
+                throw LaunchPreparationError(
+                    reason: "the task has only arguments, and its queue no longer has a 'command'")
+            }
             let isContainer = spec.container != nil
             let spec = try spec.replacingContainer(account: account, policy: policy)
             let (environment, defaultCount) = Self.environment(name, spec, number, account, host)

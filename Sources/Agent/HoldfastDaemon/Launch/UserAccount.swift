@@ -1,6 +1,7 @@
 import Glibc
 import HoldfastCore
 import HoldfastGuardCore
+import HoldfastSpec
 import SystemPackage
 
 /// The user and groups that a job runs as.
@@ -170,5 +171,21 @@ struct UserAccount: Sendable {
             throw LaunchPreparationError(reason: "unknown group '\(text)' on this host")
         }
         return found
+    }
+}
+
+extension HostConfiguration.AccessControl.Grant {
+    /// The ID of the grant's user or group, or `nil` if this host has no such account.
+    ///
+    /// The lookup may block.
+    var accountID: UInt32? {
+        self.isGroup
+            ? UserAccount.groupID(of: self.account)
+            : (try? UserAccount.resolve(user: self.account, group: nil))?.userID
+    }
+
+    /// The problem to report if ``accountID`` is `nil`.
+    var missingAccountText: String {
+        "\(self.isGroup ? "group" : "user") '\(self.account)' does not exist"
     }
 }

@@ -10,7 +10,9 @@ extension LockService {
                 let (key, peer) = (request[.key], request.peer)
                 // A request with an ID resumes an existing grant, which a changed configuration
                 // must not revoke.
-                if body.id == nil { try request.access.checkLockName(key, for: peer) }
+                guard try body.id != nil || request.access.allowsLockName(key, for: peer) else {
+                    return request.failWithoutGrant()
+                }
                 request.streamLines { self.lock(key, body, by: peer, $0) }
             }
         }

@@ -8,11 +8,11 @@ import HoldfastServer
 /// Resolves and explains the dependencies of tasks (C28).
 extension QueueService {
     /// Returns the distinct tasks that a request lists in `after`.
-    static func dependencyNames(_ request: TaskRequest, of name: QueuedTaskID) throws(APIFailure)
+    static func dependencyNames(_ ids: [String], of name: QueuedTaskID) throws(APIFailure)
         -> [QueuedTaskID]
     {
         var names: [QueuedTaskID] = []
-        for text in request.after ?? [] {
+        for text in ids {
             guard let other = (try? Key(text)).flatMap({ QueuedTaskID($0, in: name.queue) }) else {
                 throw Self.invalidTaskError(name.queue, "'after' lists an invalid task ID")
             }

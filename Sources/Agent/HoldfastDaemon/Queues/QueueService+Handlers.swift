@@ -7,8 +7,13 @@ extension QueueService {
     /// Registers the handlers for queues and their tasks.
     func register(with router: Router, policy: HostJobLaunchPolicy) {
         router.handle(.listQueues) { self.queues($0.reply) }
-        router.handle(.listTasks) {
-            self.tasks(of: $0[.queue], $0.arguments.range, in: $0[.taskStates], $0.reply)
+        router.handle(.listTasks) { request in
+            request.withTaskScope { scope in
+                let range = request.arguments.range
+                let scoped = KeyPageBounds(
+                    prefix: scope.qualify(range.prefix), after: range.after, limit: range.limit)
+                self.tasks(of: request[.queue], scoped, in: request[.taskStates], request.reply)
+            }
         }
         router.handle(.addTask) { request in
             let (queue, role) = (request[.queue], request.role)
@@ -20,8 +25,11 @@ extension QueueService {
             request.decode(inBackground: !jobs.isEmpty) { body in
                 try rights.check(jobs, action: "add a task to queue")
                 return body
-            } then: {
-                self.add($0, to: queue, as: role, auditor: request.auditor, request.reply)
+            } then: { body in
+                request.withTaskScope {
+                    self.add(
+                        body, to: queue, as: role, in: $0, auditor: request.auditor, request.reply)
+                }
             }
         }
         router.handle(.getQueue) {
@@ -40,20 +48,24 @@ extension QueueService {
         router.handle(.resumeQueue) {
             self.setPause(nil, of: $0[.queue], $0.audited("resume", key: $0[.queue]))
         }
-        router.handle(.getTask) {
-            let reply = CancellableReply<TaskDocument>($0.reply)
-            $0.cancelOnDisconnect(reply.cancel)
-            self.task($0[.task], of: $0[.queue], in: $0[.taskStates], wait: $0[.wait], reply)
+        router.handle(.getTask) { request in
+            request.withTaskID { id in
+                let reply = CancellableReply<TaskDocument>(request.reply)
+                request.cancelOnDisconnect(reply.cancel)
+                self.task(
+                    id, of: request[.queue], in: request[.taskStates], wait: request[.wait], reply)
+            }
         }
         router.handle(.retryTask) { self.change($0, .retry) }
         router.handle(.deleteTask) { self.change($0, .delete) }
     }
 
     private func change(_ request: APIRequest<Void, TaskDocument>, _ action: Action) {
-        let (id, queue) = (request[.task], request[.queue])
-        let command = "queue \(action) \(TerminalSanitizer.shellQuote(id.text))"
-        self.perform(
-            action, id, of: queue, in: request[.taskStates],
-            request.audited(command, key: queue, category: .task))
+        request.withTaskID { id in
+            let command = "queue \(action) \(TerminalSanitizer.shellQuote(id.text))"
+            self.perform(
+                action, id, of: request[.queue], in: request[.taskStates],
+                request.audited(command, key: request[.queue], category: .task))
+        }
     }
 }

@@ -14,6 +14,8 @@ final class QueueService {
     private static let pageBytes = 128 * 1024
     private static let maxDelaySeconds = 365 * 86_400.0
     private static let maxEnvironmentVariables = Limits.environmentCount / 4
+    /// The number of arguments that fit after any queue's command.
+    private static let maxArguments = Limits.argumentCount - QueuePolicy.programWordLimit
 
     let context: APIServiceContext
     let waiters: QueueWaiters
@@ -97,7 +99,7 @@ final class QueueService {
     func describe(_ name: QueuedTaskID, _ task: QueuedTask) -> TaskDocument {
         var document = TaskDocument(
             id: name.id.text, state: self.displayedState(of: task, in: name.queue),
-            command: task.command,
+            command: task.arguments ?? task.command,
             added: Timestamp.format(task.added))
         (document.priority, document.attempts) = (Int(task.priority), task.attemptCount)
         // The first stored attempt may belong to a task that this one has replaced.
@@ -123,12 +125,15 @@ final class QueueService {
     // MARK: Adding tasks
 
     func add(
-        _ request: TaskRequest, to queue: Key, as role: JobRole, auditor: Auditor,
+        _ request: TaskRequest, to queue: Key, as role: JobRole, in scope: TaskScope,
+        auditor: Auditor,
         _ completion: @escaping ReplyHandler<TaskDocument>
     ) {
         do throws(APIFailure) {
-            let name = try self.name(request.key, in: queue)
-            let after = try Self.dependencyNames(request, of: name)
+            try scope.check(request, for: queue)
+            let name = try self.name(request.key, in: queue, scope)
+            let after = try Self.dependencyNames(
+                (request.after ?? []).map(scope.qualify), of: name)
             var task = try self.task(request, queue, after: after)
             task.role = role
             guard request.again != true || request.key != nil else {
@@ -164,7 +169,7 @@ final class QueueService {
                         self.result(ofAdding: name, .entry(entry, .exists), isNewQueue: false))
                 }
             }
-            let creates = request.create == true
+            let creates = request.create == true && request.arguments == nil
             // The dependencies are read first, so that a refused request creates no queue.
             self.resolve(after) { result in
                 switch result {
@@ -173,8 +178,11 @@ final class QueueService {
                     self.ensureQueue(
                         queue, creatingAs: creates ? role : nil, auditor,
                         { completion(.failure($0)) }
-                    ) {
-                        write(task, if: .absent, isNew: $0, tries: 5)
+                    ) { spec, isNew in
+                        if let failure = scope.mismatch(of: task, with: spec, queue) {
+                            return completion(.failure(failure))
+                        }
+                        write(task, if: .absent, isNew: isNew, tries: 5)
                     }
                 case .failure(let failure) where failure.exitStatus == .unknownKey:
                     self.ensureQueue(
@@ -183,7 +191,7 @@ final class QueueService {
                             completion(
                                 .failure(creates && $0.exitStatus == .unknownKey ? failure : $0))
                         }
-                    ) { _ in reportExistingTask(or: failure) }
+                    ) { _, _ in reportExistingTask(or: failure) }
                 case .failure(let failure): completion(.failure(failure))
                 }
             }
@@ -216,20 +224,24 @@ final class QueueService {
         return .success(document)
     }
 
-    /// Calls `body` once the queue exists.
+    /// Calls `body` with the definition of the queue, once it exists.
     ///
     /// If `role` is set, a missing queue is created with default settings.
     private func ensureQueue(
         _ queue: Key, creatingAs role: JobRole?, _ auditor: Auditor,
-        _ onFailure: @escaping (APIFailure) -> Void, _ body: @escaping (_ isNew: Bool) -> Void
+        _ onFailure: @escaping (APIFailure) -> Void,
+        _ body: @escaping (JobSpec, _ isNew: Bool) -> Void
     ) {
-        guard !self.node.cache.queueKeys.contains(queue) else { return body(false) }
+        // Only a complete cache follows the changes to the queue's command.
+        if self.node.isCacheComplete, let spec = self.node.cache.keys[queue]?.record.queueSpec {
+            return body(spec, false)
+        }
         self.node.request(.read(queue)) { response in
             let summary = "cannot add a task to '\(queue)'"
             guard case .chosen(let record) = response else {
                 return onFailure(self.context.failure(summary, .noQuorum))
             }
-            guard record?.job?.spec.queue == nil else { return body(false) }
+            if let spec = record?.queueSpec { return body(spec, false) }
             self.context.requireCompleteCache(summary, onFailure) {
                 self.createQueue(queue, as: role, auditor, onFailure, body)
             }
@@ -238,7 +250,8 @@ final class QueueService {
 
     private func createQueue(
         _ queue: Key, as role: JobRole?, _ auditor: Auditor,
-        _ onFailure: @escaping (APIFailure) -> Void, _ body: @escaping (_ isNew: Bool) -> Void
+        _ onFailure: @escaping (APIFailure) -> Void,
+        _ body: @escaping (JobSpec, _ isNew: Bool) -> Void
     ) {
         // With default settings, the remaining tasks might run as another user, and more than once.
         guard
@@ -260,17 +273,17 @@ final class QueueService {
         self.node.request(.change(queue, .run(spec))) { response in
             auditor.record("create queue", of: queue, response)
             switch response {
-            case .chosen: body(true)
-            case .refused(_, let record) where record?.job?.spec.queue != nil: body(false)
-            case .refused:
+            case .chosen: body(spec, true)
+            case .refused(_, let record):
+                if let found = record?.queueSpec { return body(found, false) }
                 onFailure(
                     Self.invalidTaskError(
                         queue, "the name is in use by a job or a lock", "choose another name"))
             // Another host may have created the queue concurrently.
             default:
                 self.node.request(.read(queue)) {
-                    if case .chosen(let record) = $0, record?.job?.spec.queue != nil {
-                        return body(false)
+                    if case .chosen(let record) = $0, let found = record?.queueSpec {
+                        return body(found, false)
                     }
                     onFailure(self.context.failure("cannot add a task to '\(queue)'", .noQuorum))
                 }
@@ -281,7 +294,9 @@ final class QueueService {
     /// Returns the name of a new task.
     ///
     /// If `key` is `nil`, it generates an ID that sorts by creation time.
-    private func name(_ key: String?, in queue: Key) throws(APIFailure) -> QueuedTaskID {
+    private func name(_ key: String?, in queue: Key, _ scope: TaskScope) throws(APIFailure)
+        -> QueuedTaskID
+    {
         if let why = QueuePolicy.validationError(forName: queue) {
             throw Self.invalidTaskError(queue, why)
         }
@@ -289,10 +304,12 @@ final class QueueService {
         let text =
             key ?? String(self.lastIDMicroseconds, radix: 36)
             + String(Int.random(in: 60_466_176..<2_176_782_336), radix: 36)
-        guard let id = try? Key(text), let name = QueuedTaskID(id, in: queue) else {
+        guard !text.isEmpty, let id = try? Key(scope.qualify(text)),
+            let name = QueuedTaskID(id, in: queue)
+        else {
             throw Self.invalidTaskError(
                 queue,
-                "a task key must be 1 to \(QueuedTaskID.idBytes) bytes long and cannot "
+                "a task key must be 1 to \(QueuedTaskID.idBytes - scope.prefix.utf8.count) bytes long and cannot "
                     + "contain control characters")
         }
         return name
@@ -308,8 +325,16 @@ final class QueueService {
         guard (0...Self.maxDelaySeconds).contains(request.delay ?? 0) else {
             throw Self.invalidTaskError(queue, "the delay must be from 0 to 365 days")
         }
+        guard (request.command == nil) != (request.arguments == nil) else {
+            throw Self.invalidTaskError(
+                queue, "the request must have either 'command' or 'arguments'")
+        }
+        let arguments = request.arguments ?? []
+        guard arguments.count <= Self.maxArguments else {
+            throw Self.invalidTaskError(queue, "a task has at most \(Self.maxArguments) arguments")
+        }
         var task = QueuedTask(
-            command: request.command,
+            command: request.command ?? QueuePolicy.placeholderCommand + arguments,
             environment: (request.env ?? [:]).map(EnvironmentVariable.init),
             directory: request.directory, priority: priority, added: self.now,
             delay: .seconds(request.delay ?? 0))
@@ -325,7 +350,9 @@ final class QueueService {
                 "store large data elsewhere and pass the task a path or URL")
         }
         do throws(JobDocumentError) {
-            _ = try JobDocument(task.job(in: JobSpec(command: []))).spec()
+            var job = task.job(in: JobSpec(command: []))
+            job.command = request.command ?? ["program"] + arguments
+            _ = try JobDocument(job).spec()
         } catch {
             throw Self.invalidTaskError(queue, error.why)
         }
@@ -442,6 +469,10 @@ extension KeyAlert {
             "; see 'holdfast queue list \(TerminalSanitizer.shellQuote(queue.text)) --failed'"
         return alert
     }
+}
+
+extension KeyRecord {
+    fileprivate var queueSpec: JobSpec? { self.job?.spec.queue == nil ? nil : self.job?.spec }
 }
 
 extension QueuedTask {

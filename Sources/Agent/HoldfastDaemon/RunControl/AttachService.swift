@@ -61,7 +61,8 @@ final class AttachService {
             throw APIFailure(
                 status: 403, summary: "an operator cannot attach to job '\(key)'",
                 why: "an administrator started it",
-                next: request.access.permissionHint(for: request.peer), exit: .notPermitted)
+                next: request.access.permissionHint(for: request.peer, needing: .administer),
+                exit: .notPermitted)
         }
         return PortProxy.AttachedRun(
             host: holder.session.host, name: AttachSocketName(secret: secret, token: record.token),

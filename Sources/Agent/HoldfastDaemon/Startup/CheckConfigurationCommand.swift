@@ -185,6 +185,11 @@ struct CheckConfigurationCommand {
                 "access.\(field)", "group '\(name)' does not exist",
                 next: "create the group, or correct the name")
         }
+        for grant in access.grants where grant.accountID == nil {
+            self.report(
+                "access.grants", grant.missingAccountText,
+                next: "create the account, or correct the name")
+        }
         if self.settings.hasOperators, self.settings.user == nil {
             self.notes.append(
                 "this host has no 'user', so an operator's jobs that do not set 'user' cannot start"

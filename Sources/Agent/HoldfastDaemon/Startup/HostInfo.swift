@@ -95,6 +95,11 @@ extension HostInfo {
             warnings.append(
                 "group '\(group)' in 'access' does not exist on this host")
         }
+        for grant in configuration.access.grants where grant.accountID == nil {
+            warnings.append(
+                "'access.grants': \(grant.missingAccountText) on this host; create it, and "
+                    + "restart the agent")
+        }
         return warnings
     }
 }

@@ -1,4 +1,4 @@
-internal import HoldfastAPI
+package import HoldfastAPI
 package import HoldfastSpec
 
 /// The API's authorization policy, which grants read, write and administrative access based on a
@@ -18,6 +18,8 @@ package struct APIAuthorizationPolicy: Hashable, Sendable {
     ///
     /// `nil` imposes no such restriction.
     package var lockNames: [String]?
+    /// The grants of the host configuration, by the ID of their user or group.
+    package var grants: [UInt32: [HostConfiguration.AccessControl.Grant]] = [:]
     /// The name of the agent's user, for messages.
     package var agentUserName: String?
     package var adminGroupName: String?
@@ -73,7 +75,7 @@ package struct APIAuthorizationPolicy: Hashable, Sendable {
                 : self.mayRead(peer) ? "has read-only access" : "has no access to this host"
             throw APIFailure(
                 status: 403, summary: "permission denied", why: "\(peer.displayName) \(why)",
-                next: self.permissionHint(for: peer), exit: .notPermitted)
+                next: self.permissionHint(for: peer, needing: permission), exit: .notPermitted)
         }
         if permission == .holdLocks, peer.remote != nil {
             throw APIFailure(
@@ -87,11 +89,23 @@ package struct APIAuthorizationPolicy: Hashable, Sendable {
     }
 
     /// Returns a hint that tells a denied client how to get permission.
-    package func permissionHint(for peer: APIClientIdentity) -> String {
+    ///
+    /// It names the administrators' group only if no lesser role is enough.
+    package func permissionHint(for peer: APIClientIdentity, needing permission: Permission)
+        -> String
+    {
         guard peer.remote == nil else {
             return
                 "give this certificate's name a sufficient role under 'api: {roles: …}' in "
                 + "the host configuration"
+        }
+        switch permission {
+        case .read, .holdLocks:
+            return
+                "run the command as root, or set 'access.others' to 'state' in the host configuration"
+        case .readSecrets, .write:
+            return "run the command as root, or as a member of the group in 'access.operators'"
+        case .administer: break
         }
         let group =
             self.adminGroupID.map {
@@ -105,7 +119,7 @@ package struct APIAuthorizationPolicy: Hashable, Sendable {
 }
 
 extension APIClientIdentity {
-    fileprivate func isMember(of group: UInt32?) -> Bool {
+    func isMember(of group: UInt32?) -> Bool {
         guard let group else { return false }
         return self.groupID == group || self.supplementaryGroups.contains(group)
     }

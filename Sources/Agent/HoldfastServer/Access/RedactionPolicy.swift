@@ -68,7 +68,8 @@ extension APIFailure {
         return APIFailure(
             status: 403, summary: summary,
             why: "\(peer.displayName) is permitted to see only the state of jobs",
-            next: access.permissionHint(for: peer) + (peer.remote == nil ? alternatives : ""),
+            next: access.permissionHint(for: peer, needing: .readSecrets)
+                + (peer.remote == nil ? alternatives : ""),
             exit: .notPermitted)
     }
 }

@@ -229,8 +229,16 @@ final class APIConnection {
         do throws(APIFailure) {
             try self.server.access.check(request.endpoint.permission, for: self.peer)
         } catch {
+            guard self.peer.remote == nil, let (access, name) = request.arguments.grant else {
+                self.record(.notPermitted)
+                throw error
+            }
+            guard !self.server.access.isGranted(access, name, to: self.peer) else { return request }
             self.record(.notPermitted)
-            throw error
+            // The error contains the user's name, which takes a lookup.
+            let denial = Router.Route(request.endpoint)
+            denial.handler = { $0.failWithoutGrant() }
+            return RoutedRequest(route: denial, arguments: request.arguments)
         }
         guard self.peer.remote == nil || !head.isFromBrowser else { throw .browserRequest }
         return request

@@ -58,7 +58,8 @@ package enum OpenAPI {
 
     private static let errorStatuses = """
         400: invalid request. 403: permission denied. 404: unknown path or key. 405: method not \
-        allowed. 409: conflict with the current state. 413: body too large. 503: no quorum, or \
+        allowed. 409: conflict with the current state. 413: body too large. 422: the task does not fit its queue. \
+        503: no quorum, or \
         quota exceeded. 504: outcome unknown. 'exit' is the corresponding exit status of the \
         holdfast command.
         """

@@ -19,7 +19,7 @@ package final class Router {
         /// Returns a more specific command than the endpoint's `inspectionCommand`.
         var inspectionCommand: ((Arguments) -> String)?
 
-        fileprivate init(_ endpoint: AnyEndpoint) { self.endpoint = endpoint }
+        init(_ endpoint: AnyEndpoint) { self.endpoint = endpoint }
     }
 
     private final class PathNode {

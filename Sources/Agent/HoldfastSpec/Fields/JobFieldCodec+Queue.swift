@@ -11,7 +11,7 @@ extension JobFieldCodec {
     ]
     /// The job fields that are not allowed in a queue.
     static let disallowedInQueues: [JobField] = [
-        .command, .shell, .number, .port, .socket, .start, .schedule, .restart, .expect,
+        .number, .port, .socket, .start, .schedule, .restart, .expect,
         .reload, .pidFile, .dependsOn, .runtimeDirectory, .clusterAlerts, .extraPorts,
     ]
 
@@ -21,7 +21,8 @@ extension JobFieldCodec {
                 job.spec.queue = Self.parseQueuePolicy(node, &diagnostics)
             },
             write: { spec, _ in spec.queue.map { .mapping(Self.subfields(of: $0)) } },
-            overrides: Self.disallowedInQueues)
+            // A command in `defaults` is meant for jobs.
+            overrides: Self.disallowedInQueues + [.command, .shell])
     }
 
     private static func parseQueuePolicy(_ node: YAMLNode, _ diagnostics: inout DiagnosticCollector)

@@ -107,7 +107,7 @@ struct HostConfigurationParser {
             self.table["allow"] ?? .mapping([]), of: "allow",
             known: ["directories", "env", "root", "shell"], &diagnostics)
         let allow = self.jobRestrictions(allowTable, &diagnostics)
-        let access = self.access(&diagnostics)
+        let access = diagnostics.parseAccess(self.table["access"] ?? .mapping([]))
         let lease = self.lease(&diagnostics)
         let listen = self.table["listen"].flatMap {
             diagnostics.parseAddress($0, of: "listen")
@@ -387,56 +387,6 @@ struct HostConfigurationParser {
             return text.value
         }
         return allow
-    }
-
-    private func access(_ diagnostics: inout DiagnosticCollector) -> HostConfiguration.AccessControl
-    {
-        var access = HostConfiguration.AccessControl()
-        let table = YAMLFieldTable(
-            self.table["access"] ?? .mapping([]), of: "access",
-            known: ["others", "http", "group", "operators", "locks"],
-            &diagnostics)
-        let words = HostConfiguration.AccessControl.Visibility.allCases.map { ($0.rawValue, $0) }
-        if let node = table["others"] {
-            access.others =
-                diagnostics.parseChoice(node, of: "others", among: words) ?? access.others
-        }
-        if let node = table["http"] {
-            access.http = diagnostics.parseChoice(node, of: "http", among: words) ?? access.http
-        }
-        if let group = table["group"].flatMap({ diagnostics.parseString($0, of: "group") }) {
-            diagnostics.checkAccount(group, of: "group")
-            access.group = group.value
-        }
-        if let group = table["operators"].flatMap({ diagnostics.parseString($0, of: "operators") })
-        {
-            diagnostics.checkAccount(group, of: "operators")
-            access.operators = group.value
-        }
-        access.locks = table["locks"].map { self.lockNames($0, &diagnostics) }
-        return access
-    }
-
-    private func lockNames(_ node: YAMLNode, _ diagnostics: inout DiagnosticCollector) -> [String] {
-        guard case .sequence(let items) = node.content else {
-            diagnostics.report(
-                node.position, "'locks' must be a list of lock names, such as [reports, users/*]")
-            return []
-        }
-        return items.enumerated().compactMap { index, item in
-            guard let text = diagnostics.parseString(item, of: "locks[\(index)]") else {
-                return nil
-            }
-            guard (try? Key(text.value)) != nil,
-                !text.value.utf8.dropLast().contains(UInt8(ascii: "*"))
-            else {
-                diagnostics.report(
-                    text.position,
-                    "\(quoted(text.value)) is not a lock name, or a prefix followed by one '*'")
-                return nil
-            }
-            return text.value
-        }
     }
 
     /// Parses the lease settings.

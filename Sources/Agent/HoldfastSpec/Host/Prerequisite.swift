@@ -64,7 +64,7 @@ extension JobSpec {
             if self.container != nil { add(self.program(self.command), .command) }
             return uses
         }
-        if self.hasOwnProcess {
+        if self.hasOwnProcess || self.taskProgram != nil && self.container == nil {
             add(self.program(self.command), .command)
             add(self.scriptProgram, .command)
         }

@@ -28,10 +28,10 @@ extension JobParser {
                 "a job with 'container' cannot have 'leftovers: wait': a container ends with its "
                     + "first process, so run the program in the foreground")
         }
-        if self.spec.queue != nil, !container.command.isEmpty || !container.ports.isEmpty {
+        if self.spec.queue != nil, !container.ports.isEmpty {
             report(
                 .container,
-                "a queue's container cannot have 'command' or 'ports': it runs the tasks added "
+                "a queue's container cannot have 'ports': it runs the tasks added "
                     + "with 'holdfast queue add', several at a time")
         }
         if case .tcp? = plan.health?.probe, !container.ports.isEmpty {

@@ -107,7 +107,9 @@ struct JobParser {
         self.finishProbes(of: &spec, &diagnostics)
         self.checkSocketPath(at: position, &diagnostics)
         guard diagnostics.count == initialErrorCount else { return nil }
-        if !spec.hasOwnProcess { spec.command = QueuePolicy.placeholderCommand }
+        if !spec.hasOwnProcess, spec.command.isEmpty || spec.container != nil {
+            spec.command = QueuePolicy.placeholderCommand
+        }
         if spec.schedule != nil {
             spec.start = .automatic
             spec.restart = RestartPolicy()
@@ -178,6 +180,14 @@ struct JobParser {
                 self.commandPosition ?? position,
                 "the commands and 'env' have \(bytes) bytes together; the limit is "
                     + "\(Limits.jobCommandBytes / divisor)")
+        }
+        if let program = self.spec.taskProgram
+            ?? (self.spec.queue == nil ? nil : self.spec.command),
+            program.count > QueuePolicy.programWordLimit
+        {
+            diagnostics.report(
+                self.commandPosition ?? position,
+                "a queue's command has more than \(QueuePolicy.programWordLimit) words")
         }
         if self.spec.environment.count > Limits.jobEnvironmentCount / divisor {
             diagnostics.report(

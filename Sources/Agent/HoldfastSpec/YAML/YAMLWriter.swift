@@ -66,7 +66,7 @@ package struct YAMLWriter {
 
     /// Formats a string as a single-line scalar, in double quotes unless it is unambiguous without
     /// them.
-    static func inlineScalar(_ text: String) -> String {
+    package static func inlineScalar(_ text: String) -> String {
         Self.isPlain(text) ? text : Self.doubleQuoted(text)
     }
 

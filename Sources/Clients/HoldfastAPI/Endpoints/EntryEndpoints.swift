@@ -17,34 +17,36 @@ extension AnyEndpoint {
         response: .json(BucketList.self))
 
     package static let watchBucket = Endpoint(
-        .get, "/v1/kv/{bucket}", selectedBy: .watch, permission: .readSecrets,
+        .get, "/v1/kv/{bucket}", selectedBy: .watch, permission: .readSecrets, grant: .readBucket,
         summary: "Stream the changes to the values of a bucket.",
         parameters: [.bucket, .prefix, .sinceID], response: .events(EntryEventDocument.self))
 
     package static let listEntries = Endpoint(
-        .get, "/v1/kv/{bucket}", permission: .read,
+        .get, "/v1/kv/{bucket}", permission: .read, grant: .readBucket,
         summary: "List the keys of a bucket, without their values.",
         parameters: [.bucket, .prefix, .after, .limit], response: .pages(EntryList.self))
 
     package static let watchEntry = Endpoint(
         .get, "/v1/kv/{bucket}/{key}", selectedBy: .watch, permission: .readSecrets,
+        grant: .readBucket,
         summary: "Stream the changes to a value.", parameters: [.bucket, .key, .sinceID],
         response: .events(EntryEventDocument.self))
 
     package static let describeEntry = Endpoint(
         .get, "/v1/kv/{bucket}/{key}", selectedBy: .omitValue, permission: .read,
+        grant: .readBucket,
         summary: "Read the metadata of a value.",
         parameters: [.bucket, .key, .stale, .quorumWait, .timeout],
         response: .json(EntryDocument.self))
 
     package static let getEntry = Endpoint(
-        .get, "/v1/kv/{bucket}/{key}", permission: .readSecrets,
+        .get, "/v1/kv/{bucket}/{key}", permission: .readSecrets, grant: .readBucket,
         summary: "Read a value from a quorum.",
         parameters: [.bucket, .key, .stale, .quorumWait, .timeout],
         response: .json(EntryDocument.self))
 
     package static let putEntry = Endpoint(
-        .put, "/v1/kv/{bucket}/{key}", permission: .write,
+        .put, "/v1/kv/{bucket}/{key}", permission: .write, grant: .writeBucket,
         summary: "Write a value. By default, the first write wins and an existing value is kept.",
         parameters: [.bucket, .key, .quorumWait, .timeout],
         // JSON can expand each byte of a string to six bytes, as in \u0000.
@@ -52,7 +54,8 @@ extension AnyEndpoint {
         response: .conditionalJSON(EntryWriteOutcome.self), checkWith: "holdfast kv get")
 
     package static let deleteEntry = Endpoint(
-        .delete, "/v1/kv/{bucket}/{key}", permission: .write, summary: "Delete a value.",
+        .delete, "/v1/kv/{bucket}/{key}", permission: .write, grant: .writeBucket,
+        summary: "Delete a value.",
         parameters: [.bucket, .key, .ifToken, .fence, .quorumWait, .timeout],
         response: .conditionalJSON(EntryWriteOutcome.self), checkWith: "holdfast kv get")
 }

@@ -21,7 +21,7 @@ extension AnyEndpoint {
         response: .pages(KeyList.self))
 
     package static let getKey = Endpoint(
-        .get, "/v1/keys/{key}", permission: .read,
+        .get, "/v1/keys/{key}", permission: .read, grant: .lock,
         summary: "Get the state and location of a job or lock from a quorum.",
         parameters: [.key, .start, .stale, .wait], response: .json(KeyDocument.self))
 

@@ -5,23 +5,23 @@ extension AnyEndpoint {
     ]
 
     package static let acquireLock = Endpoint(
-        .post, "/v1/locks/{key}", permission: .holdLocks,
+        .post, "/v1/locks/{key}", permission: .holdLocks, grant: .lock,
         summary: "Request a lock. The response has one line for each status update.",
         parameters: [.key], body: .json(AcquireLockRequest.self, maxBytes: 16 * 1024),
         response: .lines(LockDocument.self))
 
     package static let confirmLock = Endpoint(
-        .put, "/v1/locks/{key}", permission: .holdLocks,
+        .put, "/v1/locks/{key}", permission: .holdLocks, grant: .lock,
         summary: "Accept a granted lock that has the scope `process`.",
         parameters: [.key, .lockID], response: .json(LockDocument.self))
 
     package static let releaseLock = Endpoint(
-        .delete, "/v1/locks/{key}", permission: .holdLocks,
+        .delete, "/v1/locks/{key}", permission: .holdLocks, grant: .lock,
         summary: "Release a lock, as its owner or as an operator.", parameters: [.key, .lockID],
         response: .json(LockDocument.self))
 
     package static let leaveLock = Endpoint(
-        .post, "/v1/locks/{key}/leave", permission: .holdLocks,
+        .post, "/v1/locks/{key}/leave", permission: .holdLocks, grant: .lock,
         summary: "Release a lock and let its remaining processes continue.",
         parameters: [.key, .lockID], response: .json(LockDocument.self))
 

@@ -12,7 +12,7 @@ extension AnyEndpoint {
         response: .json(QueueList.self))
 
     package static let getQueue = Endpoint(
-        .get, "/v1/queues/{queue}", permission: .read,
+        .get, "/v1/queues/{queue}", permission: .read, grant: .queue,
         summary: "Get a queue. A wait ends when no task is pending or running, or the queue is "
             + "blocked.",
         parameters: [.queue, .wait], response: .json(QueueDocument.self))
@@ -28,30 +28,30 @@ extension AnyEndpoint {
         parameters: [.queue], response: .json(QueueDocument.self), checkWith: "holdfast queue list")
 
     package static let listTasks = Endpoint(
-        .get, "/v1/queues/{queue}/tasks", permission: .readSecrets,
+        .get, "/v1/queues/{queue}/tasks", permission: .readSecrets, grant: .queue,
         summary: "List the tasks of a queue, one page at a time.",
         parameters: [.queue, .prefix, .after, .limit, .taskStates], response: .pages(TaskList.self))
 
     package static let addTask = Endpoint(
-        .post, "/v1/queues/{queue}/tasks", permission: .write,
+        .post, "/v1/queues/{queue}/tasks", permission: .write, grant: .queue,
         summary: "Add a task. Returns after a quorum has stored it.", parameters: [.queue],
         body: .json(TaskRequest.self, maxBytes: commandBodyBytes),
         response: .json(TaskDocument.self), checkWith: "holdfast queue list")
 
     package static let getTask = Endpoint(
-        .get, "/v1/queues/{queue}/tasks/{task}", permission: .readSecrets,
+        .get, "/v1/queues/{queue}/tasks/{task}", permission: .readSecrets, grant: .queue,
         summary: "Read a task from a quorum. A wait ends when the task is no longer pending or "
             + "running, or is blocked.", parameters: [.queue, .task, .taskStates, .wait],
         response: .json(TaskDocument.self))
 
     package static let retryTask = Endpoint(
-        .post, "/v1/queues/{queue}/tasks/{task}/retry", permission: .write,
+        .post, "/v1/queues/{queue}/tasks/{task}/retry", permission: .write, grant: .queue,
         summary: "Run a failed, held or delayed task now.",
         parameters: [.queue, .task, .taskStates], response: .json(TaskDocument.self),
         checkWith: "holdfast queue list")
 
     package static let deleteTask = Endpoint(
-        .delete, "/v1/queues/{queue}/tasks/{task}", permission: .write,
+        .delete, "/v1/queues/{queue}/tasks/{task}", permission: .write, grant: .queue,
         summary: "Delete a task, and stop it if it is running.",
         parameters: [.queue, .task, .taskStates], response: .json(TaskDocument.self),
         checkWith: "holdfast queue list")

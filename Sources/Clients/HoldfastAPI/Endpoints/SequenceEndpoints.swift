@@ -12,7 +12,8 @@ extension AnyEndpoint {
         response: .json(IDSequenceList.self))
 
     package static let getSequence = Endpoint(
-        .get, "/v1/sequences/{sequence}", permission: .read, summary: "Get a sequence.",
+        .get, "/v1/sequences/{sequence}", permission: .read, grant: .sequence,
+        summary: "Get a sequence.",
         parameters: [.sequence], response: .json(IDSequenceList.self))
 
     package static let createSequence = Endpoint(
@@ -27,14 +28,14 @@ extension AnyEndpoint {
         response: .json(IDSequenceDocument.self), checkWith: "holdfast seq list")
 
     package static let nextNumbers = Endpoint(
-        .post, "/v1/sequences/{sequence}/next", permission: .write,
+        .post, "/v1/sequences/{sequence}/next", permission: .write, grant: .sequence,
         summary: "Allocate the lowest unused numbers.",
         parameters: [.sequence, .numberCount, .agreed],
         response: .json(AllocatedNumbersDocument.self),
         checkWith: "holdfast seq list")
 
     package static let hostNumber = Endpoint(
-        .post, "/v1/sequences/{sequence}/mine", permission: .write,
+        .post, "/v1/sequences/{sequence}/mine", permission: .write, grant: .sequence,
         summary: "Get this host's own number. Repeated calls return the same number.",
         parameters: [.sequence, .agreed], response: .json(SequenceNumberDocument.self),
         checkWith: "holdfast seq list")
@@ -46,7 +47,7 @@ extension AnyEndpoint {
         checkWith: "holdfast seq list")
 
     package static let mapNumber = Endpoint(
-        .get, "/v1/sequences/{sequence}/map", permission: .read,
+        .get, "/v1/sequences/{sequence}/map", permission: .read, grant: .sequence,
         summary: "Get the current value of a number that may have been renumbered.",
         parameters: [.sequence, .issuedNumber], response: .json(SequenceNumberDocument.self))
 
@@ -55,12 +56,12 @@ extension AnyEndpoint {
     /// It requires write access, because a reader that cannot acknowledge would receive the same
     /// renumberings forever.
     package static let watchRenumberings = Endpoint(
-        .get, "/v1/sequences/{sequence}/changes", permission: .write,
+        .get, "/v1/sequences/{sequence}/changes", permission: .write, grant: .sequence,
         summary: "Stream the renumberings of this host's numbers.",
         parameters: [.sequence, .reader], response: .events(RenumberingDocument.self))
 
     package static let acknowledgeRenumberings = Endpoint(
-        .post, "/v1/sequences/{sequence}/acknowledge", permission: .write,
+        .post, "/v1/sequences/{sequence}/acknowledge", permission: .write, grant: .sequence,
         summary: "Acknowledge renumberings.", parameters: [.sequence, .throughIndex, .reader],
         response: .json(RenumberingAckDocument.self), checkWith: "holdfast seq list")
 }

@@ -3,7 +3,13 @@ internal import HoldfastJSON
 /// The body of `POST /v1/queues/{queue}/tasks`.
 public struct TaskRequest: Codable, Sendable {
     /// The program and its arguments, which are not interpreted by a shell.
-    public var command: [String]
+    ///
+    /// It is required unless the queue has a `command`.
+    public var command: [String]?
+    /// The arguments to append to the queue's `command`.
+    ///
+    /// It is required if the queue has one.
+    public var arguments: [String]?
     /// The environment variables to set for the task.
     public var env: [String: String]?
     /// The working directory of the task, unless its queue specifies one.
@@ -28,11 +34,18 @@ public struct TaskRequest: Codable, Sendable {
     /// The tasks must exist.
     public var after: [String]?
 
+    /// The status of the error for a request that has `command` instead of `arguments`, or the
+    /// reverse.
+    package static let mismatchStatus = 422
+
     /// Creates a request for a task that runs `command` as soon as possible.
     public init(command: [String]) { self.command = command }
 
+    /// Creates a request for a task that runs the queue's `command` with these arguments.
+    public init(arguments: [String]) { self.arguments = arguments }
+
     enum CodingKeys: String, TypoSuggestingCodingKey {
-        case command, env, directory, key, delay, priority, create, again, after
+        case command, arguments, env, directory, key, delay, priority, create, again, after
     }
 }
 
@@ -67,7 +80,7 @@ public struct TaskDocument: Codable, Sendable {
     public var id: String
     /// The current lifecycle state.
     public var state: State
-    /// The program and its arguments.
+    /// The program and its arguments, or only the arguments if the queue supplies the program.
     public var command: [String]
     /// The priority of the task, from -100 to 100.
     public var priority = 0

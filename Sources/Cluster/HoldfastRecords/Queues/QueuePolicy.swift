@@ -15,8 +15,12 @@ package struct QueuePolicy: Hashable, Sendable {
 
     package static let slotLimit: UInt16 = 256
     package static let nameBytes = 63
-    /// The placeholder that a queue's specification has instead of a command.
+    /// The command of a queue whose tasks choose their program.
+    ///
+    /// It also stands for the queue's program at the start of a task's command.
     package static let placeholderCommand = [""]
+    /// The maximum number of words in a queue's own command.
+    package static let programWordLimit = 64
 
     /// The maximum number of the queue's tasks that run at once in the whole cluster.
     package var concurrency: UInt16 = 1
@@ -99,4 +103,17 @@ extension QueuePolicy {
         .init(9, \.delivery, .tag, default: .atLeastOnce),
         .init(10, \.rateLimit, .rateLimit),
     ]
+}
+
+extension JobSpec {
+    /// The command to which this queue appends the arguments of each task.
+    ///
+    /// It is `nil` if the tasks choose their program, or this is not a queue.
+    package var taskProgram: [String]? {
+        let command = self.container?.command ?? self.command
+        guard self.queue != nil, command.first?.isEmpty == false else { return nil }
+        // The word after a shell's script is `$0`.
+        return command.count == 3 && command.starts(with: ["/bin/sh", "-c"])
+            ? command + ["sh"] : command
+    }
 }

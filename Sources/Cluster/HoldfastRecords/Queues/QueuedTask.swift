@@ -45,6 +45,7 @@ package struct QueuedTask: Hashable, Sendable {
     private static let format: UInt8 = 3
 
     package var phase = Phase.waiting
+    /// The program and its arguments, or ``QueuePolicy/placeholderCommand`` and the arguments.
     @ByteEqual package var command: [String]
     package var environment: [EnvironmentVariable]
     /// The task's working directory, which applies only if the queue specifies none.
@@ -89,6 +90,12 @@ package struct QueuedTask: Hashable, Sendable {
 
     package var assignment: Assignment? {
         if case .assigned(let assignment, _) = self.phase { assignment } else { nil }
+    }
+
+    /// The arguments for the queue's program, or `nil` if the task has its own program.
+    package var arguments: [String]? {
+        self.command.starts(with: QueuePolicy.placeholderCommand)
+            ? Array(self.command.dropFirst()) : nil
     }
 
     package var isDeleted: Bool { if case .assigned(_, true) = self.phase { true } else { false } }
@@ -189,7 +196,11 @@ package struct QueuedTask: Hashable, Sendable {
             (queue.environment.filter { !overridden.contains(ByteEqualString($0.name)) }
             + self.environment)
             .sorted { ByteEqualString($0.name) < ByteEqualString($1.name) }
-        spec.command = self.command
+        // If the queue no longer has a program, the placeholder stays and the launch fails. An
+        // argument must never become the program.
+        spec.command =
+            self.arguments.flatMap { arguments in queue.taskProgram.map { $0 + arguments } }
+            ?? self.command
         spec.role = min(queue.role, self.role)
         // The state directory is the default working directory.
         if queue.directory == nil, queue.plan[.state].isEmpty {

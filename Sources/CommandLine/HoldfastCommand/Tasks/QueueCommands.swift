@@ -124,36 +124,27 @@ struct QueueAddCommand: ParsableCommand {
 
     @Argument(
         parsing: .postTerminator,
-        help: .init("The command to run, after '--'.", valueName: "command"))
+        help: .init(
+            "The command to run, after '--'. If the queue has a command, its arguments.",
+            valueName: "command"))
     var command: [String] = []
 
     func validate() throws {
-        guard !self.command.isEmpty else {
-            throw ValidationError("missing command after '--'")
-        }
         guard !self.again || self.key != nil else {
             throw ValidationError("--again requires --key")
         }
     }
 
     func run() throws {
-        Output.warnOfDaemon(in: self.command)
-        Output.noteLiteralVariables(in: self.command)
-        var request = TaskRequest(command: self.command)
-        if self.command[0].contains("/") {
-            request.command[0] = try JobOptions.absolutePath(self.command[0])
-        }
+        var request = TaskRequest(arguments: self.command)
         request.env = Dictionary(self.environment.map { ($0.name, $0.value) }) { $1 }
-        request.directory =
-            try self.directory.map(JobOptions.absolutePath) ?? JobOptions.currentDirectory()
+        request.directory = try self.directory.map(JobOptions.absolutePath)
         (request.key, request.delay, request.priority) = (
             self.key, self.delay?.inSeconds, self.priority
         )
         (request.create, request.again) = (self.create ? true : nil, self.again ? true : nil)
         request.after = self.after.isEmpty ? nil : self.after
-        let task = try self.connection.client().wait(checkWith: QueueCommand.list(self.queue)) {
-            [request] in try await $0.addTask(request, to: self.queue.text)
-        }
+        let task = try self.add(request)
         if task.didDefineQueue == true {
             Output.error(
                 TerminalSanitizer.sanitize(
@@ -171,6 +162,39 @@ struct QueueAddCommand: ParsableCommand {
             try Output.json(task)
         } else {
             Output.line(TerminalSanitizer.sanitize(task.id))
+        }
+    }
+
+    /// Sends the words as a command, or as arguments if the queue has its own command.
+    private func add(_ request: TaskRequest) throws -> TaskDocument {
+        let client = try self.connection.client()
+        func send(_ body: TaskRequest) throws(APIFailure) -> TaskDocument {
+            try client.wait(checkWith: QueueCommand.list(self.queue)) {
+                try await $0.addTask(body, to: self.queue.text)
+            }
+        }
+        if let program = self.command.first, !program.isEmpty {
+            var whole = request
+            (whole.command, whole.arguments) = (self.command, nil)
+            if program.contains("/") { whole.command?[0] = try JobOptions.absolutePath(program) }
+            whole.directory = try request.directory ?? JobOptions.currentDirectory()
+            do {
+                let task = try send(whole)
+                Output.warnOfDaemon(in: self.command)
+                Output.noteLiteralVariables(in: self.command)
+                return task
+            } catch {
+                guard error.status == TaskRequest.mismatchStatus else { throw error }
+            }
+        }
+        do {
+            return try send(request)
+        } catch {
+            guard self.command.isEmpty, error.status == TaskRequest.mismatchStatus else {
+                throw error
+            }
+            throw CommandFailure.usage(
+                "missing command after '--'", next: "run 'holdfast queue add --help'")
         }
     }
 }

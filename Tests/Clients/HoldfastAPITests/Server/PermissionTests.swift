@@ -128,6 +128,43 @@ struct PermissionTests {
         }
     }
 
+    @Test("A grant opens only the endpoints of its names, and only for its user or group")
+    func grants() throws {
+        let permitted: [GrantedAccess: (name: String, rows: [String])] = [
+            .readBucket: ("b", Self.all.filter { $0.hasPrefix("GET /v1/kv/b") }),
+            .writeBucket: ("b", [#"PUT /v1/kv/b/k {"text":"a"}"#, "DELETE /v1/kv/b/k"]),
+            .queue: ("q", ["GET /v1/queues/q"] + Self.all.filter { $0.contains("/q/tasks") }),
+            .lock: ("*", Self.locks + ["GET /v1/keys/k"]),
+            .sequence: (
+                "s",
+                [
+                    "GET /v1/sequences/s", "GET /v1/sequences/s/map?number=1",
+                    "POST /v1/sequences/s/next", "POST /v1/sequences/s/mine",
+                    "GET /v1/sequences/s/changes", "POST /v1/sequences/s/acknowledge?through=1",
+                ]
+            ),
+        ]
+        for (kind, (name, rows)) in permitted {
+            var access = APIAuthorizationPolicy(agentUserID: 5, others: .nothing)
+            access.grants = [
+                7: [.init(account: "7", names: [kind: [name]])],
+                8: [.init(account: "8", isGroup: true, names: [kind: [name]])],
+                9: [.init(account: "9", names: [kind: ["other"]])],
+            ]
+            let server = try TestServer(access: access)
+            defer { server.stop() }
+            let reached = APIFailure(status: 418, summary: "", why: "", next: "", exit: .software)
+            for endpoint in AnyEndpoint.all { server.stub(endpoint, failure: reached) }
+            for (user, group, expected) in [
+                (UInt32(7), UInt32(1), rows), (6, 8, rows), (8, 7, []), (9, 1, []),
+            ] {
+                let path = try server.serve(as: APIClientIdentity(userID: user, groupID: group))
+                let open = try Self.all.filter { try Self.status(of: $0, server, on: path) != 403 }
+                #expect(Set(open) == Set(expected), "\(kind), user \(user)")
+            }
+        }
+    }
+
     @Test("The agent has a handler for every endpoint, and each handler responds")
     func everyEndpointHasHandler() throws {
         let server = try TestServer()

@@ -8,14 +8,16 @@ package final class Endpoint<Body, Response>: AnyEndpoint, @unchecked Sendable {
     /// The properties of ``AnyEndpoint`` describe the arguments.
     package init(
         _ method: Method, _ path: String, selectedBy selector: AnyParameter? = nil,
-        permission: Permission, summary: String, parameters: [AnyParameter] = [],
+        permission: Permission, grant: GrantedAccess? = nil, summary: String,
+        parameters: [AnyParameter] = [],
         body: RequestBody<Body> = RequestBody<Void>.empty, response: ResponseBody<Response>,
         extraTime: Duration = .zero, clientTimeout: Duration = .zero,
         quotas: [APILimits.Resource] = [], isHealthCheck: Bool = false,
         checkWith inspectionCommand: String = "holdfast ps"
     ) {
         super.init(
-            method, path, selector: selector, permission: permission, summary: summary,
+            method, path, selector: selector, permission: permission, grant: grant,
+            summary: summary,
             parameters: parameters + (selector.map { [$0] } ?? []), body: body.content,
             maxBodyBytes: body.maxBytes, response: response.content, extraTime: extraTime,
             clientTimeout: clientTimeout, quotas: quotas, isHealthCheck: isHealthCheck,
@@ -51,6 +53,8 @@ package class AnyEndpoint: @unchecked Sendable {
     /// selector must come last.
     package let selector: AnyParameter?
     package let permission: Permission
+    /// The grant that replaces ``permission``, for the name in the first path parameter.
+    package let grant: GrantedAccess?
     /// A description of the operation for the OpenAPI document.
     package let summary: String
     /// The path parameters in the order of the path, followed by the query parameters.
@@ -76,7 +80,8 @@ package class AnyEndpoint: @unchecked Sendable {
 
     fileprivate init(
         _ method: Method, _ path: String, selector: AnyParameter?, permission: Permission,
-        summary: String, parameters: [AnyParameter], body: BodyFormat?, maxBodyBytes: Int,
+        grant: GrantedAccess?, summary: String, parameters: [AnyParameter], body: BodyFormat?,
+        maxBodyBytes: Int,
         response: BodyFormat, extraTime: Duration, clientTimeout: Duration,
         quotas: [APILimits.Resource], isHealthCheck: Bool, inspectionCommand: String
     ) {
@@ -84,6 +89,7 @@ package class AnyEndpoint: @unchecked Sendable {
         self.path = path
         self.selector = selector
         self.permission = permission
+        self.grant = grant
         self.summary = summary
         self.parameters = parameters
         self.body = body
