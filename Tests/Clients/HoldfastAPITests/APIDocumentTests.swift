@@ -174,7 +174,7 @@ struct APIDocumentTests {
     @Test(
         "A decoding error describes the problem without Swift type names",
         arguments: [
-            (#"{"pid":"x","scope":"command","waits":true}"#, "pid: expected a whole number"),
+            (#"{"pid":"x","scope":"command","timeout":1}"#, "pid: expected a whole number"),
             (#"{"pid":1,"scope":"foo"}"#, "scope: unknown value 'foo'"),
             (
                 #"{"pid":99999999999,"scope":"command"}"#,

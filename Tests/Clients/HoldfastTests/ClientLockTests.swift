@@ -36,7 +36,7 @@ struct ClientLockTests {
             #expect(
                 request
                     == AcquireLockRequest(
-                        pid: getpid(), scope: .connection, waits: true, permits: 1,
+                        pid: getpid(), scope: .connection, permits: 1,
                         nonce: request.nonce))
             #expect(Identifier128(request.nonce ?? "") != nil)
             let next = try await holdfast.withLock("a/b ä") { $0 }

@@ -261,7 +261,8 @@ final class EntryService {
             return self.resolveBindings(targets, entry, nil, completion)
         }
         self.node.blocking.run(in: .requests(user: client.userID)) {
-            (ProcStat.isInSamePIDNamespace(client.processID), ProcStat.of(processID))
+            let translated = ProcStat.translate(processID, from: client.processID)
+            return (translated != nil, translated.flatMap(ProcStat.of))
         } then: { (found: (Bool, ProcStat?)?) in
             do throws(APIFailure) {
                 self.resolveBindings(
@@ -325,7 +326,7 @@ final class EntryService {
     }
 
     private func boundProcess(
-        _ processID: Int32, _ found: (sharesNumbers: Bool, procStat: ProcStat?)?,
+        _ processID: Int32, _ found: (isTranslated: Bool, procStat: ProcStat?)?,
         _ entry: EntryID, _ client: APIClientIdentity
     ) throws(APIFailure) -> EntryBoundProcess {
         guard let found else {
@@ -334,12 +335,12 @@ final class EntryService {
                 next: "check whether the process hangs in a file system; nothing was written",
                 exit: .temporary)
         }
-        guard found.sharesNumbers else {
+        guard found.isTranslated else {
             throw Self.bindingError(
                 entry,
-                "the client is in a different PID namespace than the agent",
+                client.unknownProcessReason,
                 status: 409,
-                next: "run the command outside the container or namespace; nothing was written",
+                next: "bind to the client itself, or run it on the host; nothing was written",
                 exit: .badData)
         }
         guard let status = found.procStat else {

@@ -4,6 +4,8 @@ import HoldfastRecords
 
 /// The facts about a lock's client and its holding process that only a blocking call can find.
 struct LockRequester: Sendable {
+    /// The PID of the holding process, in the agent's PID namespace.
+    let processID: Int32
     /// The start time of the holding process, in clock ticks since boot.
     let startTicks: UInt64
     let owner: LockOwner
@@ -15,6 +17,7 @@ struct LockRequester: Sendable {
     /// Returns `request` with these facts added.
     func complete(_ request: LockRequest) -> LockRequest {
         var request = request
+        request.processID = self.processID
         request.startTime = self.startTicks
         request.owner = self.owner
         request.ancestors = self.ancestors

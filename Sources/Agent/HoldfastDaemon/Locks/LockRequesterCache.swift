@@ -10,9 +10,10 @@ struct LockRequesterCache {
     private struct Identity: Hashable {
         let clientID: Int32
         let clientUserID: UInt32
-        let holderID: Int32
+        /// The PID that the request names, in the client's PID namespace.
+        let holderID: Int32?
 
-        init(_ peer: APIClientIdentity, _ holderID: Int32) {
+        init(_ peer: APIClientIdentity, _ holderID: Int32?) {
             (self.clientID, self.clientUserID) = (peer.processID, peer.userID)
             self.holderID = holderID
         }
@@ -26,7 +27,7 @@ struct LockRequesterCache {
     var isEmpty: Bool { self.requesters.isEmpty }
 
     /// Adds the result of an inspection, unless it has no pidfds or the cache is full.
-    mutating func insert(_ requester: LockRequester, peer: APIClientIdentity, holderID: Int32) {
+    mutating func insert(_ requester: LockRequester, peer: APIClientIdentity, holderID: Int32?) {
         guard requester.pidfds != nil, self.requesters.count < Self.limit else { return }
         self.requesters[Identity(peer, holderID)] = requester
     }
@@ -35,9 +36,9 @@ struct LockRequesterCache {
     ///
     /// Returns `nil` if one of them has exited, because its PID may have been reused, or if the
     /// holding process now runs as another user. It never blocks.
-    func requester(_ peer: APIClientIdentity, holderID: Int32) -> LockRequester? {
+    func requester(_ peer: APIClientIdentity, holderID: Int32?) -> LockRequester? {
         guard let requester = self.requesters[Identity(peer, holderID)],
-            ProcStat.effectiveUserID(of: holderID) == requester.owner.userID,
+            ProcStat.effectiveUserID(of: requester.processID) == requester.owner.userID,
             requester.pidfds?.contains(where: ProcStat.hasExited) == false
         else { return nil }
         return requester

@@ -17,6 +17,11 @@ extension LockService {
     static func validate(_ key: Key, _ input: AcquireLockRequest) throws(APIFailure) -> LockRequest
     {
         var summary: String { Self.summary(key, input) }
+        guard (0...DurationFormat.maximum.inSeconds).contains(input.timeout ?? 0) else {
+            throw .badRequest(
+                summary, why: "'timeout' must be a number of seconds, from 0 to ten years",
+                next: "correct it, or omit it to wait indefinitely")
+        }
         guard !key.text.hasPrefix(Key.queueSlotPrefix) else {
             throw APIFailure(
                 status: 409, summary: summary,
@@ -43,7 +48,7 @@ extension LockService {
                 summary, why: "invalid value for 'contain'",
                 next: "set 'contain' to 'cgroup', or omit it")
         }
-        guard input.onLost != .freeze || input.scope != .connection else {
+        guard input.onLost != .freeze || !input.isHeldByConnection else {
             throw .badRequest(
                 summary, why: "a lock with the scope 'connection' cannot be frozen",
                 next: "set 'on_lost' to 'kill' or 'signal', or use the scope 'process'")
@@ -53,7 +58,7 @@ extension LockService {
                 summary, why: "'signal' is sent only if 'on_lost' is 'signal'",
                 next: "set 'on_lost' to 'signal', or omit 'signal'")
         }
-        guard input.earlier == nil || input.scope == .connection else {
+        guard input.earlier == nil || input.isHeldByConnection else {
             throw .badRequest(
                 summary, why: "'earlier' applies only to the scope 'connection'",
                 next: "omit 'earlier'; a repeated request finds the holder by its process")
@@ -72,9 +77,9 @@ extension LockService {
                 next: "generate a new nonce, or omit both fields")
         }
         var request = LockRequest(
-            key: key, processID: input.pid, startTime: 0,
+            key: key, processID: 0, startTime: 0,
             hold: Self.hold(input), onDeadline: Self.action(input), stopSignal: signal,
-            permits: UInt32(permits), waits: input.waits ?? true,
+            permits: UInt32(permits), waits: input.timeout != 0,
             requiresCgroup: input.contain != nil)
         request.resumes = resumes
         request.nonce = nonce
@@ -90,15 +95,22 @@ extension LockService {
     static func inspect(
         _ key: Key, _ input: AcquireLockRequest, _ peer: APIClientIdentity
     ) throws(APIFailure) -> LockRequester {
+        let summary = Self.summary(key, input)
+        let translated = input.pid.map { ProcStat.translate($0, from: peer.processID) }
+        guard peer.processID > 0, let holderID = translated ?? peer.processID else {
+            throw APIFailure(
+                status: 409, summary: summary, why: peer.unknownProcessReason,
+                next: "lock for the client itself, or run it on the host", exit: .badData)
+        }
         // Only this scope lets a process lock repeatedly. The pidfds are opened first, so that the
         // facts below are about these processes if they are still alive later.
         let pidfds =
-            input.scope == .connection
-            ? try? Set([input.pid, peer.processID]).map { try ProcStat.openPidFD($0) } : nil
+            input.isHeldByConnection
+            ? try? Set([holderID, peer.processID]).map { try ProcStat.openPidFD($0) } : nil
         let process = try Self.process(
-            of: input.pid, isNamed: input.scope == .process, Self.summary(key, input), peer)
+            of: holderID, isNamed: input.scope == .process, summary, peer)
         return LockRequester(
-            startTicks: process.startTicks,
+            processID: holderID, startTicks: process.startTicks,
             owner: LockOwner(
                 userID: process.userID, name: UserAccount.name(of: process.userID),
                 isPrivileged: peer.userID == 0 || peer.userID == getuid()),
@@ -106,7 +118,7 @@ extension LockService {
     }
 
     private static func summary(_ key: Key, _ input: AcquireLockRequest) -> String {
-        "cannot lock '\(key)' for process \(input.pid)"
+        "cannot lock '\(key)'" + (input.pid.map { " for process \($0)" } ?? "")
     }
 
     private static func hold(_ input: AcquireLockRequest) -> ProcessAttachmentMode {
@@ -115,7 +127,7 @@ extension LockService {
         // If a cgroup is required, the guard must prove that it can create one before the request
         // is queued.
         case .process: input.contain == nil ? .treeAfterGrant : .treeImmediately
-        case .connection: .processOnly
+        case .connection, nil: .processOnly
         }
     }
 
@@ -133,13 +145,6 @@ extension LockService {
     private static func process(
         of processID: Int32, isNamed: Bool, _ summary: String, _ peer: APIClientIdentity
     ) throws(APIFailure) -> ProcStat {
-        guard ProcStat.isInSamePIDNamespace(peer.processID) else {
-            throw APIFailure(
-                status: 409, summary: summary,
-                why: "the client is in a different PID namespace than the agent",
-                next: "run 'holdfast lock' on the host, around the command that starts the "
-                    + "container or namespace", exit: .badData)
-        }
         guard let process = ProcStat.of(processID) else {
             throw APIFailure(
                 status: 404, summary: summary, why: "the process does not exist on this host",
@@ -163,5 +168,18 @@ extension LockService {
                     + (processID > 1 ? ", or run as root" : ""), exit: .notPermitted)
         }
         return process
+    }
+}
+
+extension AcquireLockRequest {
+    var isHeldByConnection: Bool { self.scope ?? .connection == .connection }
+}
+
+extension APIClientIdentity {
+    /// Why a PID that this client has named cannot be translated.
+    var unknownProcessReason: String {
+        self.processID > 0
+            ? "from a container, a client can name only itself, its children and its ancestors"
+            : "the client's PID namespace is not visible to the agent"
     }
 }

@@ -30,6 +30,8 @@ final class LockService {
         var registration: LockClientConnections.Registration?
         /// The ID of the holding, once the client has acquired the lock.
         var holdingID: String?
+        /// The timer that ends the wait for the lock.
+        var timeout: Scheduled<Void>?
         /// The reply handlers of other requests that asked to release this lock.
         var onReleased: [ReplyHandler<LockDocument>] = []
     }
@@ -80,6 +82,12 @@ final class LockService {
                     registration: self.node.lockClients?.register(
                         peer.socket, key: key, processID: request.processID))
                 self.node.send(.lock(.requested(id, request)))
+                // A timeout must not end a grant that the request resumes.
+                if let seconds = input.timeout, request.waits, request.resumes == nil {
+                    self.subscriptions[id]?.timeout = self.node.loop.assumeIsolated().scheduleTask(
+                        in: TimeAmount(.seconds(seconds))
+                    ) { self.timeOut(id) }
+                }
             }
         }
         return { [weak self] in
@@ -97,6 +105,13 @@ final class LockService {
         }
     }
 
+    private func timeOut(_ id: LockID) {
+        guard let waiter = self.subscriptions[id], waiter.holdingID == nil else { return }
+        self.node.send(.lock(.abandoned(id)))
+        let lock = self.node.cache.keys[waiter.key]?.record.lock
+        self.handle(.refused(.busy(lock)), for: id)
+    }
+
     /// Validates a request and inspects its processes, unless they were recently inspected.
     ///
     /// `completion` may be called before this method returns.
@@ -110,7 +125,7 @@ final class LockService {
         } catch {
             return completion(.failure(error))
         }
-        if input.scope == .connection,
+        if input.isHeldByConnection,
             let known = self.requesters.requester(peer, holderID: input.pid)
         {
             return completion(.success(known.complete(request)))
@@ -118,13 +133,14 @@ final class LockService {
         self.node.blocking.run(in: .requests(user: peer.userID)) {
             Result { () throws(APIFailure) in try Self.inspect(key, input, peer) }
         } then: { result in
-            let result = result ?? .failure(Self.unreadableProcess(key, input.pid))
+            let result =
+                result ?? .failure(Self.unreadableProcess(key, input.pid ?? peer.processID))
             if case .success(let requester) = result { self.remember(requester, peer, input.pid) }
             completion(result.map { $0.complete(request) })
         }
     }
 
-    private func remember(_ requester: LockRequester, _ peer: APIClientIdentity, _ holderID: Int32)
+    private func remember(_ requester: LockRequester, _ peer: APIClientIdentity, _ holderID: Int32?)
     {
         let wasEmpty = self.requesters.isEmpty
         self.requesters.insert(requester, peer: peer, holderID: holderID)
@@ -146,6 +162,7 @@ final class LockService {
     @discardableResult
     private func remove(_ id: LockID) -> Subscription? {
         let subscription = self.subscriptions.removeValue(forKey: id)
+        subscription?.timeout?.cancel()
         if let holding = subscription?.holdingID, self.holdings[holding] == id {
             self.holdings[holding] = nil
         }

@@ -52,7 +52,7 @@ extension HoldfastClient {
     ) async throws -> Value {
         let client = HoldfastClient(socket: try self.findSocket(), timeout: self.timeout)
         let request = AcquireLockRequest(
-            pid: getpid(), scope: .connection, waits: wait.map { $0 > .zero } ?? true,
+            pid: getpid(), scope: .connection, timeout: wait.flatMap { $0 > .zero ? nil : 0 },
             permits: permits)
         let acquisition = LockAcquisition(key, request, wait: wait, using: client)
         guard permits > 1 || !HeldLock.isHeldByCurrentTask(key, at: acquisition.socket) else {

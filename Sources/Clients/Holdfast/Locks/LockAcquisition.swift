@@ -74,7 +74,7 @@ package struct LockAcquisition: Sendable {
         let start = ContinuousClock.now
         let deadline = self.wait.flatMap { $0 > .zero ? start + $0.clampedTimeout : nil }
         var acceptTimeout = self.client.timeout.clampedTimeout
-        if self.request.waits == false { acceptTimeout = min(acceptTimeout, Self.tryLockTimeout) }
+        if self.request.timeout == 0 { acceptTimeout = min(acceptTimeout, Self.tryLockTimeout) }
         var state = RetryState()
         defer { if state.unreachableSince != nil { self.releaseUnreportedGrants(state.nonces) } }
         while true {
@@ -156,7 +156,7 @@ package struct LockAcquisition: Sendable {
         }
         state.wasSent = true
         // A request that does not wait keeps its timeout until the agent has decided it.
-        if self.request.waits != false {
+        if self.request.timeout != 0 {
             response.exchange.setTimeout(deadline.map { max(.zero, $0 - .now) })
         }
         while true {

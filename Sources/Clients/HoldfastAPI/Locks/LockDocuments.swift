@@ -32,14 +32,18 @@ public struct AcquireLockRequest: Codable, Hashable, Sendable {
         case signal
     }
 
-    /// The ID of the local process that will hold the lock.
-    public var pid: Int32
-    /// The processes that hold the lock, and the events that release it.
-    public var scope: Scope
-    /// Whether to wait in the queue if the lock is held.
+    /// The ID of the local process that will hold the lock, in the client's PID namespace.
     ///
-    /// The default is `true`.
-    public var waits: Bool?
+    /// The default is the process that has connected.
+    public var pid: Int32?
+    /// The processes that hold the lock, and the events that release it.
+    ///
+    /// The default is `connection`.
+    public var scope: Scope?
+    /// The number of seconds after which the request is refused if the lock is still taken.
+    ///
+    /// With 0, it does not join the queue. By default it waits indefinitely.
+    public var timeout: Double?
     /// The action to take on the holder if its host loses the quorum and reaches the lease
     /// deadline.
     ///
@@ -70,13 +74,14 @@ public struct AcquireLockRequest: Codable, Hashable, Sendable {
 
     /// Creates a request for a lock on behalf of the process `pid`.
     public init(
-        pid: Int32, scope: Scope, waits: Bool? = nil, onLost: OnLost? = nil, signal: Int32? = nil,
+        pid: Int32? = nil, scope: Scope? = nil, timeout: Double? = nil, onLost: OnLost? = nil,
+        signal: Int32? = nil,
         permits: Int? = nil, contain: String? = nil, id: String? = nil, nonce: String? = nil,
         earlier: [String]? = nil
     ) {
         self.pid = pid
         self.scope = scope
-        self.waits = waits
+        self.timeout = timeout
         self.onLost = onLost
         self.signal = signal
         self.permits = permits
@@ -87,12 +92,12 @@ public struct AcquireLockRequest: Codable, Hashable, Sendable {
     }
 
     enum CodingKeys: String, TypoSuggestingCodingKey {
-        case pid, scope, waits
+        case pid, scope, timeout
         case onLost = "on_lost"
         case signal, permits, contain, id, nonce, earlier
 
         static var aliases: [String: String] {
-            ["wait": "waits", "count": "permits", "process": "pid"]
+            ["wait": "timeout", "count": "permits", "process": "pid"]
         }
     }
 }

@@ -209,7 +209,7 @@ struct LockCommand: ParsableCommand {
         defer { child?.cleanUp() }
         let request = AcquireLockRequest(
             pid: child?.processID ?? self.pid ?? 0, scope: child == nil ? .process : .command,
-            waits: self.timeout == .zero ? false : nil, onLost: self.onLost.action,
+            timeout: self.timeout == .zero ? 0 : nil, onLost: self.onLost.action,
             signal: self.onLost.signal, permits: self.permits, contain: self.contain)
         let lock = LockHolderCommandMonitor(self.key, request, child, client)
         let grant = try lock.acquire(wait: CommandDeadline.remaining)

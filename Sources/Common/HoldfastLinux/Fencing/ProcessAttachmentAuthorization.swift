@@ -3,8 +3,8 @@ import Glibc
 
 /// Checks that the client on a connection may have a given process attached for a lock (G18).
 ///
-/// The check relies only on information from the kernel, which the agent cannot forge. It reads one
-/// /proc/PID/status file, which never blocks.
+/// The check relies only on information from the kernel, which the agent cannot forge. It reads only
+/// /proc/PID/status files, which never blocks.
 package enum ProcessAttachmentAuthorization {
     /// The prefix of a client's abstract socket name, which continues with `PID/RANDOM`.
     ///
@@ -14,8 +14,8 @@ package enum ProcessAttachmentAuthorization {
     /// Returns whether the client at the other end of `connection` authorizes attaching the
     /// process.
     ///
-    /// A client with a named socket authorizes only the PID in that name. Any other client, such as
-    /// curl, authorizes its children and the processes of its session. In both cases the process
+    /// A client with a named socket authorizes only the PID in that name. A client without a name, such
+    /// as curl, or in a container authorizes its children and the processes of its session. In both cases the process
     /// must belong to the client's user, unless the client is root.
     package static func isAuthorized(for processID: Int32, by connection: OwnedDescriptor?) -> Bool
     {
@@ -28,8 +28,14 @@ package enum ProcessAttachmentAuthorization {
         else { return false }
         // A listening socket always has a name. The agent therefore cannot pass off its own
         // connection to a root service as a client.
-        guard name.isEmpty else {
-            return name.starts(with: Self.namePrefix + "\(processID)/".utf8)
+        if !name.isEmpty {
+            guard name.starts(with: Self.namePrefix),
+                !name.starts(with: Self.namePrefix + "0/".utf8)
+            else { return false }
+            // In a container, the number in the name means another process.
+            if ProcStat.isInSamePIDNamespace(client.process) {
+                return name.starts(with: Self.namePrefix + "\(processID)/".utf8)
+            }
         }
         let session = getsid(client.process)
         return target.parent == client.process || session >= 0 && getsid(processID) == session

@@ -133,3 +133,37 @@ package struct ProcStat: Hashable, Sendable {
         return holdfast_poll_one(fd, 0) == 1
     }
 }
+
+/// The translation of PIDs between a container and the host.
+extension ProcStat {
+    /// The maximum number of threads, children and ancestors that a translation examines.
+    private static let relativeLimit = 4096
+
+    /// Returns the PID, in this namespace, of the process that `client` knows as `number`.
+    ///
+    /// For a client in a nested PID namespace, it finds only the client itself, its children and its
+    /// ancestors. Only for those does kinship prove the namespace, which an unprivileged process
+    /// cannot read. It may block.
+    package static func translate(_ number: Int32, from client: Int32) -> Int32? {
+        guard !Self.isInSamePIDNamespace(client) else { return number }
+        guard let level = Self.namespacePIDs(client).indices.last else { return nil }
+        func matches(_ processID: Int32) -> Bool {
+            Self.namespacePIDs(processID).dropFirst(level).first == number
+        }
+        let lineage = sequence(first: client) { Self.of($0)?.parentID }
+        if let found = lineage.prefix(Self.relativeLimit).first(where: matches) { return found }
+        let threads = ProcFile.numberedEntries(of: "/proc/\(client)/task", upTo: Self.relativeLimit)
+        let children = threads.lazy.flatMap {
+            ProcFile.processIDs(in: "/proc/\(client)/task/\($0)/children", upTo: Self.relativeLimit)
+                ?? []
+        }
+        return children.prefix(Self.relativeLimit).first(where: matches)
+    }
+
+    /// Returns the PIDs of a process, from this namespace to its own.
+    private static func namespacePIDs(_ processID: Int32) -> [Int32] {
+        let lines = ProcFile.text(of: "/proc/\(processID)/status")?.split(separator: "\n")
+        let fields = lines?.first { $0.hasPrefix("NSpid:") }?.split(separator: "\t")
+        return fields?.compactMap { Int32($0) } ?? []
+    }
+}

@@ -18,6 +18,20 @@ package enum ProcFile {
         return String(decoding: bytes, as: UTF8.self)
     }
 
+    /// Returns the first `count` names in a directory that are numbers.
+    static func numberedEntries(of path: String, upTo count: Int) -> [Int32] {
+        guard let directory = opendir(path) else { return [] }
+        defer { closedir(directory) }
+        var numbers: [Int32] = []
+        while numbers.count < count, let entry = readdir(directory) {
+            let name = withUnsafePointer(to: &entry.pointee.d_name) {
+                $0.withMemoryRebound(to: CChar.self, capacity: 256) { String(cString: $0) }
+            }
+            if let number = Int32(name) { numbers.append(number) }
+        }
+        return numbers
+    }
+
     /// Returns the first `count` PIDs that a file lists, or `nil` if it cannot be opened.
     static func processIDs(in path: String, upTo count: Int) -> [Int32]? {
         // A PID has at most seven digits, so truncation cannot cut off any of the first `count`.

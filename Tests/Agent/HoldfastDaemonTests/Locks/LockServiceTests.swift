@@ -132,7 +132,7 @@ struct LockServiceTests {
 
         // The holding process has changed its user since this inspection.
         let earlier = LockRequester(
-            startTicks: requester.startTicks,
+            processID: holder, startTicks: requester.startTicks,
             owner: LockOwner(userID: other.userID, name: nil, isPrivileged: false), ancestors: [],
             pidfds: requester.pidfds)
         cache.insert(earlier, peer: other, holderID: holder)

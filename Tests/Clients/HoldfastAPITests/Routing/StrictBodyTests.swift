@@ -42,10 +42,10 @@ struct StrictBodyTests {
         ValidRequest(
             method: "POST", target: "/v1/locks/a",
             body: #"""
-                {"pid":1,"scope":"connection","waits":true,"on_lost":"signal","signal":15,\#
+                {"pid":1,"scope":"connection","timeout":1,"on_lost":"signal","signal":15,\#
                 "permits":1,"contain":"cgroup","id":"0f","nonce":"f0","earlier":["ff"]}
                 """#,
-            aliases: ["process": "pid", "wait": "waits", "count": "permits"]),
+            aliases: ["process": "pid", "wait": "timeout", "count": "permits"]),
     ]
 
     /// A request body with one error, and the strings that the error response must contain.

@@ -22,7 +22,8 @@ extension EndToEndTests {
         private static func lockRequest(
             _ program: ChildProcess, waits: Bool = true, id: String? = nil
         ) -> AcquireLockRequest {
-            AcquireLockRequest(pid: program.processID, scope: .connection, waits: waits, id: id)
+            AcquireLockRequest(
+                pid: program.processID, scope: .connection, timeout: waits ? nil : 0, id: id)
         }
 
         private static func waitUntilFree(_ key: String, _ cluster: Cluster) throws {

@@ -386,23 +386,30 @@ extension EndToEndTests {
         }
 
         @Test(
-            "A request from another PID namespace is rejected, so no unrelated process is bound",
+            "A client in another PID namespace locks for its own processes, and for no others",
             .timeLimit(.minutes(3)), .enabled(if: Privileges.canCreatePIDNamespaces))
         func processNamespace() throws {
             try Cluster.runFormed(Cluster.Options(size: 1)) { cluster in
-                let output = cluster.scratch.path + "/inside"
                 let script = """
-                    \(TestPrograms.command) lock n -- echo held; echo $?
-                    \(TestPrograms.command) kv put n v --while-pid 2; echo $?
+                    holdfast lock command -- holdfast whereis command
+                    holdfast lock shell --pid $$ && holdfast kv put n v --while-pid $$
+                    holdfast lock other --pid \(getpid()); echo status $?
+                    holdfast kv put other v --while-pid \(getpid()); echo status $?
+                    curl -sN --unix-socket $HOLDFAST_SOCKET -d '{"timeout": 0.2}' x/v1/locks/shell
+                    echo end; exec sleep 100
                     """
+                let output = cluster.scratch.path + "/inside"
                 let inside = try ChildProcess(
-                    Privileges.pidNamespacePrefix + ["sh", "-c", script], output: output,
-                    environment: ["HOLDFAST_SOCKET=\(cluster.hosts[0].socket)"])
-                #expect(inside.waitForExit(30) == .exited(0))
-                let lines = TestFile.read(output).split(separator: "\n")
-                try #require(lines.count == 6, "\(lines)")
-                #expect(lines[0].contains("PID namespace") && lines[3].contains("PID namespace"))
-                #expect(lines[2] == "65" && lines[5] == "65")
+                    Privileges.pidNamespacePrefix + ["--kill-child", "sh", "-c"]
+                        + ["PATH=$(dirname \(TestPrograms.command)):$PATH\n" + script],
+                    output: output, environment: ["HOLDFAST_SOCKET=\(cluster.hosts[0].socket)"])
+                try cluster.retryUntilSuccess("grep -x end inside")
+                let text = TestFile.read(output)
+                #expect(text.hasPrefix("h1 ") && text.contains(#""state":"refused""#), "\(text)")
+                #expect(text.split(separator: "\n").count { $0 == "status 65" } == 2, "\(text)")
+                try cluster.expectCommand("holdfast kv get n && holdfast lock shell --break")
+                #expect(inside.waitForExit(30) != nil)
+                try cluster.retryUntilSuccess("! holdfast kv get n")
             }
         }
 
