@@ -30,11 +30,16 @@ final class LockService {
         var registration: LockClientConnections.Registration?
         /// The ID of the holding, once the client has acquired the lock.
         var holdingID: String?
+        /// Whether the holder has been told that the lease is about to expire.
+        var isWarned = false
         /// The timer that ends the wait for the lock.
         var timeout: Scheduled<Void>?
         /// The reply handlers of other requests that asked to release this lock.
         var onReleased: [ReplyHandler<LockDocument>] = []
     }
+
+    /// The delay of the first check of the lease, which spares short holdings the cost.
+    private static let leaseCheckDelay = Duration.milliseconds(100)
 
     let context: APIServiceContext
     private let keyWaiters: KeyStateWaiters
@@ -46,6 +51,7 @@ final class LockService {
     private var throttle = LockNameThrottle()
     private var lastLockID: LockID = 0
     private var isProbeScheduled = false
+    private var isLeaseCheckScheduled = false
     /// The number of deadlock probes that may still be forwarded before the next round starts.
     private var probeBudget = 0
 
@@ -317,6 +323,42 @@ final class LockService {
         }
     }
 
+    // MARK: Warnings before the lease expires
+
+    /// Tells the holders of the scope `connection` when the lease passes its soft deadline.
+    ///
+    /// This lets them release their locks and survive. Safety rests on the guard alone.
+    private func scheduleLeaseCheck(in delay: Duration) {
+        guard !exchange(&self.isLeaseCheckScheduled, with: true) else { return }
+        self.node.loop.assumeIsolated().scheduleTask(in: TimeAmount(delay)) {
+            self.node.refresh {
+                self.isLeaseCheckScheduled = false
+                self.checkLease()
+            }
+        }
+    }
+
+    private func checkLease() {
+        let holders = self.holdings.values.filter {
+            self.subscriptions[$0].map { $0.hold == .processOnly && !$0.isWarned } == true
+        }
+        guard !holders.isEmpty else { return }
+        let lease = self.context.hostInfo.lease
+        // A restarted agent does not know the deadlines until it has renewed the lease.
+        guard case .serving(_, let remaining?) = self.node.cache.health.status.session else {
+            return self.scheduleLeaseCheck(in: lease.heartbeatInterval)
+        }
+        let untilSoft = remaining - (lease.hardDeadline - lease.softDeadline)
+        guard untilSoft <= .zero else { return self.scheduleLeaseCheck(in: untilSoft) }
+        for id in holders {
+            self.subscriptions[id]?.isWarned = true
+            guard let holder = self.subscriptions[id] else { continue }
+            let error = Self.lockLostError(holder.key, .fenced).document
+            holder.subscriber(
+                .element(LockDocument(key: holder.key.text, state: .expiring, error: error)))
+        }
+    }
+
     // MARK: Distributed deadlock detection
 
     private var waiters: some Sequence<(key: LockID, value: Subscription)> {
@@ -475,6 +517,9 @@ final class LockService {
             self.subscriptions[id]?.isOpen = true
             self.subscriptions[id]?.holdingID = nonce.description
             self.holdings[nonce.description] = id
+            if subscription.hold == .processOnly {
+                self.scheduleLeaseCheck(in: Self.leaseCheckDelay)
+            }
             subscriber(
                 .element(
                     LockDocument(

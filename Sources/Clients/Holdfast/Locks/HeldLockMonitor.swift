@@ -69,7 +69,9 @@ struct HeldLockMonitor: Sendable {
                 case .bodyFinished(let end):
                     result = end
                     heldLock.markReleased()
-                    if loss == nil { loss = await self.release(id, state, monitorTask) }
+                    if loss == nil || state.connection.withLock({ $0 != nil }) {
+                        loss = await self.release(id, state, monitorTask) ?? loss
+                    }
                 }
             }
             return (result, loss)
@@ -92,7 +94,7 @@ struct HeldLockMonitor: Sendable {
     /// The state that the monitor task shares with the code that releases the lock.
     private final class MonitorState: Sendable {
         let outcome = Mutex<Outcome?>(nil)
-        /// A connection that delivered an invalid response.
+        /// A connection that delivered a warning or an invalid response.
         ///
         /// It stays open until the body finishes, because closing it would release the lock.
         let connection = Mutex<HTTPExchange?>(nil)
@@ -110,6 +112,9 @@ struct HeldLockMonitor: Sendable {
                 let update = try await updates.nextLockUpdate()
                 switch update.state {
                 case .held, .queued, .inside: break
+                case .expiring:
+                    state.connection.withLock { $0 = updates.exchange }
+                    return self.lossError(update)
                 case .released:
                     state.outcome.withLock { $0 = .released }
                     return nil

@@ -19,7 +19,8 @@ extension HoldfastClient {
     /// once the release is committed. Without a quorum, it returns once the agent has accepted the
     /// release.
     ///
-    /// **Loss of the lock.** If the host loses the quorum for longer than its lease, the guard
+    /// **Loss of the lock.** If the host loses the quorum, `body` is canceled shortly before the
+    /// lease expires. Unless `body` has returned by then, the guard
     /// **kills this process** with SIGKILL before the lock can be granted to another process. A
     /// host that is shutting down sends SIGTERM first. If the client learns of the loss while the
     /// process is still alive, it cancels `body`, waits for it to finish, and throws

@@ -165,7 +165,7 @@ package struct LockAcquisition: Sendable {
             switch update.state {
             case .queued: try onQueued(update)
             case .held, .inside: return try await LockGrant(update, from: response, of: self)
-            case .refused, .lost, .released:
+            case .refused, .expiring, .lost, .released:
                 throw update.error.map(HoldfastError.init(ofLock:))
                     ?? self.error(.unavailable, "the agent exited", hint: "try again")
             }

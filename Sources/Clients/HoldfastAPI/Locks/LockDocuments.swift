@@ -118,6 +118,10 @@ public struct LockDocument: Codable, Hashable, Sendable {
         /// The lock stays held until the process and its descendants have exited. The grant needs
         /// no confirmation, and no further updates follow.
         case inside
+        /// The host's lease is about to expire. This is sent only for the scope `connection`.
+        ///
+        /// The holder is killed unless it releases the lock first, or the lease is renewed.
+        case expiring
         /// The request was removed from the queue without a grant.
         ///
         /// `error` gives the reason.
