@@ -17,6 +17,8 @@ package struct HostJobLaunchPolicy: Sendable {
     private let agentUserID: UInt32
     /// The user for jobs that specify none, or `nil` for the agent's user.
     let defaultUser: String?
+    /// The path of the agent's socket, or `nil` if it is the one that clients use by default.
+    let customSocket: String?
 
     /// The prefix of every error message about a rejected user or group.
     static let accountRefusalPrefix = "user or group not allowed"
@@ -33,6 +35,8 @@ package struct HostJobLaunchPolicy: Sendable {
         self.allowsAgentUser = configuration.user == nil
         self.agentUserID = agentUserID
         self.defaultUser = configuration.user
+        self.customSocket =
+            configuration.socket == "/run/holdfast/holdfast.sock" ? nil : configuration.socket
     }
 
     /// Whether a policy check may block even for a job that specifies no user.
@@ -193,9 +197,12 @@ package struct HostJobLaunchPolicy: Sendable {
     /// Computing them may read `/etc/shells`.
     func programRules(home: String) -> ExecRestrictions {
         let names = self.allow.variables ?? (self.restrictsPrograms ? [] : nil)
+        let standard =
+            ["HOME=" + home, "SHELL=/bin/sh", "USER", "LOGNAME"]
+            + (self.customSocket.map { ["HOLDFAST_SOCKET=" + $0] } ?? [])
         return ExecRestrictions(
             directories: self.allow.directories ?? [], shells: self.allow.shell ? [] : Self.shells,
-            variables: names.map { ["HOME=" + home, "SHELL=/bin/sh", "USER", "LOGNAME"] + $0 } ?? []
+            variables: names.map { standard + $0 } ?? []
         )
     }
 

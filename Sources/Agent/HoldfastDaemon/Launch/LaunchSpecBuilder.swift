@@ -147,7 +147,8 @@ package final class LaunchSpecBuilder {
             }
             let isContainer = spec.container != nil
             let spec = try spec.replacingContainer(account: account, policy: policy)
-            let (environment, defaultCount) = Self.environment(name, spec, number, account, host)
+            let (environment, defaultCount) = Self.environment(
+                name, spec, number, account, host, socket: isContainer ? nil : policy.customSocket)
             let executable = try Self.executable(spec)
             var order = LaunchSpec(
                 name: name, epoch: epoch, executable: executable,
@@ -230,7 +231,7 @@ package final class LaunchSpecBuilder {
     /// that the runner may replace.
     private static func environment(
         _ name: RunID, _ spec: JobSpec, _ number: UInt64?, _ account: UserAccount,
-        _ host: HostName
+        _ host: HostName, socket: String?
     ) -> (variables: [EnvironmentVariable], defaultCount: Int) {
         var variables = [
             EnvironmentVariable(name: "PATH", value: ProgramPathResolver.defaultPath),
@@ -239,6 +240,9 @@ package final class LaunchSpecBuilder {
             EnvironmentVariable(name: "LOGNAME", value: account.name),
             EnvironmentVariable(name: "SHELL", value: "/bin/sh"),
         ]
+        if let socket {
+            variables.append(EnvironmentVariable(name: "HOLDFAST_SOCKET", value: socket))
+        }
         var holdfastVariables = [
             EnvironmentVariable(name: "HOLDFAST_KEY", value: name.key),
             EnvironmentVariable(name: "HOLDFAST_TOKEN", value: "\(name.token)"),
