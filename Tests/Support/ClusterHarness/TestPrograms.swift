@@ -12,10 +12,14 @@ enum TestPrograms {
     static var command: String { self.directory + "/holdfast" }
     static var locker: String { self.directory + "/holdfast-locker" }
     static var migration: String { self.directory + "/example-migration" }
+    static var swiftActor: String { self.directory + "/conformance-actor" }
+    static var pythonActor: String { self.directory + "/python/actor.py" }
     static var witness: String { self.directory + "/holdfast-witness" }
     /// The path of the server and client program that the tests of job ports run.
     static var peer: String { self.directory + "/peer" }
     static var examples: String { self.directory + "/examples" }
+
+    static let repository = "/" + #filePath.split(separator: "/").dropLast(4).joined(separator: "/")
 
     /// Throws the error that occurred while the programs were copied, if any.
     static func requireInstalled() throws { _ = try Self.installation.get() }
@@ -24,12 +28,11 @@ enum TestPrograms {
 
     private static let installation: Result<ScratchDirectory, any Error> = Result {
         let scratch = try ScratchDirectory()
-        let repository = "/" + #filePath.split(separator: "/").dropLast(4).joined(separator: "/")
         // Another process makes the copies. A file that this process has open for writing could
         // leak into a concurrently started child, and executing it would then fail with ETXTBSY.
         let log = scratch.path + "/install.log"
         let installer = try ChildProcess(
-            ["/bin/sh", "-ec", Self.script, "sh", "\(getpid())", repository, scratch.path],
+            ["/bin/sh", "-ec", Self.script, "sh", "\(getpid())", Self.repository, scratch.path],
             output: log,
             environment: getenv("HOLDFAST_PROGRAMS").map { ["shipped=\(String(cString: $0))"] }
                 ?? [])
@@ -50,12 +53,14 @@ enum TestPrograms {
         for name in holdfast holdfast-cli holdfastd holdfast-guard holdfast-run; do
             install "${shipped:-$build}/$name" "$3"
         done
-        for name in holdfast-witness holdfast-locker example-migration; do
+        for name in holdfast-witness holdfast-locker conformance-actor example-migration; do
             [ ! -e "$build/$name" ] || install "$build/$name" "$3"
         done
         ldd "$3"/holdfast* | awk '$3 ~ /swift/ { print $3 }' | sort -u | xargs install -t "$3"
         install "$2/Tests/Scripts/port-test-peer" "$3/peer"
         tar -C "$2" --exclude=.build -c examples | tar -C "$3" -x --no-same-owner
+        mkdir "$3/python"
+        cp -r "$2/Sources/Clients/python/holdfast" "$2/Tests/Support/Conformance/actor.py" "$3/python"
         chmod -R a+rX "$3"
         """
 }

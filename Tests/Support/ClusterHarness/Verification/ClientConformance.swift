@@ -1,0 +1,241 @@
+import Glibc
+import TestSupport
+import Testing
+
+/// The scenarios that every client library must pass against real hosts.
+///
+/// An actor is a small program in the client's language, from `Tests/Support/Conformance`. It runs
+/// the step in its arguments, prints `error KIND MESSAGE` if that fails, and then prints `end`. It
+/// keeps running afterwards, so that its exit cannot release a lock.
+///
+/// - `count NAME FILE` locks ten times in each of two threads, and logs the tokens to the file.
+/// - `hold NAME SECONDS FILE [child]` prints `held TOKEN`, and holds the lock until the file exists
+///   or the lock is lost. It then prints `released` or `lost`.
+/// - `values`, `watch`, `lead VALUE FILE`, `observe`, `task ARGUMENT` and `job` use the other
+///   functions of a client.
+struct ClientConformance {
+    /// A running actor.
+    private struct Actor {
+        let process: ChildProcess
+        let output: String
+
+        var lines: [String] { TestFile.read(self.output).split(separator: "\n").map(String.init) }
+
+        /// Waits for a line that begins with `prefix`, and returns the rest of it.
+        @discardableResult
+        func wait(for prefix: String) throws -> String {
+            try MonotonicClock.wait(90, for: "an actor to print '\(prefix)'") {
+                let (isAlive, lines) = (self.process.isAlive, self.lines)
+                if let line = lines.first(where: { $0.hasPrefix(prefix) }) {
+                    return String(line.dropFirst(prefix.count))
+                }
+                guard isAlive, !lines.contains("end") else {
+                    throw HarnessError("an actor ended without printing '\(prefix)': \(lines)")
+                }
+                return nil
+            }
+        }
+
+        func number(after word: String) throws -> Int32 {
+            try #require(Int32(self.wait(for: word + " ")))
+        }
+
+        /// Makes the actor release its lock.
+        func stop() throws { try TestFile.write("", to: self.output + ".stop") }
+    }
+
+    private let cluster: Cluster
+    private let command: [String]
+    /// The user of the actors, who has only grants, or `nil` if the test cannot change users.
+    private var account: TestAccount? { Privileges.isRoot ? .nobody : nil }
+
+    /// Runs the scenarios for the actor that `command` starts.
+    ///
+    /// The Swift library's other functions have their own tests, so its actor has only locks.
+    static func run(_ command: [String], onlyLocks: Bool = false) throws {
+        // These deadlines leave seconds for an agent to restart, and for a holder to react.
+        let options = Cluster.Options(
+            leaseSeconds: 16,
+            leaseSettings: [
+                "heartbeat: 1s", "soft: 8s", "fence: 12s", "wake_up: 2s", "kill: 1500ms",
+            ],
+            isNetworked: Privileges.canCreateNetworkNamespaces)
+        try Cluster.run(options) { cluster in
+            let access = """
+                {others: nothing, grants: [{user: bin, locks: [service]}, {user: nobody, \
+                buckets: {app: write}, queues: [tasks], locks: [app/*]}]}
+                """
+            for host in cluster.hosts { try host.configure("access", access) }
+            try cluster.start()
+            let suite = ClientConformance(cluster: cluster, command: command)
+            try suite.contention()
+            try suite.refusals()
+            try suite.agentRestart()
+            try suite.childProcess()
+            if Privileges.canCreatePIDNamespaces { try suite.container() }
+            if !onlyLocks {
+                try suite.values()
+                try suite.election()
+                try suite.tasksAndJobs()
+            }
+            if options.isNetworked { try suite.partition() }
+        }
+    }
+
+    /// Starts an actor on the host with this index. `STOP` stands for the file that stops it.
+    private func start(
+        _ step: String, at index: Int = 0, prefix: [String] = [], socket: String? = nil
+    )
+        throws -> Actor
+    {
+        let host = self.cluster.hosts[index]
+        let output = self.cluster.scratch.path + "/actor.\(UInt64.random(in: 0...UInt64.max))"
+        let words = step.split(separator: " ").map { $0 == "STOP" ? output + ".stop" : String($0) }
+        let process = try ChildProcess(
+            prefix + (self.account?.commandPrefix ?? []) + self.command + words, output: output,
+            environment: ["HOLDFAST_SOCKET=\(socket ?? host.socket)"])
+        return Actor(process: process, output: output)
+    }
+
+    private func waitForWaiter(of name: String) throws {
+        try MonotonicClock.wait(60, until: "a process to wait for '\(name)'") {
+            (try? self.cluster.whereis(name, at: self.cluster.hosts[0]))?.lock?.waiters.count == 1
+        }
+    }
+
+    private func contention() throws {
+        let trace = self.cluster.scratch.path + "/trace"
+        try TestFile.write("", to: trace)
+        chmod(trace, 0o666)
+        let actors = try (0..<3).map { try self.start("count app/count \(trace)", at: $0) }
+        for actor in actors { try actor.wait(for: "end") }
+        let lines = TestFile.read(trace).split(separator: "\n").map(String.init)
+        let tokens = Set(lines.compactMap { UInt64($0.dropFirst("enter ".count)) }).sorted()
+        #expect(tokens.count == 60)
+        #expect(lines == tokens.flatMap { ["enter \($0)", "leave \($0)"] })
+    }
+
+    private func refusals() throws {
+        let holder = try self.start("hold app/busy 60 STOP")
+        try holder.wait(for: "held")
+        let late = try ["0", "0.5"].map { try self.start("hold app/busy \($0) STOP", at: 1) }
+        for actor in late { try actor.wait(for: "error Busy") }
+        try holder.stop()
+        try holder.wait(for: "released")
+        // The requests that timed out must not get the lock now.
+        try self.start("hold app/busy 60 STOP", at: 2).wait(for: "held")
+        try self.start("hold app/busy 60 STOP", socket: "/nonexistent").wait(
+            for: "error Unreachable")
+        guard self.account != nil else { return }
+        let denial = try self.start("hold other 60 STOP").wait(for: "error PermissionDenied")
+        #expect(denial.contains("{user: nobody, locks: [other]}"))
+    }
+
+    private func agentRestart() throws {
+        let holder = try self.start("hold app/restart 60 STOP", at: 1)
+        let token = try holder.number(after: "held")
+        let waiter = try self.start("hold app/restart 200 STOP", at: 2)
+        try self.waitForWaiter(of: "app/restart")
+        for host in self.cluster.hosts.dropFirst() {
+            try host.restartAgent()
+            try self.cluster.waitUntilServing()
+        }
+        try self.start("hold app/restart 0 STOP").wait(for: "error Busy")
+        #expect(holder.lines == ["held \(token)"] && waiter.lines == [])
+        // The release is sent while the agent is down.
+        self.cluster.hosts[1].killAgent()
+        try holder.stop()
+        try self.cluster.hosts[1].startAgent()
+        try holder.wait(for: "released")
+        #expect(try waiter.number(after: "held") > token)
+        #expect(holder.process.isAlive)
+    }
+
+    private func childProcess() throws {
+        let first = try self.start("hold app/child 60 STOP child")
+        let survivor = try first.number(after: "child")
+        defer { kill(survivor, SIGKILL) }
+        try first.stop()
+        let second = try self.start("hold app/child 60 STOP child", at: 1)
+        let victim = try second.number(after: "child")
+        try self.cluster.expectCommand("holdfast lock app/child --break")
+        try self.start("hold app/child 60 STOP").wait(for: "held")
+        #expect(ProcessTable.isAlive(survivor) && !ProcessTable.isAlive(victim))
+    }
+
+    private func container() throws {
+        let holder = try self.start(
+            "hold app/inside 60 STOP", prefix: Privileges.pidNamespacePrefix + ["--kill-child"])
+        try holder.wait(for: "held")
+        try self.start("hold app/inside 0 STOP", at: 1).wait(for: "error Busy")
+        try self.cluster.expectCommand("holdfast lock app/inside --break")
+        #expect(holder.process.waitForExit(60) != nil)
+    }
+
+    private func values() throws {
+        let actor = try self.start("values")
+        try actor.wait(for: "end")
+        #expect(
+            actor.lines == Array(repeating: "conflict", count: 4) + ["deleted True False", "end"])
+
+        func change(_ words: String) throws {
+            try self.cluster.expectCommand("holdfast kv \(words) --bucket app")
+        }
+        for key in ["w/kept", "w/deleted", "other"] { try change("put \(key) 1") }
+        let watcher = try self.start("watch", at: 2)
+        try change("put w/changed 1")
+        try watcher.wait(for: "w/changed=1")
+        // These changes fall into the gap between two agents.
+        self.cluster.hosts[2].killAgent()
+        try change("delete w/deleted")
+        try change("put w/changed 2 --replace")
+        try self.cluster.hosts[2].startAgent()
+        let expected = ["w/changed=1", "w/changed=2", "w/deleted=1", "w/deleted=gone", "w/kept=1"]
+        for line in expected { try watcher.wait(for: line) }
+        #expect(watcher.lines.sorted() == expected)
+        try self.cluster.waitUntilServing()
+    }
+
+    private func election() throws {
+        let observer = try self.start("observe", at: 2)
+        let first = try self.start("lead first STOP")
+        try observer.wait(for: "leader=first")
+        let second = try self.start("lead second STOP", at: 1)
+        try self.waitForWaiter(of: "app/leader")
+        try first.stop()
+        try observer.wait(for: "leader=second")
+        second.process.kill()
+        try MonotonicClock.wait(60, until: "the value of the dead leader to be deleted") {
+            observer.lines.last == "leader=gone"
+        }
+    }
+
+    private func tasksAndJobs() throws {
+        let directory = self.cluster.scratch.path
+        try TestFile.write(
+            """
+            version: 1
+            queues:
+              tasks: {shell: 'echo "$1" >> ran; test -n "$1"', directory: \(directory)}
+            jobs:
+              service: {command: \(self.command + ["job"]), ready: notify}
+            """, to: directory + "/jobs.yaml")
+        try self.cluster.expectCommand("holdfast apply jobs.yaml")
+        try self.start("task $(id)").wait(for: "done failed")
+        #expect(TestFile.read(directory + "/ran") == "$(id)\n\n")
+        let token = try #require(self.cluster.waitUntilRunning("service", within: 60).token)
+        try self.cluster.retryUntilSuccess("holdfast logs service | grep 'found \(token)$'")
+    }
+
+    private func partition() throws {
+        let holder = try self.start("hold app/partition 60 STOP", at: 2)
+        let token = try holder.number(after: "held")
+        let waiter = try self.start("hold app/partition 200 STOP")
+        try self.waitForWaiter(of: "app/partition")
+        try self.cluster.network.isolate([self.cluster.hosts[2].name])
+        #expect(try waiter.number(after: "held") > token)
+        #expect(holder.lines.contains("lost"), "the holder was not told before the lock passed on")
+        try holder.wait(for: "error LockLost")
+        #expect(holder.process.isAlive, "a holder that releases in time must survive")
+    }
+}

@@ -1,0 +1,69 @@
+import Glibc
+import Holdfast
+
+/// Runs one step of the clients' conformance suite. `ClientConformance` describes the steps.
+@main
+enum ConformanceActor {
+    private static let client = HoldfastClient()
+
+    static func main() async throws {
+        let words = Array(CommandLine.arguments.dropFirst(2))
+        do {
+            if CommandLine.arguments[1] == "count" {
+                try await Self.count(words[0], trace: words[1])
+            } else {
+                try await Self.hold(
+                    words[0], wait: .seconds(Double(words[1]) ?? 0), stopFile: words[2],
+                    hasChild: words.count > 3)
+            }
+        } catch let error as HoldfastError {
+            let names: [HoldfastError.Code: String] = [
+                .busy: "Busy", .lockLost: "LockLost", .notPermitted: "PermissionDenied",
+                .unreachable: "Unreachable",
+            ]
+            Self.say("error \(names[error.code] ?? "\(error.code)") \(error.cause) \(error.hint)")
+        }
+        Self.say("end")
+        try await Task.sleep(for: .seconds(300))
+    }
+
+    private static func say(_ text: String, to file: Int32 = STDOUT_FILENO) {
+        _ = write(file, text + "\n", text.utf8.count + 1)
+    }
+
+    private static func count(_ name: String, trace: String) async throws {
+        let file = open(trace, O_WRONLY | O_APPEND)
+        @Sendable func contend() async throws {
+            for _ in 0..<10 {
+                try await Self.client.withLock(name) { token in
+                    Self.say("enter \(token)", to: file)
+                    try await Task.sleep(for: .milliseconds(5))
+                    Self.say("leave \(token)", to: file)
+                }
+            }
+        }
+        async let other: Void = contend()
+        try await contend()
+        try await other
+    }
+
+    private static func hold(_ name: String, wait: Duration, stopFile: String, hasChild: Bool)
+        async throws
+    {
+        try await Self.client.withLock(name, wait: wait) { token in
+            if hasChild {
+                var child: pid_t = 0
+                posix_spawn(
+                    &child, "/bin/sleep", nil, nil, [strdup("sleep"), strdup("300"), nil], nil)
+                Self.say("child \(child)")
+            }
+            Self.say("held \(token)")
+            while access(stopFile, F_OK) != 0 {
+                guard (try? await Task.sleep(for: .milliseconds(20))) != nil else {
+                    return Self.say("lost")
+                }
+            }
+        }
+        Self.say("released")
+    }
+}
