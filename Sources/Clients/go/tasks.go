@@ -1,0 +1,68 @@
+package holdfast
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/url"
+	"time"
+)
+
+// A TaskRequest describes a task that runs its queue's command.
+type TaskRequest struct {
+	// Arguments are appended to the queue's command.
+	Arguments []string
+	// Key identifies the task, so that it is added only once. The default is a random key.
+	Key string
+	// Delay is the time before the task may run.
+	Delay time.Duration
+}
+
+// A Task is a task in a queue.
+type Task struct {
+	ID string
+	// State is "pending", "running", "done", "failed", "held" or "deleted".
+	State    string
+	Attempts int
+}
+
+// Enqueue adds a task, or returns the one that already has its key. It fails with ErrConflict if
+// that task has failed.
+//
+// It safely repeats a request whose outcome is unknown, for up to 15 seconds. Set the key to be
+// able to repeat it later.
+func (c *Client) Enqueue(ctx context.Context, queue string, request TaskRequest) (task Task, err error) {
+	if request.Key == "" {
+		request.Key = randomID()
+	}
+	body := fields{
+		"arguments": append([]string{}, request.Arguments...), "key": request.Key, "delay": request.Delay.Seconds(),
+	}
+	ctx, cancel := context.WithTimeout(ctx, responseTimeout)
+	defer cancel()
+	for mayExist := false; ; {
+		err = c.call(ctx, "POST", target(nil, "queues", queue, "tasks"), body, &task)
+		if mayExist = mayExist || errors.Is(err, ErrOutcomeUnknown); err == nil || !mayExist {
+			return task, err
+		}
+		if !isTransient(err) || !pause(ctx) {
+			return task, fmt.Errorf("%w: the task '%s' may exist: %v", ErrOutcomeUnknown, request.Key, err)
+		}
+	}
+}
+
+// Wait returns a task when it is no longer pending or running. If ctx ends first, it returns the
+// last known state and the context's error. It fails with ErrNotFound if the task was deleted, or
+// is older than the queue's retention.
+func (c *Client) Wait(ctx context.Context, queue, id string) (task Task, err error) {
+	err = c.call(ctx, "GET", target(nil, "queues", queue, "tasks", id), nil, &task)
+	// The agent holds this request for less than the response timeout.
+	longPoll := target(url.Values{"wait": {"10"}}, "queues", queue, "tasks", id)
+	for isRetry := false; (err == nil || isTransient(err)) && (task.State == "pending" || task.State == "running"); isRetry = true {
+		if isRetry && !pause(ctx) {
+			return task, ctx.Err()
+		}
+		err = c.call(ctx, "GET", longPoll, nil, &task)
+	}
+	return task, err
+}

@@ -1,0 +1,7 @@
+module actor
+
+go 1.19
+
+require holdfast v0.0.0
+
+replace holdfast => ../../../../Sources/Clients/go

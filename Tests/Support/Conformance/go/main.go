@@ -1,0 +1,177 @@
+// Runs one step of the clients' conformance suite. ClientConformance.swift describes the steps.
+package main
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"sync"
+	"time"
+
+	"holdfast"
+)
+
+var (
+	client = holdfast.NewClient("")
+	ctx    = context.Background()
+)
+
+func end() {
+	fmt.Println("end")
+	time.Sleep(300 * time.Second)
+	os.Exit(0)
+}
+
+func check(err error) {
+	if err == nil {
+		return
+	}
+	for name, kind := range map[string]error{
+		"Busy": holdfast.ErrBusy, "LockLost": holdfast.ErrLockLost,
+		"PermissionDenied": holdfast.ErrPermissionDenied, "Unreachable": holdfast.ErrUnreachable,
+	} {
+		if errors.Is(err, kind) {
+			fmt.Println("error", name, err)
+			end()
+		}
+	}
+	panic(err)
+}
+
+func must[Value any](value Value, err error) Value {
+	check(err)
+	return value
+}
+
+func work(held context.Context, token uint64, stopFile string) {
+	fmt.Println("held", token)
+	for _, err := os.Stat(stopFile); err != nil; _, err = os.Stat(stopFile) {
+		select {
+		case <-held.Done():
+			fmt.Println("lost")
+			return
+		case <-time.After(20 * time.Millisecond):
+		}
+	}
+}
+
+func count(name, trace string) {
+	file := must(os.OpenFile(trace, os.O_WRONLY|os.O_APPEND, 0))
+	var group sync.WaitGroup
+	for thread := 0; thread < 2; thread++ {
+		group.Add(1)
+		go func() {
+			defer group.Done()
+			for round := 0; round < 10; round++ {
+				lock := must(client.Lock(ctx, name))
+				fmt.Fprintln(file, "enter", lock.Token())
+				time.Sleep(5 * time.Millisecond)
+				fmt.Fprintln(file, "leave", lock.Token())
+				check(lock.Unlock())
+			}
+		}()
+	}
+	group.Wait()
+}
+
+func hold(name, seconds, stopFile string, hasChild bool) {
+	var lock *holdfast.Lock
+	if seconds == "0" {
+		lock = must(client.TryLock(ctx, name))
+	} else {
+		wait, cancel := context.WithTimeout(ctx, must(time.ParseDuration(seconds+"s")))
+		lock = must(client.Lock(wait, name))
+		cancel()
+	}
+	if hasChild {
+		child := exec.Command("sleep", "300")
+		check(child.Start())
+		fmt.Println("child", child.Process.Pid)
+	}
+	work(lock.Context(), lock.Token(), stopFile)
+	check(lock.Unlock())
+	fmt.Println("released")
+}
+
+func values() {
+	const key = "a b+c/é"
+	first := must(client.Put(ctx, "app", key, []byte{0xff, 0}, holdfast.IfToken(0)))
+	if read := must(client.Get(ctx, "app", key)); !bytes.Equal(read.Value, []byte{0xff, 0}) || read.Token != first.Token {
+		panic(read)
+	}
+	second := must(client.Put(ctx, "app", key, nil,
+		holdfast.IfToken(first.Token), holdfast.WithTTL(10*time.Minute), holdfast.WithFence(2)))
+	for _, option := range []holdfast.PutOption{holdfast.IfToken(0), holdfast.IfToken(first.Token), holdfast.WithFence(1)} {
+		if _, err := client.Put(ctx, "app", key, nil, option); errors.Is(err, holdfast.ErrConflict) {
+			fmt.Println("conflict")
+		}
+	}
+	if errors.Is(client.CompareAndDelete(ctx, "app", key, first.Token), holdfast.ErrConflict) {
+		fmt.Println("conflict")
+	}
+	check(client.CompareAndDelete(ctx, "app", key, second.Token))
+	_, missingValue := client.Get(ctx, "app", key)
+	_, missingJob := client.Whereis(ctx, "app/none")
+	for _, err := range []error{client.Delete(ctx, "app", key), missingValue, missingJob} {
+		if !errors.Is(err, holdfast.ErrNotFound) {
+			panic(err)
+		}
+	}
+	fmt.Println("deleted True False")
+}
+
+func show(key string, entry *holdfast.Entry) {
+	if entry == nil {
+		entry = &holdfast.Entry{Value: []byte("gone")}
+	}
+	fmt.Printf("%s=%s\n", key, entry.Value)
+}
+
+func task(argument string) {
+	request := holdfast.TaskRequest{Arguments: []string{argument}, Key: "once"}
+	first := must(client.Enqueue(ctx, "tasks", request))
+	if again := must(client.Enqueue(ctx, "tasks", request)); again.ID != first.ID {
+		panic(again)
+	}
+	empty := must(client.Enqueue(ctx, "tasks", holdfast.TaskRequest{}))
+	fmt.Println(must(client.Wait(ctx, "tasks", first.ID)).State, must(client.Wait(ctx, "tasks", empty.ID)).State)
+}
+
+func job() {
+	run, _ := holdfast.CurrentJob()
+	check(run.NotifyReady())
+	check(run.NotifyAlive())
+	own := holdfast.Location{Host: run.Host, PID: os.Getpid(), Token: run.Token}
+	for found, _ := client.Whereis(ctx, run.Key); found != own; found, _ = client.Whereis(ctx, run.Key) {
+		time.Sleep(50 * time.Millisecond)
+	}
+	fmt.Println("found", run.Token)
+}
+
+func main() {
+	election := client.Election("app", "leader")
+	switch words := os.Args[2:]; os.Args[1] {
+	case "count":
+		count(words[0], words[1])
+	case "hold":
+		hold(words[0], words[1], words[2], len(words) > 3)
+	case "values":
+		values()
+	case "watch":
+		check(client.Watch(ctx, "app", "w/", show))
+	case "lead":
+		term := must(election.Campaign(ctx, []byte(words[0])))
+		work(term.Context(), term.Token(), words[1])
+		check(term.Resign())
+	case "observe":
+		check(election.Observe(ctx, func(entry *holdfast.Entry) { show("leader", entry) }))
+	case "task":
+		task(words[0])
+	case "job":
+		job()
+	}
+	end()
+}
