@@ -480,6 +480,7 @@ if Context.environment["HOLDFAST_GATE"] != nil {
             swiftSettings: settings + [.unsafeFlags(["-Onone", "-no-static-stdlib"])],
             linkerSettings: [.unsafeFlags(["-no-static-stdlib"])]),
         tool("conformance-actor", ["Holdfast"], path: "Tests/Support/Conformance/swift"),
+        tool("example-billing", ["Holdfast"], path: "Tests/Support/example-billing"),
         tool("holdfast-locker", ["Holdfast"], path: "Tests/Support/holdfast-locker"),
         // The example has its own manifest for users. This target lets the tests run it.
         tool("example-migration", ["Holdfast"], path: "examples/migration/Sources/migration"),
@@ -522,7 +523,9 @@ if let selection = Context.environment["HOLDFAST_TESTS"] {
         "HoldfastGuardTests": ["holdfast-witness"],
         "GuardGateTests": ["holdfast-guard", "holdfast-run", "holdfastd"],
         "SmokeTests": cluster,
-        "EndToEndTests": cluster + ["conformance-actor", "holdfast-locker", "example-migration"],
+        "EndToEndTests": cluster + [
+            "conformance-actor", "holdfast-locker", "example-billing", "example-migration",
+        ],
     ]
     var needed = Set<String>()
     var pending = selection.split(separator: ",").map(String.init)

@@ -146,7 +146,7 @@ package struct HostConfiguration: Equatable, Sendable {
             /// The name or ID of the user or group.
             package var account: String
             package var isGroup = false
-            /// The names for each kind of access. A name that ends in `*` is a prefix.
+            /// The names for each kind of access, where a final `*` matches any suffix.
             package var names: [GrantedAccess: [String]]
 
             package init(account: String, isGroup: Bool = false, names: [GrantedAccess: [String]]) {

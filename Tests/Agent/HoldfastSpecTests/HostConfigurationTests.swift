@@ -167,6 +167,14 @@ struct HostConfigurationTests {
                 "access: {locks: [a*b]}",
                 ["f:3:18: 'a*b' is not a lock name, or a prefix followed by one '*'"]
             ),
+            (
+                "access: {grants: [{queues: [q]}]}",
+                ["f:3:19: a grant requires either 'user' or 'group'"]
+            ),
+            (
+                "access: {grants: [{user: a, buckets: {.tasks: read}}]}",
+                ["f:3:39: '.tasks' is not a bucket name, or a prefix followed by one '*'"]
+            ),
             ("discover: {}", ["f:3:11: 'discover' requires exactly one of 'dns' and 'exec'"]),
             (
                 "discover: {exec: /bin/peers}",

@@ -25,10 +25,26 @@ struct QueueFileTests {
         (policy.lostRetries, policy.lostDelay) = (7, .seconds(3))
         policy.rateLimit = RateLimit(count: 100, period: .seconds(60))
         #expect(job.spec.queue == policy && job.spec.user == "media")
+        #expect(job.spec.taskProgram == nil)
         #expect(try JobDocument(job.spec).spec() == job.spec)
         #expect(
             try JobsFile.parse(text: JobsFile.serialize([(job.key, job.spec)]), file: "f").jobs.map(
                 \.spec) == [job.spec])
+    }
+
+    @Test(
+        "A queue's program precedes the arguments of a task, and round-trips",
+        arguments: [
+            ("command: [send, --]", ["send", "--", "a"]),
+            ("shell: send", ["/bin/sh", "-c", "send", "sh", "a"]),
+            ("command: [send], container: {image: mail}", ["send", "a"]), ("", ["", "a"]),
+        ])
+    func program(fields: String, command: [String]) throws {
+        let file = try JobsFile.parse(text: "{version: 1, queues: {q: {\(fields)}}}", file: "f")
+        let spec = try #require(file.jobs.first?.spec)
+        let task = QueuedTask(command: ["", "a"], added: WallTime(milliseconds: 0))
+        #expect(task.job(in: spec).command == command)
+        #expect(try JobDocument(spec).spec() == spec)
     }
 
     @Test(
@@ -44,7 +60,7 @@ struct QueueFileTests {
         "An invalid queue is rejected with a specific error",
         arguments: [
             ("q: {concurency: 1}", "'concurrency'"), ("q: {concurrency: 0}", "256"),
-            ("q: {shell: id}", "a queue cannot have 'shell'"), ("a/b: {}", "cannot contain '/'"),
+            ("q: {port: 8000}", "a queue cannot have 'port'"), ("a/b: {}", "cannot contain '/'"),
             ("q: {rate_limit: 10}", "COUNT/PERIOD"), ("q: {rate_limit: 0/1s}", "COUNT/PERIOD"),
             ("q: {rate_limit: 1/10ms}", "from 1s"), ("q: {rate_limit: 1/}", "COUNT/PERIOD"),
             ("web: {}", "a job with the same name"),

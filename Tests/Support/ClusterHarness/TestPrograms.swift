@@ -11,6 +11,7 @@ enum TestPrograms {
     static var runner: String { self.directory + "/holdfast-run" }
     static var command: String { self.directory + "/holdfast" }
     static var locker: String { self.directory + "/holdfast-locker" }
+    static var billing: String { self.directory + "/example-billing" }
     static var migration: String { self.directory + "/example-migration" }
     static var swiftActor: String { self.directory + "/conformance-actor" }
     static var pythonActor: String { self.directory + "/python/actor.py" }
@@ -53,10 +54,10 @@ enum TestPrograms {
         for name in holdfast holdfast-cli holdfastd holdfast-guard holdfast-run; do
             install "${shipped:-$build}/$name" "$3"
         done
-        for name in holdfast-witness holdfast-locker conformance-actor example-migration; do
+        for name in holdfast-witness holdfast-locker conformance-actor example-billing example-migration; do
             [ ! -e "$build/$name" ] || install "$build/$name" "$3"
         done
-        ldd "$3"/holdfast* | awk '$3 ~ /swift/ { print $3 }' | sort -u | xargs install -t "$3"
+        ldd "$3"/holdfast* $(ls "$3"/example-* 2>/dev/null) | awk '$3 ~ /swift/ { print $3 }' | sort -u | xargs install -t "$3"
         install "$2/Tests/Scripts/port-test-peer" "$3/peer"
         tar -C "$2" --exclude=.build -c examples | tar -C "$3" -x --no-same-owner
         mkdir "$3/python"

@@ -40,6 +40,7 @@ def measure(operation: Callable[[], None]) -> float:
     return (time.perf_counter() - start) * 1000
 
 
-floor, cost = map(statistics.median, zip(*((measure(bare), measure(library)) for _ in range(500))))
+times = [(measure(bare), measure(library)) for _ in range(500)]
+floor, cost = (statistics.median(pair[side] for pair in times) for side in (0, 1))
 print(f"Python: {cost:.2f} ms, bare requests: {floor:.2f} ms, ratio {cost / floor:.2f}")
 sys.exit(int(cost > 2 * floor))

@@ -183,8 +183,8 @@ struct LockCommand: ParsableCommand {
         case (false, .some):
             throw ValidationError("a command and --pid cannot be used together")
         case (true, .some(let number)):
-            guard number > 1 else {
-                throw ValidationError("--pid must be a process ID greater than 1")
+            guard number > 0 else {
+                throw ValidationError("--pid must be a process ID greater than 0")
             }
         case (false, nil): break
         }

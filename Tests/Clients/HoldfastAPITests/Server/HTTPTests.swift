@@ -191,7 +191,7 @@ struct HTTPTests {
         for (target, body, cause) in [
             (
                 "/v1/locks/x", #"{"pid":1,"scope":"connection","wait":false}"#,
-                "did you mean 'waits'?"
+                "did you mean 'timeout'?"
             ),
             ("/v1/locks/x", #"{"pid":1,"scope":"connection","earlier":[null]}"#, "earlier[0]"),
             ("/v1/delete", #"{"keys":["a"],"prefix":"b"}"#, "'prefix'"),

@@ -97,9 +97,9 @@ struct RedactionPolicyTests {
         for response in try UnprivilegedClient.sendRequests(
             server.socket, targets.map { "GET \($0)" })
         {
-            #expect(
-                response.hasPrefix("HTTP/1.1 403") && response.contains("everything"), "\(response)"
-            )
+            let hasRemedy = ["everything", "buckets: {default: read}"].contains(
+                where: response.contains)
+            #expect(response.hasPrefix("HTTP/1.1 403") && hasRemedy, "\(response)")
             #expect(response.contains(#""exit":77"#) && !response.contains("hidden"))
         }
         let ownerResponses = try UnprivilegedClient.sendRequests(

@@ -83,7 +83,7 @@ struct LockCommandTests {
         try server.waitUntil("the waiter to queue") { _ in
             server.lockRequests.count == 2
         }
-        let process = server.lockRequests[1].pid
+        let process = try #require(server.lockRequests[1].pid)
         kill(process, SIGKILL)
         let result = waiter.waitForExit()
         #expect(result.status == 137 && result.output == "")

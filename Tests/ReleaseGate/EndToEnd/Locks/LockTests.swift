@@ -381,7 +381,7 @@ extension EndToEndTests {
                 #expect(try next.waitForExit() == 0)
                 let foreign = try CompletedCommand.run(
                     ["lock", "p", "--pid", "1"], socket: cluster.hosts[0].socket, cluster.scratch)
-                #expect(foreign.status == 64)
+                #expect(foreign.status == 77)
             }
         }
 

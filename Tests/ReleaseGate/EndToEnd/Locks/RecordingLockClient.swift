@@ -95,7 +95,7 @@ final class RecordingLockClient {
     private func handle(_ document: LockDocument, _ recorder: inout Recorder) -> Bool {
         let now = Self.now()
         switch document.state {
-        case .expiring: break
+        case .expiring: return true
         case .queued:
             if self.queuePosition == nil {
                 recorder.complete(self.joinOperation, .joined(nil), at: now)

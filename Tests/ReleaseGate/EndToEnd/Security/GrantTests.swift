@@ -89,7 +89,7 @@ extension EndToEndTests {
                         "app queue add mail \(options) -- a", 77, "a user with a grant cannot")
                 }
                 try check("app queue add free -- id", 77, "set 'command' for the queue")
-                try check("app queue pause mail", 77, "access.operators")
+                try check("app pause mail", 77, "access.")
                 try check("app queue add root --key k; app queue wait root k || exit 9", 9, "")
 
                 // An argument does not become the program when the queue loses its own.

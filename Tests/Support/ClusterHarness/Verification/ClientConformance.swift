@@ -82,7 +82,9 @@ struct ClientConformance {
         }
     }
 
-    /// Starts an actor on the host with this index. `STOP` stands for the file that stops it.
+    /// Starts an actor on the host with this index.
+    ///
+    /// `STOP` stands for the file that stops it.
     private func start(
         _ step: String, at index: Int = 0, prefix: [String] = [], socket: String? = nil
     )

@@ -1,7 +1,7 @@
 import Glibc
 import Holdfast
 
-/// Runs one step of the clients' conformance suite. `ClientConformance` describes the steps.
+/// Runs one step of the clients' conformance suite, as `ClientConformance` describes it.
 @main
 enum ConformanceActor {
     private static let client = HoldfastClient()
