@@ -17,6 +17,7 @@ extension ExternalStore {
     {
         let since =
             self.observed.flatMap { $0.bytes == bytes ? $0.since : nil } ?? outbox.now.clocks
+        if let observed = self.observed, observed.bytes != bytes { self.isAfterOutage = false }
         self.observed = (bytes, since)
         let configuration = context.configuration
         let head = bytes.flatMap { try? StoreHead(bytes: $0) }
@@ -67,6 +68,12 @@ extension ExternalStore {
         let watermark = self.watermark?.cluster == known.cluster ? self.watermark : nil
         // The head of the cluster from before a recovery.
         guard head.cluster == known.cluster else { return watermark != nil }
+        // A standby may have taken over an older head, and since have made more commits.
+        if let watermark, watermark.version < head.takeoverVersion,
+            watermark.commitNumber >= head.takeoverCommit
+        {
+            return true
+        }
         return head.commitNumber < watermark?.commitNumber ?? 0
             || head.version + 1 < context.newestVersion
             || head.version == known.version && known.voters != [head.voter]
@@ -78,7 +85,8 @@ extension ExternalStore {
     ) {
         let now = outbox.now.clocks
         let interval = self.lease.heartbeatInterval
-        let isSilent = now.voterElapsed(since: since) >= interval
+        // V7: only the voter may know that the store has lost commits, so it gets time to return.
+        let isSilent = now.voterElapsed(since: since) >= interval * (self.isAfterOutage ? 3 : 1)
         guard !context.isDiskStalled else { return }
         if head.state == .uploading {
             guard head.voter == self.localVoter else {
@@ -106,6 +114,7 @@ extension ExternalStore {
         next.state = .serving
         next.commitNumber += 1
         next.lastChange = next.commitNumber
+        (next.takeoverVersion, next.takeoverCommit) = (next.version, next.commitNumber)
         self.headCall = PendingCall(
             call: .commit(StoreCommit(expected: head.bytes, head: next.bytes)),
             result: Ownership(

@@ -113,6 +113,8 @@ struct ExternalStore: Sendable {
     private var renewalNanoseconds = Int64.min / 2
     /// The head of the latest read, and when the reads began to return it.
     var observed: (bytes: [UInt8]?, since: ClockReading)?
+    /// Whether the head has not been seen to change since a long failure of the store.
+    var isAfterOutage = false
     /// When this host last tried to take over from an isolated voter (V9).
     var lastRescue: ClockReading?
     /// The latest commit that this host has seen (V7).
@@ -346,6 +348,11 @@ struct ExternalStore: Sendable {
         self.record(.failed(error), &outbox)
         // The voter may be alive, and unable to reach the store like this host.
         self.observed = nil
+        if let start = self.problemStart,
+            outbox.now.clocks.voterElapsed(since: start) >= self.lease.heartbeatInterval * 2
+        {
+            self.isAfterOutage = true
+        }
         // mutant v3SameCommitIsRepeated: if self.ownership != nil { self.headCall = nil; return [] }
         self.headCall?.scheduleRetry(self.lease, outbox)
         if outbox.now.clocks.voterElapsed(since: pending.created) > self.lease.hardDeadline {

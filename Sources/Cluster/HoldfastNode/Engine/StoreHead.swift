@@ -33,6 +33,9 @@ package struct StoreHead: Hashable, Sendable {
     package var commitNumber: UInt64 = 1
     /// The number of the latest commit that changed the rows or the voter.
     package var lastChange: UInt64 = 1
+    /// The version and the commit number of the latest takeover.
+    package var takeoverVersion: UInt64 = 0
+    package var takeoverCommit: UInt64 = 0
     /// An upper bound on all ballot counters that a reply has reflected (P5).
     package var ceiling: UInt64 = 0
 
@@ -64,6 +67,8 @@ extension StoreHead {
         out.write(self.state.rawValue)
         out.write(self.commitNumber)
         out.write(self.lastChange)
+        out.write(self.takeoverVersion)
+        out.write(self.takeoverCommit)
         out.write(self.ceiling)
         return out.bytes
     }
@@ -80,6 +85,7 @@ extension StoreHead {
             voter: .init(host: try input.hostName(), acceptor: try input.identifier()),
             nonce: try input.integer(), state: try input.tag(State.self),
             commitNumber: try input.counter(), lastChange: try input.counter(),
+            takeoverVersion: try input.counter(), takeoverCommit: try input.counter(),
             ceiling: try input.counter())
         try input.finish()
     }

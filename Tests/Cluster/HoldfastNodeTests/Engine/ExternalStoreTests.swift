@@ -195,6 +195,22 @@ struct ExternalStoreTests {
         #expect(["x", "y"].map { cluster.value(of: $0, at: c) } == ["new", "new"])
     }
 
+    @Test("A fork is found even after the new voter has made more commits than were lost (V7)")
+    func shortFork() throws {
+        var cluster = try self.cluster(standbys: 1)
+        cluster.crashAgent(b)
+        let snapshot = cluster.store
+        cluster.set("x", to: "lost", at: a)
+        cluster.run(for: .seconds(2))
+        cluster.crashAgent(a)
+        cluster.store = snapshot
+        cluster.start(b)
+        cluster.run(for: .seconds(30))
+        cluster.start(a)
+        cluster.run(for: .seconds(15))
+        #expect(try self.head(cluster).state == .diverged)
+    }
+
     @Test("If the recovering host fails before its upload, the others recover without it (V10)")
     func abandonedRecovery() throws {
         var cluster = try self.cluster()
