@@ -133,6 +133,9 @@ let package = Package(
         systemLibrary("Consensus/CSQLite", pkgConfig: "sqlite3", apt: "libsqlite3-dev"),
         module("Consensus/HoldfastEngine"),
         module(
+            "Consensus/HoldfastPostgreSQL",
+            ["HoldfastEngine", "HoldfastSpec", "HoldfastSystem", system]),
+        module(
             "Consensus/HoldfastEtcd",
             [
                 "HoldfastEngine", "HoldfastJSON", "HoldfastSpec", "HoldfastSystem", nioCore,
@@ -165,7 +168,8 @@ let package = Package(
                 "HoldfastCalendar", "HoldfastControllers", "HoldfastCore", "HoldfastDashboard",
                 "HoldfastEngine", "HoldfastEtcd", "HoldfastGuardCore", "HoldfastJSON",
                 "HoldfastLinux", "HoldfastListeners", "HoldfastNode", "HoldfastPaxos",
-                "HoldfastProcesses", "HoldfastRecords", "HoldfastRunCore", "HoldfastSequences",
+                "HoldfastPostgreSQL", "HoldfastProcesses", "HoldfastRecords", "HoldfastRunCore",
+                "HoldfastSequences",
                 "HoldfastServer", "HoldfastSessions", "HoldfastShell", "HoldfastSpec",
                 "HoldfastStorage", "HoldfastSystem", "HoldfastTransport", "HoldfastTrust",
                 argumentParser, logging, nioCore, nioPosix, system,
@@ -296,7 +300,8 @@ let package = Package(
         tests(
             "Consensus/HoldfastEngineTests",
             [
-                "ClusterHarness", "HoldfastEngine", "HoldfastEtcd", "HoldfastSpec", "MemoryStore",
+                "ClusterHarness", "HoldfastEngine", "HoldfastEtcd", "HoldfastPostgreSQL",
+                "HoldfastSpec", "MemoryStore",
                 nioPosix,
             ]),
         tests("Cluster/HoldfastRecordsTests", ["HoldfastCore", "HoldfastRecords"]),

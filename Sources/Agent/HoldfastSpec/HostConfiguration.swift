@@ -42,8 +42,8 @@ package struct HostConfiguration: Equatable, Sendable {
     /// Whether the audit trail includes value writes and sequence numbers.
     package var auditsValues = false
     package var lease: LeaseSettings
-    /// How to reach etcd, or `nil` if this host never votes in a cluster whose state is there.
-    package var etcd: EtcdSettings?
+    /// How to reach an external store, or `nil` if this host never votes in a cluster on one.
+    package var store: StoreSettings?
 
     package init(
         name: HostName, labels: [Label] = [], dataDirectory: String, logsDirectory: String,

@@ -8,12 +8,15 @@ package enum Engine: UInt8, Hashable, Sendable, CaseIterable, CustomStringConver
     case builtin = 0
     /// A sole voter stores each record in etcd.
     case etcd = 1
+    /// A sole voter stores each record in PostgreSQL.
+    case postgresql = 2
 
     /// The name by which users select the engine.
     package var description: String {
         switch self {
         case .builtin: "builtin"
         case .etcd: "etcd"
+        case .postgresql: "postgresql"
         }
     }
 }

@@ -4,7 +4,9 @@ import Testing
 @Suite("The engine in the host configuration")
 struct EngineConfigurationTests {
     private func parse(_ engine: String) throws(InvalidConfigFileError) -> EtcdSettings? {
-        try HostConfiguration.parse(text: "name: h1\nengine: \(engine)\n", file: "/etc/h.yaml").etcd
+        let text = "name: h1\nengine: \(engine)\n"
+        let store = try HostConfiguration.parse(text: text, file: "/etc/h.yaml").store
+        return if case .etcd(let etcd) = store { etcd } else { nil }
     }
 
     @Test("All fields are read, and a prefix always ends in a slash")
@@ -27,6 +29,11 @@ struct EngineConfigurationTests {
         "An error says what to write, and quotes no password",
         arguments: [
             ("etcd", "or a mapping such as"), ("{}", "'engine' requires 'etcd'"),
+            ("{postgresql: {}}", "requires 'url'"), ("{postgresql: {url: db}}", "a connection URI"),
+            ("{postgresql: {url: 'postgresql://u:secret@db'}}", "set 'password_file'"),
+            ("{postgresql: {url: 'postgresql://db?password=secret'}}", "set 'password_file'"),
+            ("{postgresql: {url: 'host=db password=secret'}}", "set 'password_file'"),
+            ("{etcd: {}, postgresql: {}}", "but not both"),
             ("{etcd: {}}", "requires 'endpoints'"),
             ("{etcd: {endpoints: ['e1:2379']}}", "a URL with a port"),
             ("{etcd: {endpoints: ['https://u:secret@e1:2379']}}", "cannot contain credentials"),

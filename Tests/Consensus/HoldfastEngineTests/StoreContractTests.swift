@@ -1,5 +1,6 @@
 import HoldfastEngine
 import HoldfastEtcd
+import HoldfastPostgreSQL
 import HoldfastSpec
 import MemoryStore
 import NIOPosix
@@ -7,23 +8,33 @@ import Testing
 
 @testable import ClusterHarness
 
-/// The contract of `StoreCall`, on the store in memory and, in the gate, on a real etcd.
+/// The contract of `StoreCall`, on the store in memory and, in the gate, on the real stores.
 @Suite("Store contract", .serialized, .timeLimit(.minutes(5)))
 struct StoreContractTests {
-    enum Kind: CaseIterable { case memory, etcd }
+    enum Kind: CaseIterable { case memory, etcd, postgresql, pooledPostgreSQL }
 
     private typealias Perform = (StoreCall, _ cluster: String) throws -> StoreResponse
 
-    private static let kinds =
-        EtcdServers.Options.fromEnvironment == nil ? [.memory] : Kind.allCases
+    private static let kinds: [Kind] =
+        [.memory] + (EtcdServers.Options.fromEnvironment == nil ? [] : [.etcd])
+        + (PostgreSQLServers.Options.fromEnvironment == nil
+            ? [] : [.postgresql, .pooledPostgreSQL])
 
     private static func withStore(_ kind: Kind, _ body: (Perform) throws -> Void) throws {
-        guard kind == .etcd else {
+        guard kind != .memory else {
             var stores: [String: MemoryStore] = [:]
             return try body { try stores[$1, default: MemoryStore()].perform($0) }
         }
         let scratch = try ScratchDirectory()
         defer { scratch.remove() }
+        guard kind == .etcd else {
+            let servers = try PostgreSQLServers(.init(hasPooler: kind != .postgresql), in: scratch)
+            defer { servers.destroy() }
+            try servers.create()
+            let client = PostgreSQLClient(
+                .init(url: servers.url, passwordFile: servers.passwordFile))
+            return try body { try client.perform($0, cluster: $1, timeout: .seconds(30)) }
+        }
         let servers = try EtcdServers(.init(), in: scratch)
         defer { servers.destroy() }
         try servers.create()

@@ -37,12 +37,15 @@ final class Cluster {
         var hasPorts = false
         /// The etcd cluster that stores the state, or `nil` for the built-in engine.
         var etcd = EtcdServers.Options.fromEnvironment
+        /// The PostgreSQL servers that store the state instead.
+        var postgresql = PostgreSQLServers.Options.fromEnvironment
     }
 
     let scratch: ScratchDirectory
     let options: Options
     let hosts: [TestHost]
     let etcd: EtcdServers?
+    let postgresql: PostgreSQLServers?
     private let networkSwitch: NetworkSwitch?
 
     /// Creates a cluster without starting it, passes it to `body`, and then destroys it.
@@ -92,13 +95,19 @@ final class Cluster {
         self.scratch = scratch
         self.options = options
         let names = (1...options.size).map { "h\($0)" }
-        let members = (0..<(options.etcd?.size ?? 0)).map { "e\($0 + 1)" }
+        let members =
+            (0..<(options.etcd?.size ?? 0)).map { "e\($0 + 1)" } + (options.postgresql?.names ?? [])
         let networkSwitch =
             options.isNetworked ? try NetworkSwitch(names + members, seed: TestRandom().seed) : nil
         self.networkSwitch = networkSwitch
         self.etcd = try options.etcd.map {
             try EtcdServers(
                 $0, in: scratch, namespaces: networkSwitch?.namespaces.suffix($0.size) ?? [],
+                hasStallingDisks: options.hasStallingDisks)
+        }
+        self.postgresql = try options.postgresql.map {
+            try PostgreSQLServers(
+                $0, in: scratch, namespaces: networkSwitch?.namespaces.suffix($0.names.count) ?? [],
                 hasStallingDisks: options.hasStallingDisks)
         }
         let ports =
@@ -120,6 +129,7 @@ final class Cluster {
         }
         networkSwitch?.start()
         try self.etcd?.create()
+        try self.postgresql?.create()
     }
 
     /// The switch that connects the hosts.
@@ -131,6 +141,9 @@ final class Cluster {
             return networkSwitch
         }
     }
+
+    /// The value of `engine` in the host configurations, or `nil` for the built-in engine.
+    var engine: String? { self.etcd?.configuration() ?? self.postgresql?.configuration }
 
     var leaseSeconds: Double { self.options.leaseSeconds }
 
@@ -158,7 +171,7 @@ final class Cluster {
             lease: {\(lease.joined(separator: ", "))}
             labels: {zone: z\(host.name.dropFirst())}
             \(host.disk.map { "data: \($0.path)" } ?? "")
-            \(self.etcd.map { "engine: \($0.configuration())" } ?? "")
+            \(self.engine.map { "engine: \($0)" } ?? "")
             \(appending)
             """
     }
@@ -208,7 +221,7 @@ final class Cluster {
         for host in self.hosts { try host.waitUntilResponding() }
         try first.api.send(EndpointRequest(.createCluster).with(.newClusterName, "test"))
         for host in self.hosts.dropFirst() { try host.join(first) }
-        guard self.etcd == nil else { return }
+        guard self.engine == nil else { return }
         let voterCount =
             self.options.voterCount ?? [7, 5, 3, 1].first { $0 <= self.hosts.count } ?? 1
         if voterCount > 3 {
@@ -229,7 +242,7 @@ final class Cluster {
         }
     }
 
-    /// The host that the first responding host knows as the voter of a cluster on etcd.
+    /// The host that the first responding host knows as the voter of a cluster on an external store.
     var voter: TestHost {
         get throws {
             let engine = self.hosts.lazy.compactMap { try? $0.api.send(.status).engine }.first
@@ -243,6 +256,7 @@ final class Cluster {
         for host in self.hosts { host.kill() }
         for host in self.hosts { host.destroy() }
         self.etcd?.destroy()
+        self.postgresql?.destroy()
         self.networkSwitch?.stop()
         for host in self.hosts { host.disk?.remove() }
         let leaks = self.hosts.flatMap(\.leakedResources)

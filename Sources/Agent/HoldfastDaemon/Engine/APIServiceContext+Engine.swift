@@ -45,12 +45,13 @@ extension APIServiceContext {
         guard case .store(let engine, .foreign) = refusal, let store = self.hostInfo.store else {
             return MembershipFormatter.failure(refusal, summary, in: cluster, self.node.cache.hosts)
         }
+        let location = store.location(of: cluster)
         return APIFailure(
             status: 409, summary: summary,
-            why: "\(engine) already has another cluster under \(store.location(of: cluster))",
+            why: "\(engine) already has another cluster under \(location.text)",
             next: (name == nil
                 ? "" : "to add this host to that cluster, use 'holdfast join'. Otherwise, ")
-                + "set another 'prefix' under 'engine' and restart the agent. Only if that cluster "
+                + "\(location.alternative). Only if that cluster "
                 + "is gone for good, delete its data with \(store.deleteCommand(for: cluster))",
             exit: .configuration)
     }

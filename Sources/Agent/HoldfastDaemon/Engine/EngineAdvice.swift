@@ -68,7 +68,7 @@ struct EngineAdvice {
         let lost = self.status.unreachableMembers.map(\.text).joined(separator: ",")
         let steps =
             (problem == .empty
-                ? "check that 'engine' names the right servers and prefix. If the data is lost, "
+                ? "check that 'engine' names the right store. If the data is lost, "
                 : "")
             + "run 'holdfast recover' \(host.map { "on \($0)" } ?? "here"), which uses the newest "
             + "data of all hosts."
@@ -144,9 +144,9 @@ struct EngineAdvice {
         case .notConfigured: "use a host that has 'engine' in its host configuration"
         case .restored: "run 'holdfast recover'"
         case .empty:
-            "set 'engine' to the same servers and prefix as on the other hosts, and restart the agent"
+            "set 'engine' to the same store as on the other hosts, and restart the agent"
         case .foreign:
-            "check that 'engine' names the right servers and prefix. If an old snapshot was restored "
+            "check that 'engine' names the right store. If an old snapshot was restored "
                 + "there, 'holdfast recover' says how to replace it"
         }
     }

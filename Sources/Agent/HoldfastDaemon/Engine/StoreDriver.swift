@@ -4,6 +4,7 @@ import HoldfastEtcd
 import HoldfastLinux
 import HoldfastNode
 import HoldfastPaxos
+import HoldfastPostgreSQL
 import HoldfastSpec
 import NIOCore
 import NIOPosix
@@ -19,13 +20,16 @@ final class StoreDriver: Sendable {
         private let client = Mutex<(any StoreClient)?>(nil)
         private let makeClient: @Sendable () -> sending any StoreClient
 
-        init(isUrgent: Bool, _ settings: EtcdSettings) {
-            let loop = MultiThreadedEventLoopGroup(numberOfThreads: 1).next()
-            self.makeClient = { EtcdClient(settings, on: loop) }
+        init(isUrgent: Bool, _ settings: StoreSettings) {
+            switch settings {
+            case .etcd(let etcd):
+                let loop = MultiThreadedEventLoopGroup(numberOfThreads: 1).next()
+                if isUrgent { loop.execute { CurrentThread.enableRealtimePriority() } }
+                self.makeClient = { EtcdClient(etcd, on: loop) }
+            case .postgresql(let database): self.makeClient = { PostgreSQLClient(database) }
+            }
             self.thread.start()
-            guard isUrgent else { return }
-            loop.execute { CurrentThread.enableRealtimePriority() }
-            self.thread.submit { _ in CurrentThread.enableRealtimePriority() }
+            if isUrgent { self.thread.submit { _ in CurrentThread.enableRealtimePriority() } }
         }
 
         func run(_ body: @escaping @Sendable (any StoreClient) -> Void) {
@@ -39,27 +43,40 @@ final class StoreDriver: Sendable {
         }
     }
 
-    let engine = Engine.etcd
-    private let settings: EtcdSettings
+    private let settings: StoreSettings
     private let head: Lane
     private let rows: Lane
     private let requests: Lane
 
     /// Starts the threads, or returns `nil` if the configuration names no external store.
     init?(_ configuration: HostConfiguration) {
-        guard let settings = configuration.etcd else { return nil }
+        guard let settings = configuration.store else { return nil }
         self.settings = settings
         self.head = Lane(isUrgent: true, settings)
         self.rows = Lane(isUrgent: false, settings)
         self.requests = Lane(isUrgent: false, settings)
     }
 
-    /// Returns the place of a cluster's data, for messages.
-    func location(of cluster: String) -> String { self.settings.prefix(of: cluster) }
+    var engine: Engine { if case .etcd = self.settings { .etcd } else { .postgresql } }
 
-    /// Returns the quoted commands that delete a cluster's data, and nothing else below its prefix.
+    /// Returns the place of a cluster's data and the way to choose another, for messages.
+    func location(of cluster: String) -> (text: String, alternative: String) {
+        guard case .etcd(let etcd) = self.settings else {
+            return ("the name \(cluster)", "use another name, or another database in 'engine'")
+        }
+        return (
+            etcd.prefix(of: cluster), "set another 'prefix' under 'engine' and restart the agent"
+        )
+    }
+
+    /// Returns the quoted commands that delete a cluster's data, and nothing else.
     func deleteCommand(for cluster: String) -> String {
-        let prefix = self.location(of: cluster)
+        guard case .etcd(let etcd) = self.settings else {
+            let condition = "WHERE cluster = '\(cluster.replacing("'", with: "''"))'"
+            return
+                "\"DELETE FROM holdfast_heads \(condition); DELETE FROM holdfast_rows \(condition)\""
+        }
+        let prefix = etcd.prefix(of: cluster)
         return "'etcdctl del \(prefix)head' and 'etcdctl del --prefix \(prefix).rows/'"
     }
 

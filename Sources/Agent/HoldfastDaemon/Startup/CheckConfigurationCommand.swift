@@ -318,12 +318,8 @@ struct CheckConfigurationCommand {
     }
 
     private mutating func checkEngineFiles() {
-        guard self.isAgentUser, let etcd = self.settings.etcd else { return }
-        let files = [
-            ("ca", etcd.ca), ("certificate", etcd.certificate), ("key", etcd.key),
-            ("password_file", etcd.passwordFile),
-        ]
-        for case (let field, let path?) in files { _ = self.read(path, of: "engine.etcd.\(field)") }
+        guard self.isAgentUser, let store = self.settings.store else { return }
+        for case (let field, let path?) in store.files { _ = self.read(path, of: field) }
     }
 
     private mutating func read(_ path: String, of field: String) -> [UInt8]? {

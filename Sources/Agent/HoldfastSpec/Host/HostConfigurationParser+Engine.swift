@@ -4,22 +4,65 @@ internal import HoldfastCore
 extension HostConfigurationParser {
     private static let endpointLimit = 16
 
-    func engine(_ node: YAMLNode, _ diagnostics: inout DiagnosticCollector) -> EtcdSettings? {
+    func engine(_ node: YAMLNode, _ diagnostics: inout DiagnosticCollector) -> StoreSettings? {
         if case .scalar(let name, _) = node.content, !node.isNull {
             guard name != "builtin" else { return nil }
             diagnostics.report(
                 node.position,
-                "'engine' must be 'builtin', or a mapping such as {etcd: {endpoints: [URL]}}")
+                "'engine' must be 'builtin', or a mapping such as {etcd: {endpoints: [URL]}} or "
+                    + "{postgresql: {url: URL}}")
             return nil
         }
         let engine = YAMLFieldTable(
-            node, of: "engine", known: ["etcd"], rejected: ["endpoints": .belongs(under: "etcd")],
-            &diagnostics)
-        guard let etcd = engine["etcd"] else {
+            node, of: "engine", known: ["etcd", "postgresql"],
+            rejected: [
+                "endpoints": .belongs(under: "etcd"), "url": .belongs(under: "postgresql"),
+                "postgres": .synonymFor("postgresql"),
+            ], &diagnostics)
+        switch (engine["etcd"], engine["postgresql"]) {
+        case (let etcd?, nil): return self.etcd(etcd, &diagnostics).map(StoreSettings.etcd)
+        case (nil, let database?):
+            return self.postgresql(database, &diagnostics).map(StoreSettings.postgresql)
+        default:
             // Otherwise a half-written section would silently select the built-in engine.
-            if engine.isValid { diagnostics.report(node.position, "'engine' requires 'etcd'") }
+            if engine.isValid {
+                diagnostics.report(
+                    node.position, "'engine' requires 'etcd' or 'postgresql', but not both")
+            }
             return nil
         }
+    }
+
+    private func postgresql(_ node: YAMLNode, _ diagnostics: inout DiagnosticCollector)
+        -> PostgreSQLSettings?
+    {
+        let table = YAMLFieldTable(
+            node, of: "postgresql", known: ["url", "password_file"],
+            rejected: ["password": .notApplicable("put it into a file, and set 'password_file'")],
+            &diagnostics)
+        let example = "such as postgresql://holdfast@db/ops"
+        guard let url = table["url"].flatMap({ diagnostics.parseString($0, of: "url") }) else {
+            if table.isValid, table["url"] == nil {
+                diagnostics.report(node.position, "'postgresql' requires 'url', \(example)")
+            }
+            return nil
+        }
+        let scheme = ["postgresql://", "postgres://"].first(where: url.value.hasPrefix)
+        let rest = url.value.dropFirst(scheme?.count ?? 0)
+        let user = rest.firstIndex(of: "@").map { rest[..<$0] }
+        if user?.contains(":") == true || rest.contains("password=") {
+            diagnostics.report(url.position, "'url' cannot contain a password; set 'password_file'")
+        } else if scheme == nil || hasControlCharacters(url.value) {
+            diagnostics.report(url.position, "'url' must be a connection URI, \(example)")
+        }
+        return PostgreSQLSettings(
+            url: url.value,
+            passwordFile: table["password_file"].flatMap {
+                self.path($0, of: "password_file", &diagnostics)
+            })
+    }
+
+    private func etcd(_ etcd: YAMLNode, _ diagnostics: inout DiagnosticCollector) -> EtcdSettings? {
         let table = YAMLFieldTable(
             etcd, of: "etcd",
             known: ["endpoints", "ca", "certificate", "key", "user", "password_file", "prefix"],

@@ -20,7 +20,7 @@ struct HostConfigurationParser {
         "fence": .belongs(under: "lease"),
         "tls": .notApplicable(
             "connections between hosts always use TLS and are authenticated by host keys"),
-        "etcd": .belongs(under: "engine"),
+        "etcd": .belongs(under: "engine"), "postgresql": .belongs(under: "engine"),
         "discovery": .synonymFor("discover"),
         "root": .belongs(under: "allow"), "shell": .belongs(under: "allow"),
         "directories": .belongs(under: "allow"),
@@ -115,7 +115,7 @@ struct HostConfigurationParser {
         let advertise = self.advertise(&diagnostics)
         let http = self.table["http"].flatMap { diagnostics.parseAddress($0, of: "http") }
         let api = self.api(&diagnostics)
-        let etcd = self.table["engine"].flatMap { self.engine($0, &diagnostics) }
+        let store = self.table["engine"].flatMap { self.engine($0, &diagnostics) }
         let audit = YAMLFieldTable(
             self.table["audit"] ?? .mapping([]), of: "audit", known: ["values"], &diagnostics)
         let auditsValues = audit["values"].flatMap { diagnostics.parseBool($0, of: "values") }
@@ -137,7 +137,7 @@ struct HostConfigurationParser {
         configuration.advertise = advertise
         configuration.user = user
         configuration.api = api
-        configuration.etcd = etcd
+        configuration.store = store
         configuration.auditsValues = auditsValues ?? false
         configuration.ports = ports?.value ?? configuration.ports
         configuration.http = http?.value

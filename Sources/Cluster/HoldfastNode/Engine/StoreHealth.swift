@@ -40,6 +40,9 @@ extension StoreHealth.Problem {
         case .failed(let error): error.reason
         case .empty: "\(engine) has no data of this cluster"
         case .foreign: "\(engine) has the data of another cluster in this cluster's place"
+        case .restored where engine == .postgresql:
+            "\(engine) has lost changes, as it does when a backup is restored or a lagging standby "
+                + "is promoted"
         case .restored: "\(engine) has lost changes, as it does when a snapshot is restored"
         }
     }

@@ -42,8 +42,8 @@ struct InitCommand: ParsableCommand {
             command succeeds and changes nothing, unless you pass --from. Until another host has \
             joined, --accept renews the invitation.
 
-            If the host configuration has an 'engine', the cluster keeps its state in etcd, and one \
-            more host is enough. The command tests etcd first.
+            If the host configuration has an 'engine', the cluster keeps its state in etcd or \
+            PostgreSQL, and one more host is enough. The command tests that store first.
 
             With --from, the cluster starts with the jobs, locks and values of a backup. Restore \
             a backup to only one cluster, and only after the old cluster has stopped completely. \
@@ -55,7 +55,8 @@ struct InitCommand: ParsableCommand {
               0   The cluster is running.
               65  The file is not a backup, or is damaged.
               77  The invitation is invalid.
-              78  This host is in another cluster, its clock is wrong, or etcd is unusable.
+              78  This host is in another cluster, its clock is wrong, or the
+                  store is unusable.
 
             EXAMPLES:
               # Create a cluster named 'prod'.

@@ -16,7 +16,7 @@ struct RecoverCommand: ParsableCommand {
             data, such as the replica. It describes what will be lost, and asks for the cluster's \
             name as confirmation. It uses the newest data of all surviving hosts.
 
-            A cluster on etcd needs a recovery only if etcd has lost data, as when a snapshot is \
+            A cluster on an external store needs a recovery only if that has lost data, as when a snapshot is \
             restored. 'holdfast status' says where to run it. Omit --lost if all hosts are up.
 
             Every other member, including non-voters, must be reachable or be listed in --lost. \

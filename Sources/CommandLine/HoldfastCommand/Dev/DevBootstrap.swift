@@ -49,7 +49,7 @@ struct DevBootstrap: Sendable {
                     _ = try first.client.wait { try await $0.createCluster(Self.clusterName) }
                     return first
                 } catch {
-                    // etcd needs a moment to start.
+                    // An external store needs a moment to start.
                     attempt += 1
                     if attempt == 500 { self.report(first.name, error.description) }
                 }

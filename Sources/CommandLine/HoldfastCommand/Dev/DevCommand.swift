@@ -19,10 +19,10 @@ struct DevCommand: ParsableCommand {
             Other holdfast commands of the same user find the cluster automatically. If several \
             development clusters are running, choose one with --socket.
 
-            With --engine etcd, the cluster keeps its state in an etcd server of its own, which \
-            is started from PATH.
+            With --engine etcd or --engine postgresql, the cluster keeps its state in a server of \
+            its own. That server must be installed.
 
-            Exit status: 0 stopped by a signal; 69 etcd or all hosts failed to start; 73 the directory \
+            Exit status: 0 stopped by a signal; 69 the store or all hosts failed to start; 73 the directory \
             cannot be created; 75 the directory is in use.
 
             EXAMPLES:
@@ -33,7 +33,17 @@ struct DevCommand: ParsableCommand {
               holdfast dev --hosts 5 --term 2s --directory ./cluster
             """)
 
-    enum Engine: String, CaseIterable, ExpressibleByArgument { case builtin, etcd }
+    enum Engine: String, CaseIterable, ExpressibleByArgument {
+        case builtin, etcd, postgresql
+
+        init(of configuration: HostConfiguration) {
+            switch configuration.store {
+            case nil: self = .builtin
+            case .etcd: self = .etcd
+            case .postgresql: self = .postgresql
+            }
+        }
+    }
 
     @Option(help: .init("The number of hosts, from 1 to 15. (default: 3)", valueName: "count"))
     var hosts: Int?
@@ -73,14 +83,14 @@ struct DevCommand: ParsableCommand {
         signal(SIGPIPE, SIG_IGN)
         let programs = try DevExecutables.find()
         let console = DevConsole()
-        if self.engine == .etcd { _ = try DevEtcd() }
+        _ = try DevStore(self.engine)
         let directory = try DevDirectory(
             self.directory,
             .init(
                 hosts: self.hosts, leaseDuration: self.term, engine: self.engine,
                 basePort: self.basePort))
-        let usesEtcd = directory.hosts.contains { $0.configuration.etcd != nil }
-        let store = usesEtcd ? [try DevEtcd().program(in: directory.path)] : []
+        let engine = directory.hosts.first.map { Engine(of: $0.configuration) }
+        let store = try DevStore(engine).map { [try $0.program(in: directory.path)] } ?? []
         // Create the supervisor before any other thread, so that all threads inherit its signal
         // mask.
         var supervisor = DevSupervisor(store + programs.programs(for: directory.hosts)) {

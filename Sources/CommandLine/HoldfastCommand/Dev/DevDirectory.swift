@@ -12,7 +12,7 @@ internal import SystemPackage
 ///     D/dev.lock
 ///     D/h1/holdfast.yaml  holdfast.sock  guard.sock  data/  logs/
 ///     D/h2/…
-///     D/etcd/
+///     D/etcd/ or D/postgresql/
 ///
 /// A reused directory keeps its original hosts, ports and lease duration, because they are part of
 /// the existing cluster.
@@ -174,7 +174,7 @@ struct DevDirectory {
             throw self.mismatch(
                 "the existing cluster has a lease term of \(duration)", "--term \(duration)")
         }
-        let engine: DevCommand.Engine = first.etcd == nil ? .builtin : .etcd
+        let engine = DevCommand.Engine(of: first)
         guard options.engine ?? engine == engine else {
             throw self.mismatch(
                 "the existing cluster has the engine \(engine)", "--engine \(engine)")
@@ -204,7 +204,7 @@ struct DevDirectory {
             try Self.createHostDirectories(directory)
             let text = DevHostConfigGenerator.text(
                 name, port: port, leaseDuration: options.leaseDuration ?? .seconds(6),
-                etcd: options.engine == .etcd ? DevEtcd.endpoint(in: self.path) : nil)
+                engine: DevStore.configuration(of: options.engine, in: self.path))
             try Self.writeAtomically(text, to: directory + "/holdfast.yaml")
             guard let configuration = try self.readConfiguration(name) else {
                 throw self.mismatch("\(name)/holdfast.yaml is missing", "none")

@@ -3,7 +3,8 @@ internal import HoldfastCore
 
 /// Generates the configuration file for one host of a development cluster.
 enum DevHostConfigGenerator {
-    static func text(_ name: String, port: UInt16, leaseDuration: Duration, etcd: String?) -> String
+    static func text(_ name: String, port: UInt16, leaseDuration: Duration, engine: String?)
+        -> String
     {
         var lines = [
             "# Written by 'holdfast dev'. Do not change the ports or the lease term.",
@@ -12,9 +13,7 @@ enum DevHostConfigGenerator {
         // Only root can launch jobs as any user.
         if geteuid() == 0 { lines.append("users: any") }
         lines.append("lease: {term: \(DurationFormat.format(leaseDuration))}")
-        if let etcd {
-            lines.append("engine: {etcd: {endpoints: ['\(etcd.replacing("'", with: "''"))']}}")
-        }
+        if let engine { lines.append("engine: \(engine)") }
         return lines.joined(separator: "\n") + "\n"
     }
 }

@@ -1,4 +1,4 @@
-/// The launch specification of one agent, guard or etcd server in a development cluster.
+/// The launch specification of one agent, guard or store in a development cluster.
 struct DevProcessSpec: Hashable {
     enum Role: String, Hashable {
         case guardProcess = "guard"

@@ -48,7 +48,7 @@ struct DevSupervisor {
         }
     }
 
-    /// The error to report if etcd, or a process of every host, is in a crash loop.
+    /// The error to report if the store, or a process of every host, is in a crash loop.
     private var startupFailure: CommandFailure? {
         let crashLooping = self.children.filter(\.isCrashLooping)
         let hosts = Set(self.children.filter { $0.program.role != .store }.map(\.program.host))

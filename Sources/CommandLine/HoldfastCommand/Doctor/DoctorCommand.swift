@@ -10,7 +10,7 @@ struct DoctorCommand: ParsableCommand {
         abstract: "Check whether this machine is suitable for Holdfast.",
         discussion: """
             The command tests the kernel, the clocks, the disk and the host configuration, and \
-            queries the agent if one is running. The agent tests etcd, if the host configuration \
+            queries the agent if one is running. The agent tests the store, if the host configuration \
             names it. The command changes nothing. \
             Each check reports ok, warn or fail.
 

@@ -22,6 +22,8 @@ struct ChaosFault: Sendable {
         case voters
         /// The cluster is on an etcd of three members, each with its own network and disk.
         case etcd
+        /// The cluster is on a PostgreSQL primary and its standby, each with its own network and disk.
+        case postgresql
     }
 
     /// The worst effect that a fault is allowed to have.
@@ -75,5 +77,5 @@ struct ChaosFault: Sendable {
     static let all: [ChaosFault] =
         Self.processFaults + Self.networkFaults + Self.diskFaults + Self.clockFaults
         + Self.clientFaults
-        + Self.membershipFaults + Self.etcdFaults
+        + Self.membershipFaults + Self.etcdFaults + Self.postgresqlFaults
 }

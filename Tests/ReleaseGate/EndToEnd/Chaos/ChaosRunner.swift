@@ -25,12 +25,13 @@ struct ChaosRunner {
     private let jobs: ChaosJobWorkload
     private let workloads: [any ChaosWorkload]
 
-    static func options(hostCount: Int, onEtcd: Bool) -> Cluster.Options {
+    static func options(hostCount: Int, engine: ChaosFault.Requirement) -> Cluster.Options {
         Cluster.Options(
             size: hostCount, leaseSeconds: Self.leaseSeconds,
             isNetworked: hostCount > 1 && Privileges.canCreateNetworkNamespaces,
             hasStallingDisks: Privileges.canStallDisks,
-            etcd: onEtcd ? .init(size: 3, flags: ["--quota-backend-bytes=24000000"]) : nil)
+            etcd: engine == .etcd ? .init(size: 3, flags: ["--quota-backend-bytes=24000000"]) : nil,
+            postgresql: engine == .postgresql ? .init(hasStandby: true) : nil)
     }
 
     /// Starts all workloads on a cluster that is already serving requests.
@@ -83,7 +84,7 @@ struct ChaosRunner {
         MonotonicClock.sleep(plan.durationSeconds)
         let count = self.cluster.hosts.count
         let hasLostMajority =
-            self.cluster.etcd == nil && (count - plan.unavailableHostCount) * 2 <= count
+            self.cluster.engine == nil && (count - plan.unavailableHostCount) * 2 <= count
         if hasLostMajority && plan.durationSeconds > Self.leaseSeconds
             || plan.injections.contains(where: { $0.fault.impact == .stopsStore })
         {

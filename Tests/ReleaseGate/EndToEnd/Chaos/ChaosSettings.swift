@@ -31,16 +31,17 @@ struct ChaosSettings {
     /// Reads the settings from the environment.
     ///
     /// Throws if `HOLDFAST_CHAOS_FAULTS` names an unknown fault.
-    init(hostCount: Int, onEtcd: Bool, seconds: Double, checksTiming: Bool) throws {
+    init(hostCount: Int, engine: ChaosFault.Requirement, seconds: Double, checksTiming: Bool) throws
+    {
         self.checksTiming = checksTiming
         self.seed = TestRandom().seed
         self.hostCount = hostCount
         self.seconds = Self.seconds(hostCount) ?? seconds
         self.firstRound = Self.environmentValue("HOLDFAST_CHAOS_ROUND").flatMap { Int($0) } ?? 1
-        let supported = Self.supportedFaults(hostCount, onEtcd: onEtcd)
+        let supported = Self.supportedFaults(hostCount, engine: engine)
         guard let text = Self.environmentValue("HOLDFAST_CHAOS_FAULTS") else {
-            // On etcd, the first rounds are for the faults of etcd.
-            let leading = supported.filter { $0.requirements.contains(.etcd) }
+            // On an external store, the first rounds are for the faults of that store.
+            let leading = supported.filter { engine != .voters && $0.requirements.contains(engine) }
             self.leading = leading.map { [$0] }
             self.faults = supported.map { [$0] }
             self.partners = supported.filter { !$0.isExclusive }
@@ -71,8 +72,10 @@ struct ChaosSettings {
         return fault
     }
 
-    private static func supportedFaults(_ hostCount: Int, onEtcd: Bool) -> [ChaosFault] {
-        var available: Set<ChaosFault.Requirement> = [.clock, onEtcd ? .etcd : .voters]
+    private static func supportedFaults(_ hostCount: Int, engine: ChaosFault.Requirement)
+        -> [ChaosFault]
+    {
+        var available: Set<ChaosFault.Requirement> = [.clock, engine]
         if hostCount > 1 { available.insert(.otherHosts) }
         if hostCount > 1, Privileges.canCreateNetworkNamespaces { available.insert(.network) }
         if Privileges.canStallDisks { available.insert(.disk) }

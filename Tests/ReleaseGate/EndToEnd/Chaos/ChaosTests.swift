@@ -40,14 +40,23 @@ extension EndToEndTests {
         @Test("On etcd, all safety guarantees hold, also while etcd fails (V1 to V7)")
         func onEtcd() throws {
             try #require(Privileges.canCreateNetworkNamespaces)
-            try Self.run(hostCount: 3, onEtcd: true, checksTiming: false)
+            try Self.run(hostCount: 3, engine: .etcd, checksTiming: false)
         }
 
-        private static func run(hostCount: Int, onEtcd: Bool = false, checksTiming: Bool) throws {
+        @Test("On PostgreSQL, all safety guarantees hold, also while the database fails (V1 to V7)")
+        func onPostgreSQL() throws {
+            try #require(Privileges.canCreateNetworkNamespaces)
+            try Self.run(hostCount: 3, engine: .postgresql, checksTiming: false)
+        }
+
+        private static func run(
+            hostCount: Int, engine: ChaosFault.Requirement = .voters, checksTiming: Bool
+        ) throws {
             try #require(Privileges.canStallDisks, Privileges.diskRequirement)
             let settings = try ChaosSettings(
-                hostCount: hostCount, onEtcd: onEtcd,
-                seconds: hostCount == 1 ? 45 : onEtcd ? 300 : 200, checksTiming: checksTiming
+                hostCount: hostCount, engine: engine,
+                seconds: hostCount == 1 ? 45 : engine == .voters ? 200 : 300,
+                checksTiming: checksTiming
             )
             var report = ChaosReporter("chaos on \(hostCount)")
             report.log("HOLDFAST_SEED=\(settings.seed), \(settings.faults.count) kinds of faults")
@@ -58,7 +67,7 @@ extension EndToEndTests {
             var (number, failures) = (settings.firstRound, 0)
             while MonotonicClock.now() < end, failures < Self.failureLimit {
                 do {
-                    try Cluster.run(ChaosRunner.options(hostCount: hostCount, onEtcd: onEtcd)) {
+                    try Cluster.run(ChaosRunner.options(hostCount: hostCount, engine: engine)) {
                         cluster in
                         cluster.hosts.last?.clock = try SteppedClock("last", in: cluster.scratch)
                         try cluster.start()

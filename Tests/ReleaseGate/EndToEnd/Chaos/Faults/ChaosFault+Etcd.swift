@@ -93,7 +93,7 @@ extension ChaosFault {
 
 extension FaultContext {
     /// Sets both directions of the links between two groups, and returns a closure that heals them.
-    fileprivate func setLinks(
+    func setLinks(
         from first: [String], to second: [String], _ conditions: LinkConditions
     )
         throws -> ChaosFault.Revert
@@ -112,8 +112,7 @@ extension FaultContext {
     }
 
     /// Waits until the voter reports a problem, and then until every lease has expired.
-    fileprivate func waitForProblem(_ kind: ClusterProblemDocument.Kind, saying text: String) throws
-    {
+    func waitForProblem(_ kind: ClusterProblemDocument.Kind, saying text: String) throws {
         try MonotonicClock.wait(30, until: "the voter to report \(kind)") {
             let problems = try self.cluster.voter.api.send(.status).problems
             return problems.contains { $0.kind == kind && $0.text.contains(text) }

@@ -1,0 +1,168 @@
+import Dispatch
+import Glibc
+package import HoldfastEngine
+import HoldfastSpec
+
+/// The checks that `holdfast init` and `holdfast doctor` make (V8).
+extension PostgreSQLClient {
+    private static var deadline: DispatchTime { .now() + .seconds(3) }
+    private static let oldestVersion = 120_000
+
+    package func inspect(cluster: String?) -> [StoreFinding] {
+        let servers: PostgreSQLServers
+        do {
+            servers = try self.servers()
+        } catch {
+            return [.failure(error)]
+        }
+        var (writable, errors) = ([PostgreSQLConnection](), [StoreError]())
+        for outcome in servers.attempt(by: Self.deadline, waitsForAll: true) {
+            switch outcome {
+            case .success(let connection): writable.append(connection)
+            case .failure(let failure): errors.append(failure.error)
+            }
+        }
+        let unexpected = errors.filter { $0.advice != PostgreSQLConnection.primaryAdvice }
+        guard let primary = writable.first else {
+            return (unexpected.isEmpty ? errors : unexpected).map { .failure($0) }
+        }
+        let findings =
+            [.passed("PostgreSQL at \(primary.name) responds, and is writable")]
+            + (unexpected + self.accessRisks(servers)).map(StoreFinding.warning)
+        do {
+            return findings + (try Self.checkSolePrimary(writable))
+                + (try Self.checkDurability(
+                    primary, hasOtherServers: servers.count > writable.count))
+                + (try Self.checkTables(primary))
+        } catch {
+            return findings + [.failure(error.error)]
+        }
+    }
+
+    private func accessRisks(_ servers: PostgreSQLServers) -> [StoreError] {
+        let consequence = "and whoever can write to the tables administers the cluster"
+        var risks: [StoreError] = []
+        if let name = servers.unverifiedServer {
+            risks.append(
+                StoreError(
+                    "the certificate of \(name) is not checked, \(consequence)",
+                    advice: "add 'sslmode=verify-full' to the URL"))
+        }
+        var status = stat()
+        if let path = self.settings.passwordFile, stat(path, &status) == 0,
+            status.st_mode & S_IROTH != 0
+        {
+            risks.append(
+                StoreError(
+                    "every user may read \(path), \(consequence)",
+                    advice: "let only the agent's user read it"))
+        }
+        return risks
+    }
+
+    /// Returns the value of each expression as text, which is empty for NULL.
+    private static func select(_ expressions: [String], _ connection: PostgreSQLConnection)
+        throws(Failure) -> [String]
+    {
+        let list = expressions.map { "(\($0))::text" }.joined(separator: ", ")
+        let row = try connection.run("SELECT \(list)", by: Self.deadline).first ?? []
+        return expressions.indices.map {
+            String(decoding: row.dropFirst($0).first ?? [], as: UTF8.self)
+        }
+    }
+
+    /// Checks that the writable addresses lead to one server, as those of several poolers do.
+    private static func checkSolePrimary(_ writable: [PostgreSQLConnection]) throws(Failure)
+        -> [StoreFinding]
+    {
+        let identities = try writable.map { connection throws(Failure) in
+            try Self.select(["pg_postmaster_start_time()"], connection)
+        }
+        guard let index = identities.firstIndex(where: { $0 != identities[0] }) else { return [] }
+        let error = StoreError(
+            "\(writable[0].name) and \(writable[index].name) are both writable, so jobs could run twice",
+            advice: "list only one primary and its standbys in 'engine.postgresql.url'")
+        return [.failure(error)]
+    }
+
+    private static func checkDurability(_ connection: PostgreSQLConnection, hasOtherServers: Bool)
+        throws(Failure) -> [StoreFinding]
+    {
+        let required = ["fsync", "full_page_writes", "synchronous_commit"]
+        let names = required + ["server_version_num", "synchronous_standby_names", "autovacuum"]
+        let values = try Self.select(names.map { "current_setting('\($0)')" }, connection)
+        let settings = Dictionary(uniqueKeysWithValues: zip(names, values))
+        let server = "PostgreSQL at \(connection.name)"
+        var findings: [StoreFinding] = required.filter { settings[$0] == "off" }.map {
+            .failure(
+                StoreError(
+                    "\(server) has '\($0) = off', so a crash can lose acknowledged commits",
+                    advice: "set it to 'on'" + ($0 == required[2] ? ", at least for this user" : "")
+                ))
+        }
+        if findings.isEmpty { findings.append(.passed("PostgreSQL keeps its commits in a crash")) }
+        if settings["server_version_num"].flatMap({ Int($0) }) ?? 0 < Self.oldestVersion {
+            findings.append(
+                .failure(StoreError("\(server) is too old", advice: "use version 12 or later")))
+        }
+        let replicas = try Self.select(["SELECT count(*) FROM pg_stat_replication"], connection)
+        if hasOtherServers || replicas != ["0"],
+            settings["synchronous_standby_names"] == "" || settings["synchronous_commit"] == "local"
+        {
+            let error = StoreError(
+                "\(server) replicates asynchronously, so a promotion can lose commits, and then "
+                    + "needs 'holdfast recover'",
+                advice: "set 'synchronous_standby_names', and 'synchronous_commit = on'")
+            findings.append(.warning(error))
+        }
+        if settings["autovacuum"] == "off" {
+            findings.append(
+                .warning(
+                    StoreError(
+                        "\(server) has no autovacuum, so the tables grow", advice: "turn it on")))
+        }
+        return findings
+    }
+
+    /// Creates any missing tables and tries every statement, in a transaction that is rolled back.
+    private static func checkTables(_ connection: PostgreSQLConnection) throws(Failure)
+        -> [StoreFinding]
+    {
+        // After a failure, closing the connection rolls the transaction back.
+        try connection.run("BEGIN", by: Self.deadline)
+        let created = try Self.createTables(connection, by: Self.deadline)
+        let unlogged = try Self.select(
+            [
+                "SELECT min(relname::text) FROM pg_class WHERE relpersistence <> 'p' "
+                    + "AND oid IN ('holdfast_heads'::regclass, 'holdfast_rows'::regclass)"
+            ], connection)[0]
+        var creation = StoreCommit(expected: nil, head: [1])
+        creation.puts = [StoreRow(key: [1], value: [1])]
+        var mismatch = StoreCommit(expected: [0], head: [2])
+        mismatch.deletes = [[1]]
+        let calls: [StoreCall] = [
+            .commit(creation), .commit(mismatch), .commit(StoreCommit(expected: [0], head: [])),
+            .list(after: [], limit: 2),
+        ]
+        // No cluster can have this name, and no other host's check waits for it.
+        let probe = "probe \(UInt64.random(in: 0...UInt64.max))"
+        let responses = try calls.map { call throws(Failure) in
+            try Self.perform(call, probe, connection, by: Self.deadline)
+        }
+        try connection.run("ROLLBACK", by: Self.deadline)
+        guard unlogged.isEmpty else {
+            let error = StoreError(
+                "the table \(unlogged) is unlogged, so a crash empties it",
+                advice: "run 'ALTER TABLE \(unlogged) SET LOGGED'")
+            return [.failure(error)]
+        }
+        guard responses.last == StoreResponse(head: [1], rows: creation.puts) else {
+            let error = StoreError(
+                "the tables at \(connection.name) do not return what was written to them",
+                advice: "remove their triggers, rules and row security policies")
+            return [.failure(error)]
+        }
+        let state = created.isEmpty ? "are writable" : "can be created"
+        return [.passed("the tables \(state), and a commit that must fail does fail")]
+    }
+}

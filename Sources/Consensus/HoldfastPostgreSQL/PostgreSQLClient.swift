@@ -1,0 +1,179 @@
+import Dispatch
+package import HoldfastEngine
+package import HoldfastSpec
+
+/// A client of PostgreSQL 12 and later.
+///
+/// The table `holdfast_heads` has one row for each cluster, and `holdfast_rows` has the rows of all
+/// clusters. Each call is one statement, so a stalled client holds no lock. The first commit of a
+/// new cluster creates the tables.
+package final class PostgreSQLClient: StoreClient {
+    typealias Failure = PostgreSQLConnection.Failure
+
+    /// The columns of each table, by the table's name.
+    private static let tables = [
+        "holdfast_heads": "(cluster text PRIMARY KEY, head bytea NOT NULL)",
+        "holdfast_rows":
+            "(cluster text, key bytea, value bytea NOT NULL, PRIMARY KEY (cluster, key))",
+    ]
+    private static let undefinedTable = "42P01"
+
+    let settings: PostgreSQLSettings
+    private var knownServers: PostgreSQLServers?
+    private var connection: PostgreSQLConnection?
+
+    /// Creates a client, which loads libpq and connects at the first call.
+    package init(_ settings: PostgreSQLSettings) { self.settings = settings }
+
+    func servers() throws(StoreError) -> PostgreSQLServers {
+        if let known = self.knownServers { return known }
+        let servers = try PostgreSQLServers(self.settings)
+        self.knownServers = servers
+        return servers
+    }
+
+    package func perform(_ call: StoreCall, cluster: String, timeout: Duration) throws(StoreError)
+        -> StoreResponse
+    {
+        let deadline = DispatchTime.now() + .microseconds(Int(timeout / .microseconds(1)))
+        let servers = try self.servers()
+        // After a failure, the next call looks for the primary again.
+        let idle = self.connection.take().flatMap { $0.isUsable ? $0 : nil }
+        do throws(Failure) {
+            let connection = if let idle { idle } else { try servers.connect(by: deadline) }
+            let response = try Self.performCreatingTables(call, cluster, connection, by: deadline)
+            // The connection of a finished listing is not needed until the next takeover.
+            if case .list(_, let limit) = call, response.rows.count < limit { return response }
+            self.connection = connection
+            return response
+        } catch {
+            throw error.error
+        }
+    }
+
+    private static func performCreatingTables(
+        _ call: StoreCall, _ cluster: String, _ connection: PostgreSQLConnection,
+        by deadline: DispatchTime
+    ) throws(Failure) -> StoreResponse {
+        do {
+            return try Self.perform(call, cluster, connection, by: deadline)
+        } catch {
+            guard error.code == Self.undefinedTable else { throw error }
+            guard case .commit(let commit) = call, commit.expected == nil else {
+                guard try !Self.exists("holdfast_heads", connection, by: deadline) else {
+                    throw error
+                }
+                return StoreResponse(head: nil)
+            }
+        }
+        try connection.run("BEGIN", by: deadline)
+        _ = try Self.createTables(connection, by: deadline)
+        try connection.run("COMMIT", by: deadline)
+        return try Self.perform(call, cluster, connection, by: deadline)
+    }
+
+    private static func exists(
+        _ table: String, _ connection: PostgreSQLConnection, by deadline: DispatchTime
+    ) throws(Failure) -> Bool {
+        try connection.run("SELECT to_regclass($1)::text", [.text(table)], by: deadline) != [[[]]]
+    }
+
+    /// Creates the tables that the search path lacks, and returns their names.
+    ///
+    /// `IF NOT EXISTS` would require the permission to create even a table that exists.
+    static func createTables(_ connection: PostgreSQLConnection, by deadline: DispatchTime)
+        throws(Failure) -> [String]
+    {
+        var created: [String] = []
+        for (name, columns) in Self.tables.sorted(by: <) {
+            guard try !Self.exists(name, connection, by: deadline) else { continue }
+            try connection.run("CREATE TABLE \(name) \(columns)", by: deadline)
+            created.append(name)
+        }
+        return created
+    }
+
+    // MARK: Statements
+
+    static func perform(
+        _ call: StoreCall, _ cluster: String, _ connection: PostgreSQLConnection,
+        by deadline: DispatchTime
+    ) throws(Failure) -> StoreResponse {
+        switch call {
+        case .readHead:
+            let rows = try connection.run(
+                "SELECT head FROM holdfast_heads WHERE cluster = $1", [.text(cluster)], by: deadline
+            )
+            return StoreResponse(head: rows.first?.first)
+        case .list(let last, let limit):
+            // The head has the empty key, and therefore comes first.
+            let found = try connection.run(
+                """
+                SELECT ''::bytea, head FROM holdfast_heads WHERE cluster = $1 UNION ALL \
+                (SELECT key, value FROM holdfast_rows WHERE cluster = $1 AND key > $2 \
+                ORDER BY key LIMIT \(limit)) ORDER BY 1
+                """, [.text(cluster), .bytes(last)], by: deadline)
+            let rows = found.map { StoreRow(key: $0[0], value: $0[1]) }
+            let head = rows.first.flatMap { $0.key.isEmpty ? $0.value : nil }
+            return StoreResponse(head: head, rows: Array(rows.dropFirst(head == nil ? 0 : 1)))
+        case .commit(let commit):
+            let parameters: [PostgreSQLConnection.Parameter] = [
+                .text(cluster), .bytes(commit.expected ?? []), .bytes(commit.head),
+                .array(commit.puts.map(\.key)), .array(commit.puts.map(\.value)),
+                .array(commit.deletes),
+            ]
+            let swapped = try connection.run(Self.statement(for: commit), parameters, by: deadline)
+            // A canceled wait for a standby ends with success, and only a warning.
+            guard !connection.hasNotice else {
+                throw Failure(
+                    error: StoreError(
+                        "PostgreSQL at \(connection.name) may not have replicated a commit",
+                        advice: "check its log and its synchronous standbys"))
+            }
+            // The statement's snapshot may be older than the head that made it fail.
+            guard !swapped.isEmpty else {
+                return try Self.perform(.readHead, cluster, connection, by: deadline)
+            }
+            return StoreResponse(head: commit.head.isEmpty ? nil : commit.head)
+        }
+    }
+
+    /// The settings of a commit, as a condition that is evaluated before any lock is taken.
+    ///
+    /// While a commit waits for a standby or a disk, each retry would otherwise occupy one more of
+    /// the server's connections.
+    private static let prelude = """
+        (SELECT set_config('lock_timeout', '1s', true) || \
+        CASE current_setting('synchronous_commit') \
+        WHEN 'off' THEN set_config('synchronous_commit', 'on', true) ELSE '' END) <> ''
+        """
+
+    /// Returns the statement of a commit, which returns a row if it has swapped the head.
+    ///
+    /// A repeated commit is applied again. After a restart, the server shows a commit that no
+    /// standby has, and only another write waits for the standbys.
+    private static func statement(for commit: StoreCommit) -> String {
+        let swap =
+            if commit.head.isEmpty {
+                "DELETE FROM holdfast_heads WHERE cluster = $1 AND head = $2 AND \(Self.prelude)"
+            } else if commit.expected == nil {
+                "INSERT INTO holdfast_heads AS old SELECT $1, $3 WHERE \(Self.prelude) "
+                    + "ON CONFLICT (cluster) DO UPDATE SET head = $3 WHERE old.head = $3"
+            } else {
+                "UPDATE holdfast_heads SET head = $3 "
+                    + "WHERE cluster = $1 AND head IN ($2, $3) AND \(Self.prelude)"
+            }
+        var text = "WITH swap AS (\(swap) RETURNING 1)"
+        if !commit.puts.isEmpty {
+            text += """
+                , put AS (INSERT INTO holdfast_rows SELECT $1, unnest($4), unnest($5) FROM swap \
+                ON CONFLICT (cluster, key) DO UPDATE SET value = excluded.value)
+                """
+        }
+        if !commit.deletes.isEmpty || commit.deletesAllRows {
+            let keys = commit.deletesAllRows ? "" : " AND key = ANY ($6)"
+            text += ", deletion AS (DELETE FROM holdfast_rows USING swap WHERE cluster = $1\(keys))"
+        }
+        return text + " TABLE swap"
+    }
+}

@@ -1,0 +1,197 @@
+import Dispatch
+import Glibc
+import HoldfastEngine
+
+/// One connection to a PostgreSQL server, with one statement at a time.
+///
+/// It leaves no state in the session, so a pooler may give each transaction to another one. Its
+/// methods block. Use it from one thread at a time.
+final class PostgreSQLConnection: @unchecked Sendable {
+    /// An error of the server, or a failure to get its response.
+    struct Failure: Error {
+        var error: StoreError
+        /// The SQLSTATE, or an empty string if the server sent none.
+        var code = ""
+    }
+
+    enum Parameter {
+        case text(String)
+        case bytes([UInt8])
+        case array([[UInt8]])
+    }
+
+    /// The columns of a row in binary format, in which NULL is empty.
+    typealias Row = [[UInt8]]
+
+    /// The server's address, for messages.
+    let name: String
+    private let library: LibPQ
+    private let handle: LibPQ.Handle
+    /// Set if the server has sent a warning during the current statement.
+    private let hasWarned = UnsafeMutablePointer<Bool>.allocate(capacity: 1)
+
+    /// Connects with the given options of libpq.
+    ///
+    /// This can take any time, because libpq resolves the host's name.
+    init(_ options: [String: String], named name: String, _ library: LibPQ) throws(Failure) {
+        let keywords = options.keys.map { UnsafePointer(strdup($0)) } + [nil]
+        let values = options.values.map { UnsafePointer(strdup($0)) } + [nil]
+        defer { for text in keywords + values { free(UnsafeMutablePointer(mutating: text)) } }
+        guard let handle = library.connect(keywords, values, 0) else { abort() }
+        (self.name, self.library, self.handle) = (name, library, handle)
+        self.hasWarned.initialize(to: false)
+        guard library.status(handle) == 0, library.setNonblocking(handle, 1) == 0 else {
+            throw self.connectionFailure
+        }
+        _ = library.setNoticeReceiver(
+            handle, { flag, _ in flag?.storeBytes(of: true, as: Bool.self) }, self.hasWarned)
+    }
+
+    deinit {
+        self.library.finish(self.handle)
+        self.hasWarned.deallocate()
+    }
+
+    /// Whether the connection is idle, and the server has neither closed it nor announced that.
+    var isUsable: Bool {
+        var entry = pollfd(fd: self.library.socket(self.handle), events: Int16(POLLIN), revents: 0)
+        return entry.fd >= 0 && poll(&entry, 1, 0) == 0
+    }
+
+    /// Whether the server sent a notice or a warning during the last statement.
+    var hasNotice: Bool { self.hasWarned.pointee }
+
+    /// Runs a statement and returns its rows, once its transaction has ended.
+    @discardableResult
+    func run(_ statement: String, _ parameters: [Parameter] = [], by deadline: DispatchTime)
+        throws(Failure) -> [Row]
+    {
+        self.hasWarned.pointee = false
+        guard self.send(statement, parameters) else { throw self.connectionFailure }
+        var (rows, failure) = ([Row](), Failure?.none)
+        // The commit can still fail after the rows have arrived.
+        while true {
+            try self.waitForResult(by: deadline)
+            guard let result = self.library.nextResult(self.handle) else { break }
+            defer { self.library.clear(result) }
+            // The statuses are `PGRES_COMMAND_OK` and `PGRES_TUPLES_OK`.
+            guard [1, 2].contains(self.library.resultStatus(result)) else {
+                failure = failure ?? self.failure(of: result)
+                continue
+            }
+            rows = (0..<self.library.rowCount(result)).map { row in
+                (0..<self.library.columnCount(result)).map { column in
+                    Array(
+                        UnsafeBufferPointer(
+                            start: self.library.value(result, row, column),
+                            count: Int(self.library.length(result, row, column))))
+                }
+            }
+        }
+        if let failure { throw failure }
+        return rows
+    }
+
+    private func send(_ statement: String, _ parameters: [Parameter]) -> Bool {
+        let encoded = parameters.map(\.encoded)
+        // The extra byte gives an empty value an address, without which it would be NULL.
+        let bytes = Array(encoded.lazy.map(\.bytes).joined()) + [0]
+        return bytes.withUnsafeBytes { buffer in
+            var next = buffer.baseAddress
+            let values = encoded.map { parameter in
+                defer { next = next?.advanced(by: parameter.bytes.count) }
+                return next?.assumingMemoryBound(to: CChar.self)
+            }
+            return self.library.sendQuery(
+                self.handle, statement, CInt(encoded.count), encoded.map(\.type), values,
+                encoded.map { CInt($0.bytes.count) }, encoded.map { _ in 1 }, 1) == 1
+        }
+    }
+
+    private func waitForResult(by deadline: DispatchTime) throws(Failure) {
+        while true {
+            let unsent = self.library.flush(self.handle)
+            guard unsent >= 0 else { throw self.connectionFailure }
+            guard unsent > 0 || self.library.isBusy(self.handle) == 1 else { return }
+            let now = DispatchTime.now()
+            guard now < deadline else { throw Self.timeout(at: self.name) }
+            var entry = pollfd(
+                fd: self.library.socket(self.handle),
+                events: Int16(unsent > 0 ? POLLIN | POLLOUT : POLLIN), revents: 0)
+            let nanoseconds = deadline.uptimeNanoseconds - now.uptimeNanoseconds
+            poll(&entry, 1, CInt(clamping: nanoseconds / 1_000_000 + 1))
+            guard self.library.consumeInput(self.handle) == 1 else { throw self.connectionFailure }
+        }
+    }
+
+    // MARK: Errors
+
+    static func timeout(at name: String) -> Failure {
+        Failure(
+            error: StoreError(
+                "PostgreSQL at \(name) does not respond in time",
+                advice: "check the network, the server's disk, and its synchronous standbys"))
+    }
+
+    private var connectionFailure: Failure {
+        // libpq begins with the address, which `name` already has.
+        let line = LibPQ.line(self.library.errorMessage(self.handle))
+        let message = line.split(separator: "failed: ", maxSplits: 1).last ?? ""
+        let causes = [
+            ("password", "correct the user in 'url', or the password in 'password_file'"),
+            ("pg_hba.conf", "allow this host and user in pg_hba.conf"),
+            ("certificate", "check the server's certificate, and 'sslrootcert' in 'url'"),
+            ("SSL", "turn on 'ssl' in the server, or correct 'sslmode' in 'url'"),
+            ("does not exist", "create it, or correct 'engine.postgresql.url'"),
+            ("read-only", Self.primaryAdvice), ("hot standby", Self.primaryAdvice),
+        ]
+        return Failure(
+            error: StoreError(
+                "cannot reach PostgreSQL at \(self.name): \(message)",
+                advice: causes.first { message.contains($0.0) }?.1
+                    ?? "check that the server runs, and that this host can connect to it"))
+    }
+
+    static let primaryAdvice = "list the writable primary in 'engine.postgresql.url'"
+
+    private func failure(of result: LibPQ.Handle) -> Failure {
+        let code = LibPQ.line(self.library.errorField(result, CInt(UInt8(ascii: "C"))))
+        let message = LibPQ.line(self.library.errorField(result, CInt(UInt8(ascii: "M"))))
+        guard !code.isEmpty else { return self.connectionFailure }
+        // https://www.postgresql.org/docs/current/errcodes-appendix.html
+        let advice =
+            switch code {
+            case "42501", "3F000":
+                "give the user a schema with 'CREATE SCHEMA AUTHORIZATION USER', or let it read "
+                    + "and write the tables holdfast_heads and holdfast_rows"
+            case "42703", "42883", "42804", "42P10":
+                "other tables are named holdfast_heads or holdfast_rows; use another schema"
+            case "25006": Self.primaryAdvice
+            case "53100": "free space on the server's disk"
+            case "55P03": "check the server's disk and its synchronous standbys"
+            default: "check the log of PostgreSQL"
+            }
+        return Failure(
+            error: StoreError("PostgreSQL at \(self.name) failed: \(message)", advice: advice),
+            code: code)
+    }
+}
+
+extension PostgreSQLConnection.Parameter {
+    /// The OID of the type, and the value in binary format.
+    fileprivate var encoded: (type: CInt, bytes: [UInt8]) {
+        let (bytea, text, byteaArray): (CInt, CInt, CInt) = (17, 25, 1001)
+        func word(_ number: Int) -> [UInt8] {
+            withUnsafeBytes(of: Int32(number).bigEndian, Array.init)
+        }
+        switch self {
+        case .text(let value): return (text, Array(value.utf8))
+        case .bytes(let value): return (bytea, value)
+        case .array(let elements):
+            // One dimension, no nulls, the element type, the length and the first index.
+            var bytes = [1, 0, Int(bytea), elements.count, 1].flatMap(word)
+            for element in elements { bytes += word(element.count) + element }
+            return (byteaArray, bytes)
+        }
+    }
+}

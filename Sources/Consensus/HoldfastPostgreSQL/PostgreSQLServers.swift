@@ -1,0 +1,148 @@
+import Dispatch
+import Glibc
+import HoldfastEngine
+import HoldfastSpec
+import HoldfastSystem
+import Synchronization
+import SystemPackage
+
+/// The servers of a connection URI, among which it finds the writable one.
+///
+/// libpq would try them in turn, and has no timeout for the lookup of a name. Each server therefore
+/// gets a thread here, and at most one attempt at a time.
+final class PostgreSQLServers: Sendable {
+    typealias Failure = PostgreSQLConnection.Failure
+    typealias Outcome = Result<PostgreSQLConnection, Failure>
+
+    private struct Server {
+        let name: String
+        let options: [String: String]
+        let queue = DispatchQueue(label: "postgresql")
+    }
+
+    private enum Attempt {
+        case running
+        case finished(Outcome, at: DispatchTime)
+    }
+
+    /// How long an attempt's result is kept, so that one that outlasts a call serves the next.
+    private static let resultLifetime = DispatchTimeInterval.seconds(2)
+    private static let systemCertificates = [
+        "/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt",
+    ]
+
+    private let library: LibPQ
+    private let passwordFile: String?
+    private let servers: [Server]
+    private let attempts = Mutex<[Int: Attempt]>([:])
+    private let progress = DispatchSemaphore(value: 0)
+
+    /// Loads libpq and parses the URI.
+    init(_ settings: PostgreSQLSettings) throws(StoreError) {
+        self.library = try LibPQ()
+        self.passwordFile = settings.passwordFile
+        var common = try self.library.options(in: settings.url)
+        common.merge(["application_name": "holdfast", "connect_timeout": "2"]) { own, _ in own }
+        common["target_session_attrs"] = "read-write"
+        // The agent's user has no home directory with certificates.
+        if common["sslmode"] == "verify-full", common["sslrootcert"] == nil {
+            common["sslrootcert"] = Self.systemCertificates.first { access($0, R_OK) == 0 }
+        }
+        let lists = ["host", "hostaddr", "port"].map { keyword in
+            (
+                keyword,
+                common[keyword]?.split(separator: ",", omittingEmptySubsequences: false) ?? []
+            )
+        }
+        self.servers = (0..<max(1, lists[0].1.count, lists[1].1.count)).map { index in
+            var options = common
+            for (keyword, list) in lists where list.count > 1 {
+                options[keyword] = list.dropFirst(index).first.map(String.init)
+            }
+            let port = options["port"].flatMap { $0.isEmpty ? nil : ":\($0)" } ?? ""
+            let host = options["host"] ?? options["hostaddr"] ?? "its default socket"
+            return Server(name: host + port, options: options)
+        }
+    }
+
+    var count: Int { self.servers.count }
+
+    /// The first server that is reached over a network without checking its certificate, if any.
+    var unverifiedServer: String? {
+        self.servers.first { server in
+            let host = server.options["hostaddr"] ?? server.options["host"] ?? "/"
+            let isLocal =
+                ["/", "@", "127."].contains(where: host.hasPrefix)
+                || ["localhost", "::1", ""].contains(host)
+            return !isLocal && server.options["sslmode"]?.hasPrefix("verify-") != true
+        }?.name
+    }
+
+    /// Returns a connection to the first writable server that responds.
+    func connect(by deadline: DispatchTime) throws(Failure) -> PostgreSQLConnection {
+        var failures: [Failure] = []
+        for outcome in self.attempt(by: deadline, waitsForAll: false) {
+            switch outcome {
+            case .success(let connection): return connection
+            case .failure(let failure): failures.append(failure)
+            }
+        }
+        // A standby's refusal is expected, so the advice is for another server if there is one.
+        let errors = failures.map(\.error)
+        let advice = errors.first { $0.advice != PostgreSQLConnection.primaryAdvice } ?? errors[0]
+        throw Failure(
+            error: StoreError(errors.map(\.reason).joined(separator: "; "), advice: advice.advice))
+    }
+
+    /// Tries all servers at once, and returns the outcome for each.
+    func attempt(by deadline: DispatchTime, waitsForAll: Bool) -> [Outcome] {
+        var outcomes = [Outcome?](repeating: nil, count: self.count)
+        var hasConnected = false
+        repeat {
+            self.attempts.withLock { attempts in
+                for index in outcomes.indices where outcomes[index] == nil {
+                    switch attempts[index] {
+                    case .running: break
+                    case .finished(let outcome, let time) where .now() < time + Self.resultLifetime:
+                        (outcomes[index], attempts[index]) = (outcome, nil)
+                        if case .success = outcome { hasConnected = true }
+                    case .finished, nil:
+                        attempts[index] = .running
+                        self.servers[index].queue.async { self.connect(to: index) }
+                    }
+                }
+            }
+        } while outcomes.contains { $0 == nil } && (waitsForAll || !hasConnected)
+            && self.progress.wait(timeout: deadline) == .success
+        return zip(outcomes, self.servers).map {
+            $0 ?? .failure(PostgreSQLConnection.timeout(at: $1.name))
+        }
+    }
+
+    private func connect(to index: Int) {
+        let outcome = Outcome { () throws(Failure) in
+            var options = self.servers[index].options
+            options["password"] = try self.readPassword()
+            return try PostgreSQLConnection(options, named: self.servers[index].name, self.library)
+        }
+        self.attempts.withLock { $0[index] = .finished(outcome, at: .now()) }
+        self.progress.signal()
+    }
+
+    /// Reads the password for each connection, so that a new one needs no restart.
+    private func readPassword() throws(Failure) -> String? {
+        guard let path = self.passwordFile else { return nil }
+        do {
+            let bytes = try FileDescriptor.withFile(path, .readOnly, .nonBlocking) {
+                try $0.read(upTo: 4096)
+            }
+            return String(decoding: bytes.prefix { $0 != 0x0A && $0 != 0x0D }, as: UTF8.self)
+        } catch {
+            throw Failure(
+                error: StoreError(
+                    "cannot read \(path): \(error.fragment)",
+                    advice: "correct 'engine.postgresql.password_file', or let the agent's user "
+                        + "read the file"))
+        }
+    }
+}

@@ -1,0 +1,123 @@
+import HoldfastAPI
+import HoldfastCommand
+import Testing
+
+@testable import ClusterHarness
+
+extension EndToEndTests {
+    /// Clusters whose state is in a real PostgreSQL.
+    @Suite("PostgreSQL", .timeLimit(.minutes(10)))
+    struct PostgreSQLTests {
+        private static let tableCount =
+            "SELECT count(*) FROM pg_tables WHERE tablename LIKE 'holdfast%'"
+
+        @Test("Each problem fails init with its own message, and creates no table (V8)")
+        func failedInit() throws {
+            try Cluster.run(.init(size: 1, postgresql: .init(hasStandby: true))) { cluster in
+                let (database, host) = (try #require(cluster.postgresql), cluster.hosts[0])
+                try host.start()
+                try TestFile.write("wrong-secret\n", to: cluster.scratch.path + "/wrong")
+                func expectRefusal(_ message: String, engine: String = database.configuration)
+                    throws
+                {
+                    try host.configure("engine", engine)
+                    try host.restartAgent()
+                    let output =
+                        try cluster.expectCommand("holdfast init test", status: 78, prints: message)
+                        + cluster.expectCommand("holdfast doctor", status: 1, prints: message)
+                    #expect(!output.contains("wrong-secret"))
+                }
+                let (good, primary) = (
+                    database.configuration, "127.0.0.1:\(database.primary.port),"
+                )
+                for (old, new, message) in [
+                    ("postgresql-password", "wrong", "password authentication failed"),
+                    ("postgresql-password", "none", "cannot read"),
+                    ("/ops", "/other", "does not exist"),
+                    ("/ops", "/ops?colour=red", "cannot parse"),
+                    ("/ops", "/ops?sslmode=require", "does not support SSL"),
+                    ("/ops", "/postgres", "CREATE SCHEMA"),
+                    (primary, "", "list the writable primary"),
+                    (primary, "127.0.0.1:1,", "Connection refused"),
+                ] {
+                    try expectRefusal(message, engine: good.replacing(old, with: new))
+                }
+                for setting in ["fsync", "full_page_writes", "synchronous_commit"] {
+                    try database.set(setting, to: "off")
+                    try expectRefusal("'\(setting) = off'")
+                    try database.set(setting, to: nil)
+                }
+                #expect(try database.run(Self.tableCount) == "0\n")
+                try database.run(
+                    "SET ROLE holdfast",
+                    "CREATE UNLOGGED TABLE holdfast_heads (cluster text PRIMARY KEY, head bytea)")
+                try expectRefusal("SET LOGGED")
+                try database.run("ALTER TABLE holdfast.holdfast_heads SET LOGGED")
+                try database.set("synchronous_standby_names", to: "")
+                try cluster.expectCommand("holdfast init test", prints: "replicates asynchronously")
+                try database.run("SELECT pg_promote()", at: database.servers[1])
+                try cluster.expectCommand("holdfast doctor", status: 1, prints: "both writable")
+            }
+        }
+
+        @Test("Clusters share a database, and each deletes only its own data")
+        func sharedDatabase() throws {
+            try Cluster.run(.init(size: 2, postgresql: .init())) { cluster in
+                let (database, other) = (try #require(cluster.postgresql), cluster.hosts[1])
+                try cluster.startUnjoined()
+                try cluster.expectCommand("holdfast kv put mine 1")
+                try cluster.expectCommand(
+                    "holdfast init test", at: other, status: 78, prints: "use another name")
+                try cluster.expectCommand(
+                    "holdfast init test2 && ! holdfast kv get mine && holdfast leave --destroy test2",
+                    at: other)
+                #expect(
+                    try database.run("SELECT DISTINCT cluster FROM holdfast.holdfast_rows")
+                        == "test\n")
+                // The voter's disk has all data, so a recovery creates the tables again.
+                try database.run("DROP TABLE holdfast.holdfast_heads, holdfast.holdfast_rows")
+                try cluster.retryUntilSuccess("holdfast recover --name test")
+                try cluster.retryUntilSuccess("holdfast kv get mine")
+            }
+        }
+
+        @Test("While commits wait for a standby, none counts and the connections stay few")
+        func missingStandby() throws {
+            try Cluster.runFormed(.init(size: 2, postgresql: .init(hasStandby: true))) { cluster in
+                let database = try #require(cluster.postgresql)
+                database.stop(database.servers[1])
+                #expect(try cluster.shell("holdfast kv put late 1").status != 0)
+                // After a restart, the primary shows the commit that its standby lacks.
+                database.kill(database.primary)
+                try database.start(database.primary)
+                MonotonicClock.sleep(20)
+                #expect(!cluster.hosts.contains { $0.isServing })
+                let count = try database.run(
+                    "SELECT count(*) FROM pg_stat_activity WHERE usename = 'holdfast'")
+                #expect(Int(count.dropLast()) ?? .max <= 8)
+                try database.promoteStandby()
+                try cluster.waitUntilServing()
+                try cluster.expectCommand("holdfast status", prints: "postgresql responds")
+            }
+        }
+
+        @Test("A development cluster runs its own server, which only its user can reach")
+        func development() throws {
+            try Cluster.run(Cluster.Options(size: 1, postgresql: nil)) { cluster in
+                let port = try FreePorts.find(1)[0]
+                let output = try cluster.expectCommand(
+                    """
+                    mkdir -m 700 'a b'; export HOLDFAST_SOCKET="$PWD/a b/dev/h2/holdfast.sock"
+                    for options in '--engine postgresql --hosts 2' ''; do
+                        holdfast dev --directory 'a b/dev' --base-port \(port) --term 2s $options &
+                        for _ in $(seq 200); do holdfast kv put k${#options} kept >/dev/null 2>&1 && break; sleep 0.2; done
+                        echo value=$(holdfast kv get k29); holdfast status; stat -c mode=%a a*/dev/postgresql
+                        kill $!; wait $! || exit
+                    done
+                    ! pgrep -x postgres | xargs -r pwdx | grep $PWD/
+                    """, prints: "postgresql responds", "mode=700")
+                #expect(output.matches(of: /value=kept/).count == 2)
+            }
+        }
+    }
+}
