@@ -28,7 +28,8 @@ const (
 //
 // If the host loses the quorum, the lock's context is canceled. Unless Unlock is then called before
 // the host's lease expires, this process is killed, with the processes that it has started under
-// the lock. The lock passes on only after that.
+// the lock. The lock passes on only after that. If the agent itself is down or hangs for that long,
+// the process is killed without warning.
 type Lock struct {
 	client   *Client
 	name, id string

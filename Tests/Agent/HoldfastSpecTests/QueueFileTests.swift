@@ -36,6 +36,7 @@ struct QueueFileTests {
         "A queue's program precedes the arguments of a task, and round-trips",
         arguments: [
             ("command: [send, --]", ["send", "--", "a"]),
+            ("command: [bash, -c, send]", ["bash", "-c", "send", "sh", "a"]),
             ("shell: send", ["/bin/sh", "-c", "send", "sh", "a"]),
             ("command: [send], container: {image: mail}", ["send", "a"]), ("", ["", "a"]),
         ])

@@ -32,6 +32,8 @@ final class LockService {
         var holdingID: String?
         /// Whether the holder has been told that the lease is about to expire.
         var isWarned = false
+        /// Whether the request's timeout has passed.
+        var isOverdue = false
         /// The timer that ends the wait for the lock.
         var timeout: Scheduled<Void>?
         /// The reply handlers of other requests that asked to release this lock.
@@ -113,6 +115,9 @@ final class LockService {
 
     private func timeOut(_ id: LockID) {
         guard let waiter = self.subscriptions[id], waiter.holdingID == nil else { return }
+        // Until the request is queued, the lock may be free.
+        self.subscriptions[id]?.isOverdue = true
+        guard waiter.isOpen else { return }
         self.node.send(.lock(.abandoned(id)))
         let lock = self.node.cache.keys[waiter.key]?.record.lock
         self.handle(.refused(.busy(lock)), for: id)
@@ -513,6 +518,7 @@ final class LockService {
                     LockDocument(
                         key: key.text, state: .queued, ahead: ahead,
                         lock: LockStateDocument(lock, withWaiters: false))))
+            if subscription.isOverdue { self.timeOut(id) }
         case .held(let nonce, let token, let containment):
             self.subscriptions[id]?.isOpen = true
             self.subscriptions[id]?.holdingID = nonce.description

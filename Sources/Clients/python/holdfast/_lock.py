@@ -19,8 +19,9 @@ _ADOPTION_TIMEOUT = 8.0
 _RELEASE_TIMEOUT = 3.0
 _MAX_EARLIER_NONCES = 64
 
-#: The socket, lock name, process and thread of each lock that is held.
-_holdings: set[tuple[str, str, int, int]] = set()
+#: The socket, name, process and thread of a lock that is held.
+_Holding = tuple[str, str, int, threading.Thread]
+_holdings: set[_Holding] = set()
 
 
 class Lock:
@@ -28,7 +29,8 @@ class Lock:
 
     If the host loses the quorum, `lost` is set. Unless the lock is then released before the
     host's lease expires, **this process is killed,** with the processes that it has started under
-    the lock. The lock passes on only after that.
+    the lock. The lock passes on only after that. If the agent itself is down or hangs for that
+    long, the process is killed without warning.
 
     Each thread needs its own `Lock`. A forked child does not hold its parent's lock.
     """
@@ -40,7 +42,7 @@ class Lock:
         #: Set when the work under the lock must stop.
         self.lost = threading.Event()
         self._socket = socket
-        self._timeout = timeout
+        self._timeout = None if timeout == float("inf") else timeout
         self._agent_timeout = agent_timeout
         self._grant: _Grant | None = None
 
@@ -61,20 +63,25 @@ class Lock:
         Raises `Busy` after the timeout, and `Conflict` if this thread already holds the lock or
         the name belongs to a job. After any error, the lock is not held.
         """
-        holding = (self._socket, self.name, os.getpid(), threading.get_ident())
+        holding = (self._socket, self.name, os.getpid(), threading.current_thread())
         if holding in _holdings or self._grant and self._grant.is_in_this_process:
             raise Conflict(f"cannot lock '{self.name}': this thread or object already holds it")
         unanswered: list[str] = []
+        # A signal handler can raise an exception at any point.
         try:
             exchange, update = self._request_until_granted(unanswered)
+            unanswered[:] = [update["id"]]
+            self.token, self.lost = update["token"], threading.Event()
+            self._grant = _Grant(holding, update["id"], exchange, self.lost)
+            self._grant.start()
         except BaseException:
-            # An agent may have granted one of these requests just before it exited.
+            grant, self._grant = self._grant, None
+            if grant and grant.is_in_this_process:
+                grant.disconnect()
+            # An agent may have granted one of these requests.
             for nonce in unanswered:
-                arguments = (self._socket, self.name, nonce)
-                threading.Thread(target=_release_unreported, args=arguments, daemon=True).start()
+                _release_in_background(self._socket, self.name, nonce)
             raise
-        self.token, self.lost = update["token"], threading.Event()
-        self._grant = _Grant(holding, update["id"], exchange, self.lost)
 
     def release(self) -> None:
         """Releases the lock, if this process holds it. Raises `LockLost` if it had been lost."""
@@ -123,7 +130,7 @@ class _Grant:
     """A held lock, and the thread that follows its state."""
 
     def __init__(
-        self, holding: tuple[str, str, int, int], id: str, exchange: Exchange, lost: threading.Event
+        self, holding: _Holding, id: str, exchange: Exchange, lost: threading.Event
     ) -> None:
         self._holding = holding
         self._socket, self._name, self._process_id, _ = holding
@@ -133,18 +140,25 @@ class _Grant:
         self._loss = LockLost(f"the lock '{self._name}' was released by another client")
         self._is_releasing = False
         self._is_released = False
-        _holdings.add(holding)
         self._monitor = threading.Thread(target=self._follow, name="holdfast lock", daemon=True)
+
+    def start(self) -> None:
+        _holdings.add(self._holding)
         self._monitor.start()
+
+    def disconnect(self) -> None:
+        self._is_releasing = self._is_released = True
+        self._exchange.interrupt()
+        _holdings.discard(self._holding)
 
     @property
     def is_in_this_process(self) -> bool:
         return self._process_id == os.getpid()
 
     def release(self) -> None:
-        self._is_releasing = True
-        deadline = time.monotonic() + _RESTART_TIMEOUT
         try:
+            self._is_releasing = True
+            deadline = time.monotonic() + _RESTART_TIMEOUT
             while self._monitor.is_alive():
                 start = time.monotonic()
                 try:
@@ -155,10 +169,12 @@ class _Grant:
                     if time.monotonic() >= min(start + _RELEASE_TIMEOUT, deadline):
                         break
                 self._monitor.join(RETRY_DELAY)
+        except BaseException:
+            # A restarted agent would not notice that the connection ends.
+            _release_in_background(self._socket, self._name, self._id)
+            raise
         finally:
-            self._is_released = True
-            self._exchange.interrupt()
-            _holdings.discard(self._holding)
+            self.disconnect()
         if self._lost.is_set():
             raise self._loss
 
@@ -204,13 +220,16 @@ class _Grant:
         return False
 
 
-def _release_unreported(socket: str, name: str, nonce: str) -> None:
-    deadline = time.monotonic() + _RESTART_TIMEOUT
-    while time.monotonic() < deadline:
-        try:
-            call(socket, "DELETE", target("locks", name, id=nonce), _RELEASE_TIMEOUT)
-            return
-        except TRANSIENT:
-            time.sleep(1)
-        except Error:
-            return
+def _release_in_background(socket: str, name: str, id: str) -> None:
+    def release() -> None:
+        deadline = time.monotonic() + _RESTART_TIMEOUT
+        while time.monotonic() < deadline:
+            try:
+                call(socket, "DELETE", target("locks", name, id=id), _RELEASE_TIMEOUT)
+                return
+            except TRANSIENT:
+                time.sleep(1)
+            except Error:
+                return
+
+    threading.Thread(target=release, name="holdfast release", daemon=True).start()

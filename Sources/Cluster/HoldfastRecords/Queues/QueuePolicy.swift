@@ -113,7 +113,10 @@ extension JobSpec {
         let command = self.container?.command ?? self.command
         guard self.queue != nil, command.first?.isEmpty == false else { return nil }
         // The word after a shell's script is `$0`.
-        return command.count == 3 && command.starts(with: ["/bin/sh", "-c"])
-            ? command + ["sh"] : command
+        let program = command[0].split(separator: "/").last ?? ""
+        let isScript =
+            command.count == 3 && command[1] == "-c"
+            && ["sh", "bash", "dash", "ash"].contains(program)
+        return isScript ? command + ["sh"] : command
     }
 }

@@ -36,9 +36,18 @@ package enum ProcessAttachmentAuthorization {
             if ProcStat.isInSamePIDNamespace(client.process) {
                 return name.starts(with: Self.namePrefix + "\(processID)/".utf8)
             }
+            if target.is_nested, Self.isAncestor(processID, of: client.process) { return true }
         }
         let session = getsid(client.process)
         return target.parent == client.process || session >= 0 && getsid(processID) == session
+    }
+
+    private static func isAncestor(_ processID: Int32, of client: Int32) -> Bool {
+        let lineage = sequence(first: client) { child in
+            var status = holdfast_process()
+            return holdfast_read_status(child, &status) == 0 ? status.parent : nil
+        }
+        return lineage.prefix(64).contains(processID)
     }
 
     /// Returns whether neither end has closed the connection.

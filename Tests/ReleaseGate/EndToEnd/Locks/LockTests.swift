@@ -392,10 +392,11 @@ extension EndToEndTests {
             try Cluster.runFormed(Cluster.Options(size: 1)) { cluster in
                 let script = """
                     holdfast lock command -- holdfast whereis command
-                    holdfast lock shell --pid $$ && holdfast kv put n v --while-pid $$
+                    setsid -w holdfast lock shell --pid $$ && holdfast kv put n v --while-pid $$
                     holdfast lock other --pid \(getpid()); echo status $?
                     holdfast kv put other v --while-pid \(getpid()); echo status $?
                     curl -sN --unix-socket $HOLDFAST_SOCKET -d '{"timeout": 0.2}' x/v1/locks/shell
+                    curl -sN -m 2 --unix-socket $HOLDFAST_SOCKET -d '{"timeout": 1e-6}' x/v1/locks/free
                     echo end; exec sleep 100
                     """
                 let output = cluster.scratch.path + "/inside"
@@ -406,6 +407,7 @@ extension EndToEndTests {
                 try cluster.retryUntilSuccess("grep -x end inside")
                 let text = TestFile.read(output)
                 #expect(text.hasPrefix("h1 ") && text.contains(#""state":"refused""#), "\(text)")
+                #expect(text.contains(#""key":"free","state":"held""#), "\(text)")
                 #expect(text.split(separator: "\n").count { $0 == "status 65" } == 2, "\(text)")
                 try cluster.expectCommand("holdfast kv get n && holdfast lock shell --break")
                 #expect(inside.waitForExit(30) != nil)
