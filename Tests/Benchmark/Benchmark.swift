@@ -5,7 +5,7 @@ import Glibc
 ///     holdfast-benchmark DIRECTORY [PART…]
 ///
 /// DIRECTORY must be empty, have a short path, and be on the disk to measure. PART is one of
-/// `peers`, `engines`, `footprint`, `guard`, `runner`, `changes`, `child`, `host`, `crowd`, `sizes`,
+/// `peers`, `etcd`, `postgresql`, `footprint`, `guard`, `runner`, `changes`, `child`, `host`, `crowd`, `sizes`,
 /// `schedules`, `sequences`, `votes`, `dashboard`, `failures` and `forgetting`. By default all
 /// parts run.
 ///
@@ -16,7 +16,8 @@ import Glibc
 @main
 enum Benchmark {
     private static let parts = [
-        "sizes", "guard", "runner", "peers", "engines", "footprint", "changes", "child", "crowd",
+        "sizes", "guard", "runner", "peers", "etcd", "postgresql", "footprint", "changes", "child",
+        "crowd",
         "host",
         "schedules",
         "sequences", "votes", "dashboard", "failures", "forgetting",
@@ -105,7 +106,8 @@ enum Benchmark {
         }
         let isolatedParts = [
             ("peers", PeerComparison.measure),
-            ("engines", EngineBenchmark.measure),
+            ("etcd", EngineBenchmark.measureEtcd),
+            ("postgresql", EngineBenchmark.measurePostgreSQL),
             ("footprint", FootprintBenchmark.measureValues),
             ("footprint", FootprintBenchmark.measureSchedules),
             ("dashboard", DashboardBenchmark.measure),

@@ -12,15 +12,15 @@ final class BenchmarkCluster {
     let leaseSeconds: Double
     let hosts: [BenchmarkHost]
     let startPipe: JobStartPipe
-    /// The client ports of the etcd that stores the state, or none for the built-in engine.
-    private let etcdPorts: [UInt16]
+    /// The value of `engine` in the host configurations.
+    private let engine: String
 
     /// Starts a cluster, calls `body` when all hosts are serving, and then stops the cluster.
     static func run(
-        _ directory: String, leaseSeconds: Double, etcdPorts: [UInt16] = [],
+        _ directory: String, leaseSeconds: Double, engine: String = "builtin",
         _ body: (BenchmarkCluster) throws -> Void
     ) throws {
-        let cluster = try BenchmarkCluster(directory, leaseSeconds: leaseSeconds, etcdPorts)
+        let cluster = try BenchmarkCluster(directory, leaseSeconds: leaseSeconds, engine)
         defer { for host in cluster.hosts { host.stop() } }
         for host in cluster.hosts { try host.start() }
         try cluster.bootstrap()
@@ -28,13 +28,13 @@ final class BenchmarkCluster {
         try body(cluster)
     }
 
-    private init(_ directory: String, leaseSeconds: Double, _ etcdPorts: [UInt16])
+    private init(_ directory: String, leaseSeconds: Double, _ engine: String)
         throws(BenchmarkError)
     {
         guard mkdir(directory, 0o755) == 0 else { throw .system("make \(directory)") }
         self.directory = directory
         self.leaseSeconds = leaseSeconds
-        self.etcdPorts = etcdPorts
+        self.engine = engine
         self.startPipe = try JobStartPipe(directory + "/signposts")
         var hosts: [BenchmarkHost] = []
         let ports = try PortAllocator.allocate(6)
@@ -49,14 +49,13 @@ final class BenchmarkCluster {
     }
 
     private func configure(_ host: BenchmarkHost) throws(BenchmarkError) {
-        let endpoints = self.etcdPorts.map { "http://127.0.0.1:\($0)" }.joined(separator: ", ")
         let text = """
             name: \(host.name)
             listen: 127.0.0.1:\(host.port)
             \(getuid() == 0 ? "users: any" : "")
             http: 127.0.0.1:\(host.dashboardPort)
             lease: {term: \(Int(self.leaseSeconds))s}
-            engine: \(endpoints.isEmpty ? "builtin" : "{etcd: {endpoints: [\(endpoints)]}}")
+            engine: \(self.engine)
 
             """
         try BenchmarkExecutables.write(text, to: host.configurationPath)
@@ -75,7 +74,7 @@ final class BenchmarkCluster {
                 EndpointRequest(.join).with(.invitation, text: first.api.send(.invite).invitation))
         }
         try BenchmarkClock.wait(30, until: "all vote") {
-            (try? first.api.send(.listVoters).voters.count) == (self.etcdPorts.isEmpty ? 3 : 1)
+            (try? first.api.send(.listVoters).voters.count) == (self.engine == "builtin" ? 3 : 1)
         }
     }
 

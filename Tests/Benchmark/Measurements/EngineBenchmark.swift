@@ -2,53 +2,89 @@ import Glibc
 import HoldfastAPI
 import HoldfastCommand
 
-/// Compares a cluster on etcd with one on the built-in engine, and with a bare etcd transaction.
+/// Compares clusters on external stores with one on the built-in engine, and with the bare stores.
 enum EngineBenchmark {
     private static let rounds = 5
 
-    static func measure(_ builtin: BenchmarkCluster, _ report: inout BenchmarkReport) throws {
-        let holder = try SpawnedProcess(["/bin/sleep", "3600"], output: "/dev/null")
-        defer { holder.kill() }
+    static func measureEtcd(_ builtin: BenchmarkCluster, _ report: inout BenchmarkReport) throws {
         try EtcdCluster.run(builtin.directory + "/etcd") { etcd in
             let ports = try etcd.service().ports
-            try BenchmarkCluster.run(
-                builtin.directory + "/stored", leaseSeconds: builtin.leaseSeconds, etcdPorts: ports
-            ) { stored in
-                let (ours, theirs) = (Self.service(stored, holder), Self.service(builtin, holder))
-                try Self.measureGrowth(etcd, ours, &report)
-                func compare(
-                    _ name: String, with peer: String = "built-in engine", isRate: Bool = false,
-                    target: Double? = nil, other: (() throws -> Double)? = nil,
-                    _ measure: (HoldfastService) throws -> Double
-                ) throws {
-                    let results = try (0..<Self.rounds).map { _ in
-                        (try measure(ours), try other?() ?? measure(theirs))
-                    }
-                    report.addComparison(
-                        "on etcd: \(name)", results.map(\.0), with: peer, results.map(\.1),
-                        isRate: isRate, target: target)
-                }
-                try compare(
-                    "repeated put", with: "transaction, JSON", target: 0.5,
-                    other: { try Self.transactionLatency(ports[0]) }
-                ) { try $0.latency(of: .put) }
-                try compare(
-                    "repeated put", with: "put, gRPC",
-                    other: { try etcd.service().latency(of: .put) }
-                ) { try $0.latency(of: .put) }
-                try compare("repeated put") { try $0.latency(of: .put) }
-                try compare("put of a new key") { try $0.latency(of: .putNewKey) }
-                try compare("linearizable read") { try $0.latency(of: .get) }
-                try compare("puts, 64 clients", isRate: true) { try $0.throughput(of: .put) }
-                try compare("lock and unlock") { try $0.lockLatency() }
-                // The job starts on the voter's host, which is the slowest case on etcd.
-                let failovers = try [stored, builtin].map {
-                    try FailoverBenchmark.failovers($0, rounds: 1).median
+            let endpoints = ports.map { "http://127.0.0.1:\($0)" }.joined(separator: ", ")
+            try Self.compare(
+                "etcd", "{endpoints: [\(endpoints)]}", with: builtin, &report,
+                floor: ("transaction, JSON", { try Self.transactionLatency(ports[0]) })
+            ) { try Self.measureGrowth(etcd, $0, &$1) }
+        }
+    }
+
+    static func measurePostgreSQL(_ builtin: BenchmarkCluster, _ report: inout BenchmarkReport)
+        throws
+    {
+        let database = try PostgreSQLServer(builtin.directory + "/postgresql-data")
+        defer { database.stop() }
+        try Self.compare(
+            "postgresql", "{url: '\(database.url)'}", with: builtin, &report,
+            floor: ("bare UPDATE", database.updateLatency)
+        ) { service, report in
+            let (start, seconds) = (try database.usage, 30.0)
+            BenchmarkClock.sleep(seconds)
+            let idle = try database.usage
+            report.add(
+                "on postgresql: idle commits", (idle.commits - start.commits) / seconds, "/s")
+            report.add(
+                "on postgresql: idle log",
+                (idle.logBytes - start.logBytes) / seconds * 86_400 / 1e6,
+                "MB/day")
+            for count in [50_000, 100_000] {
+                for _ in 0..<100 { _ = try service.latency(of: .put) }
+                report.add(
+                    "on postgresql: tables after \(count) puts",
+                    try database.usage.tableBytes / 1e3, "kB")
+            }
+        }
+    }
+
+    /// Runs the workloads on a cluster whose `engine` has the given name and settings.
+    private static func compare(
+        _ engine: String, _ settings: String, with builtin: BenchmarkCluster,
+        _ report: inout BenchmarkReport, floor: (name: String, measure: () throws -> Double),
+        measureGrowth: (HoldfastService, inout BenchmarkReport) throws -> Void
+    ) throws {
+        let holder = try SpawnedProcess(["/bin/sleep", "3600"], output: "/dev/null")
+        defer { holder.kill() }
+        try BenchmarkCluster.run(
+            builtin.directory + "/on-" + engine, leaseSeconds: builtin.leaseSeconds,
+            engine: "{\(engine): \(settings)}"
+        ) { stored in
+            let (ours, theirs) = (Self.service(stored, holder), Self.service(builtin, holder))
+            try measureGrowth(ours, &report)
+            func compare(
+                _ name: String, with peer: String = "built-in engine", isRate: Bool = false,
+                target: Double? = nil, other: (() throws -> Double)? = nil,
+                _ measure: (HoldfastService) throws -> Double
+            ) throws {
+                let results = try (0..<Self.rounds).map { _ in
+                    (try measure(ours), try other?() ?? measure(theirs))
                 }
                 report.addComparison(
-                    "on etcd: voter killed → its job runs elsewhere", [failovers[0]],
-                    with: "built-in engine", [failovers[1]], isRate: false, target: nil)
+                    "on \(engine): \(name)", results.map(\.0), with: peer, results.map(\.1),
+                    isRate: isRate, target: target)
             }
+            try compare("repeated put", with: floor.name, target: 0.5, other: floor.measure) {
+                try $0.latency(of: .put)
+            }
+            try compare("repeated put") { try $0.latency(of: .put) }
+            try compare("put of a new key") { try $0.latency(of: .putNewKey) }
+            try compare("linearizable read") { try $0.latency(of: .get) }
+            try compare("puts, 64 clients", isRate: true) { try $0.throughput(of: .put) }
+            try compare("lock and unlock") { try $0.lockLatency() }
+            // The job starts on the voter's host, which is the slowest case on an external store.
+            let failovers = try [stored, builtin].map {
+                try FailoverBenchmark.failovers($0, rounds: 1).median
+            }
+            report.addComparison(
+                "on \(engine): voter killed → its job runs elsewhere", [failovers[0]],
+                with: "built-in engine", [failovers[1]], isRate: false, target: nil)
         }
     }
 

@@ -90,7 +90,10 @@ extension Node {
         case .session(let host, let before, let now):
             if before?.details?.address != now.record.details?.address { self.updateMembers() }
             self.placementVersion += 1
-            if before != nil || !isOld { self.emitEvents(host, before, now.record) }
+            // A voter reads the sessions before it starts to fill its cache.
+            if before != nil || !isOld && (self.isCacheWarm || !self.isVoter) {
+                self.emitEvents(host, before, now.record)
+            }
             self.didLearnSession(host, now.record)
             // The host's heartbeats will have started to arrive after this delay.
             if self.outbox.timers.isSet(.reconcileVoters) {

@@ -46,6 +46,13 @@ struct DevBootstrap: Sendable {
             if let index = states.firstIndex(of: true) { return self.hosts[index] }
             if !states.contains(nil) {
                 do {
+                    // Unlike a failed 'init', this check leaves no event.
+                    let findings = try first.client.send(.checkEngine).findings
+                    if attempt < 499, findings.contains(where: { $0.state == "fail" }) {
+                        attempt += 1
+                        usleep(Self.pollIntervalMicroseconds)
+                        continue
+                    }
                     _ = try first.client.wait { try await $0.createCluster(Self.clusterName) }
                     return first
                 } catch {

@@ -95,7 +95,7 @@ extension EndToEndTests {
                 let count = try database.run(
                     "SELECT count(*) FROM pg_stat_activity WHERE usename = 'holdfast'")
                 #expect(Int(count.dropLast()) ?? .max <= 8)
-                try database.promoteStandby()
+                try database.start(database.servers[1])
                 try cluster.waitUntilServing()
                 try cluster.expectCommand("holdfast status", prints: "postgresql responds")
             }

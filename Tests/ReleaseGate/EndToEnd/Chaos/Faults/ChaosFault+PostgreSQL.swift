@@ -55,9 +55,7 @@ extension ChaosFault {
                     != ""
             }
         }
-        // No host may have counted these commits, so losing them needs no recovery.
-        try database.promoteStandby()
-        return {}
+        return { try database.start(standby) }
     }
 
     private static let fillDatabaseDisk = Self.databaseFault("full postgresql", impact: .stopsStore)
