@@ -9,6 +9,7 @@ struct LibPQ: @unchecked Sendable {
     typealias Text = UnsafePointer<CChar>?
     typealias Texts = UnsafePointer<Text>?
     typealias Numbers = UnsafePointer<CInt>?
+    typealias FieldReader = @convention(c) (Handle, CInt) -> Text
     typealias NoticeReceiver = @convention(c) (UnsafeMutableRawPointer?, Handle) -> Void
 
     let parseOptions: @convention(c) (Text, UnsafeMutablePointer<Text>) -> Texts
@@ -23,12 +24,14 @@ struct LibPQ: @unchecked Sendable {
         @convention(c) (Handle, NoticeReceiver, UnsafeMutableRawPointer?) -> UnsafeRawPointer?
     let sendQuery:
         @convention(c) (Handle, Text, CInt, Numbers, Texts, Numbers, Numbers, CInt) -> CInt
+    let enterPipelineMode: @convention(c) (Handle) -> CInt
+    let sendSync: @convention(c) (Handle) -> CInt
     let flush: @convention(c) (Handle) -> CInt
     let consumeInput: @convention(c) (Handle) -> CInt
     let isBusy: @convention(c) (Handle) -> CInt
     let nextResult: @convention(c) (Handle) -> Handle?
     let resultStatus: @convention(c) (Handle) -> CInt
-    let errorField: @convention(c) (Handle, CInt) -> Text
+    let errorField: FieldReader
     let rowCount: @convention(c) (Handle) -> CInt
     let columnCount: @convention(c) (Handle) -> CInt
     let value: @convention(c) (Handle, CInt, CInt) -> UnsafePointer<UInt8>?
@@ -40,7 +43,7 @@ struct LibPQ: @unchecked Sendable {
         var failure: StoreError {
             StoreError(
                 "cannot load libpq: \(dlerror().map { String(cString: $0) } ?? "unknown error")",
-                advice: "install it, on Debian with 'apt install libpq5'")
+                advice: "install version 14 or later, on Debian with 'apt install libpq5'")
         }
         guard let library = dlopen("libpq.so.5", RTLD_NOW | RTLD_LOCAL) else { throw failure }
         func find<Function>(_ name: String) throws(StoreError) -> Function {
@@ -57,6 +60,8 @@ struct LibPQ: @unchecked Sendable {
         self.setNonblocking = try find("PQsetnonblocking")
         self.setNoticeReceiver = try find("PQsetNoticeReceiver")
         self.sendQuery = try find("PQsendQueryParams")
+        self.enterPipelineMode = try find("PQenterPipelineMode")
+        self.sendSync = try find("PQpipelineSync")
         self.flush = try find("PQflush")
         self.consumeInput = try find("PQconsumeInput")
         self.isBusy = try find("PQisBusy")

@@ -9,7 +9,7 @@ extension PostgreSQLClient {
     private static let oldestVersion = 120_000
 
     package func inspect(cluster: String?) -> [StoreFinding] {
-        let servers: PostgreSQLServers
+        let servers: PrimaryLocator
         do {
             servers = try self.servers()
         } catch {
@@ -39,7 +39,7 @@ extension PostgreSQLClient {
         }
     }
 
-    private func accessRisks(_ servers: PostgreSQLServers) -> [StoreError] {
+    private func accessRisks(_ servers: PrimaryLocator) -> [StoreError] {
         let consequence = "and whoever can write to the tables administers the cluster"
         var risks: [StoreError] = []
         if let name = servers.unverifiedServer {
@@ -65,7 +65,8 @@ extension PostgreSQLClient {
         throws(Failure) -> [String]
     {
         let list = expressions.map { "(\($0))::text" }.joined(separator: ", ")
-        let row = try connection.run("SELECT \(list)", by: Self.deadline).first ?? []
+        let row =
+            try connection.run("SELECT \(list)", keepsSettings: true, by: Self.deadline).first ?? []
         return expressions.indices.map {
             String(decoding: row.dropFirst($0).first ?? [], as: UTF8.self)
         }
@@ -130,12 +131,25 @@ extension PostgreSQLClient {
     {
         // After a failure, closing the connection rolls the transaction back.
         try connection.run("BEGIN", by: Self.deadline)
+        try connection.run("SAVEPOINT probe", by: Self.deadline)
         let created = try Self.createTables(connection, by: Self.deadline)
-        let unlogged = try Self.select(
-            [
-                "SELECT min(relname::text) FROM pg_class WHERE relpersistence <> 'p' "
-                    + "AND oid IN ('holdfast_heads'::regclass, 'holdfast_rows'::regclass)"
-            ], connection)[0]
+        let conditions = [
+            "relpersistence <> 'p'",
+            "relnamespace <> (SELECT oid FROM pg_namespace WHERE nspname = current_schema)",
+            "relowner <> (SELECT oid FROM pg_roles WHERE rolname = current_user)",
+        ]
+        let tables = "oid IN ('holdfast_heads'::regclass::oid, 'holdfast_rows'::regclass::oid)"
+        let found = try Self.select(
+            conditions.map { "SELECT min(relname::text) FROM pg_class WHERE \(tables) AND \($0)" },
+            connection)
+        let (unlogged, misplaced, foreign) = (found[0], found[1], found[2])
+        guard misplaced.isEmpty else {
+            let error = StoreError(
+                "the table \(misplaced) is not in the user's first schema, so another user may "
+                    + "have planted it",
+                advice: "run 'ALTER ROLE USER SET search_path = SCHEMA' with the intended schema")
+            return [.failure(error)]
+        }
         var creation = StoreCommit(expected: nil, head: [1])
         creation.puts = [StoreRow(key: [1], value: [1])]
         var mismatch = StoreCommit(expected: [0], head: [2])
@@ -149,7 +163,9 @@ extension PostgreSQLClient {
         let responses = try calls.map { call throws(Failure) in
             try Self.perform(call, probe, connection, by: Self.deadline)
         }
-        try connection.run("ROLLBACK", by: Self.deadline)
+        try connection.run("ROLLBACK TO probe", by: Self.deadline)
+        // This commit changes nothing, but waits for the disk and the standbys like any other.
+        try connection.run("COMMIT", by: Self.deadline)
         guard unlogged.isEmpty else {
             let error = StoreError(
                 "the table \(unlogged) is unlogged, so a crash empties it",
@@ -163,6 +179,10 @@ extension PostgreSQLClient {
             return [.failure(error)]
         }
         let state = created.isEmpty ? "are writable" : "can be created"
+        let risk = StoreError(
+            "another user owns the table \(foreign), and thereby administers the cluster",
+            advice: "unless that is intended, drop the table before you create a cluster")
         return [.passed("the tables \(state), and a commit that must fail does fail")]
+            + (foreign.isEmpty ? [] : [.warning(risk)])
     }
 }

@@ -19,15 +19,15 @@ package final class PostgreSQLClient: StoreClient {
     private static let undefinedTable = "42P01"
 
     let settings: PostgreSQLSettings
-    private var knownServers: PostgreSQLServers?
+    private var knownServers: PrimaryLocator?
     private var connection: PostgreSQLConnection?
 
     /// Creates a client, which loads libpq and connects at the first call.
     package init(_ settings: PostgreSQLSettings) { self.settings = settings }
 
-    func servers() throws(StoreError) -> PostgreSQLServers {
+    func servers() throws(StoreError) -> PrimaryLocator {
         if let known = self.knownServers { return known }
-        let servers = try PostgreSQLServers(self.settings)
+        let servers = try PrimaryLocator(self.settings)
         self.knownServers = servers
         return servers
     }
@@ -75,7 +75,8 @@ package final class PostgreSQLClient: StoreClient {
     private static func exists(
         _ table: String, _ connection: PostgreSQLConnection, by deadline: DispatchTime
     ) throws(Failure) -> Bool {
-        try connection.run("SELECT to_regclass($1)::text", [.text(table)], by: deadline) != [[[]]]
+        try connection.run("SELECT pg_catalog.to_regclass($1)::text", [.text(table)], by: deadline)
+            != [[[]]]
     }
 
     /// Creates the tables that the search path lacks, and returns their names.
@@ -124,7 +125,7 @@ package final class PostgreSQLClient: StoreClient {
             ]
             let swapped = try connection.run(Self.statement(for: commit), parameters, by: deadline)
             // A canceled wait for a standby ends with success, and only a warning.
-            guard !connection.hasNotice else {
+            guard !connection.hasWarning else {
                 throw Failure(
                     error: StoreError(
                         "PostgreSQL at \(connection.name) may not have replicated a commit",
@@ -138,35 +139,27 @@ package final class PostgreSQLClient: StoreClient {
         }
     }
 
-    /// The settings of a commit, as a condition that is evaluated before any lock is taken.
-    ///
-    /// While a commit waits for a standby or a disk, each retry would otherwise occupy one more of
-    /// the server's connections.
-    private static let prelude = """
-        (SELECT set_config('lock_timeout', '1s', true) || \
-        CASE current_setting('synchronous_commit') \
-        WHEN 'off' THEN set_config('synchronous_commit', 'on', true) ELSE '' END) <> ''
-        """
-
     /// Returns the statement of a commit, which returns a row if it has swapped the head.
     ///
     /// A repeated commit is applied again. After a restart, the server shows a commit that no
-    /// standby has, and only another write waits for the standbys.
+    /// standby has, and only another write waits for the standbys. Functions have their schema,
+    /// because other users may define closer matches in `public`.
     private static func statement(for commit: StoreCommit) -> String {
         let swap =
             if commit.head.isEmpty {
-                "DELETE FROM holdfast_heads WHERE cluster = $1 AND head = $2 AND \(Self.prelude)"
+                "DELETE FROM holdfast_heads WHERE cluster = $1 AND head = $2"
             } else if commit.expected == nil {
-                "INSERT INTO holdfast_heads AS old SELECT $1, $3 WHERE \(Self.prelude) "
+                "INSERT INTO holdfast_heads AS old VALUES ($1, $3) "
                     + "ON CONFLICT (cluster) DO UPDATE SET head = $3 WHERE old.head = $3"
             } else {
                 "UPDATE holdfast_heads SET head = $3 "
-                    + "WHERE cluster = $1 AND head IN ($2, $3) AND \(Self.prelude)"
+                    + "WHERE cluster = $1 AND head IN ($2, $3)"
             }
         var text = "WITH swap AS (\(swap) RETURNING 1)"
         if !commit.puts.isEmpty {
             text += """
-                , put AS (INSERT INTO holdfast_rows SELECT $1, unnest($4), unnest($5) FROM swap \
+                , put AS (INSERT INTO holdfast_rows SELECT $1, \
+                pg_catalog.unnest($4), pg_catalog.unnest($5) FROM swap \
                 ON CONFLICT (cluster, key) DO UPDATE SET value = excluded.value)
                 """
         }

@@ -27,8 +27,24 @@ final class PostgreSQLConnection: @unchecked Sendable {
     let name: String
     private let library: LibPQ
     private let handle: LibPQ.Handle
-    /// Set if the server has sent a warning during the current statement.
-    private let hasWarned = UnsafeMutablePointer<Bool>.allocate(capacity: 1)
+    private let notices = UnsafeMutablePointer<Notices>.allocate(capacity: 1)
+
+    /// The state of the function that libpq calls for each notice.
+    private struct Notices {
+        let field: LibPQ.FieldReader
+        var hasWarning = false
+    }
+
+    /// The statement that precedes every other one, and changes the settings of its transaction.
+    ///
+    /// Without the lock timeout, each retry of a blocked call would occupy one more of the server's
+    /// connections.
+    private static let prelude = """
+        SELECT pg_catalog.set_config('lock_timeout', '1s', true), \
+        pg_catalog.set_config('client_min_messages', 'warning', true), \
+        CASE pg_catalog.current_setting('synchronous_commit') \
+        WHEN 'off' THEN pg_catalog.set_config('synchronous_commit', 'on', true) END
+        """
 
     /// Connects with the given options of libpq.
     ///
@@ -39,17 +55,21 @@ final class PostgreSQLConnection: @unchecked Sendable {
         defer { for text in keywords + values { free(UnsafeMutablePointer(mutating: text)) } }
         guard let handle = library.connect(keywords, values, 0) else { abort() }
         (self.name, self.library, self.handle) = (name, library, handle)
-        self.hasWarned.initialize(to: false)
-        guard library.status(handle) == 0, library.setNonblocking(handle, 1) == 0 else {
-            throw self.connectionFailure
+        self.notices.initialize(to: Notices(field: library.errorField))
+        guard library.status(handle) == 0, library.setNonblocking(handle, 1) == 0,
+            library.enterPipelineMode(handle) == 1
+        else { throw self.connectionFailure }
+        let receiver: LibPQ.NoticeReceiver = { context, notice in
+            guard let notices = context?.assumingMemoryBound(to: Notices.self) else { return }
+            let severity = LibPQ.line(notices.pointee.field(notice, CInt(UInt8(ascii: "V"))))
+            if severity == "WARNING" { notices.pointee.hasWarning = true }
         }
-        _ = library.setNoticeReceiver(
-            handle, { flag, _ in flag?.storeBytes(of: true, as: Bool.self) }, self.hasWarned)
+        _ = library.setNoticeReceiver(handle, receiver, self.notices)
     }
 
     deinit {
         self.library.finish(self.handle)
-        self.hasWarned.deallocate()
+        self.notices.deallocate()
     }
 
     /// Whether the connection is idle, and the server has neither closed it nor announced that.
@@ -58,24 +78,36 @@ final class PostgreSQLConnection: @unchecked Sendable {
         return entry.fd >= 0 && poll(&entry, 1, 0) == 0
     }
 
-    /// Whether the server sent a notice or a warning during the last statement.
-    var hasNotice: Bool { self.hasWarned.pointee }
+    /// Whether the server sent a warning during the last statement.
+    var hasWarning: Bool { self.notices.pointee.hasWarning }
 
     /// Runs a statement and returns its rows, once its transaction has ended.
+    ///
+    /// The prelude is sent in the same packet, unless `keepsSettings` is set.
     @discardableResult
-    func run(_ statement: String, _ parameters: [Parameter] = [], by deadline: DispatchTime)
-        throws(Failure) -> [Row]
-    {
-        self.hasWarned.pointee = false
-        guard self.send(statement, parameters) else { throw self.connectionFailure }
+    func run(
+        _ statement: String, _ parameters: [Parameter] = [], keepsSettings: Bool = false,
+        by deadline: DispatchTime
+    ) throws(Failure) -> [Row] {
+        self.notices.pointee.hasWarning = false
+        guard keepsSettings || self.send(Self.prelude, []), self.send(statement, parameters),
+            self.library.sendSync(self.handle) == 1
+        else { throw self.connectionFailure }
+        let (commandOK, tuplesOK, sync): (CInt, CInt, CInt) = (1, 2, 10)
         var (rows, failure) = ([Row](), Failure?.none)
         // The commit can still fail after the rows have arrived.
         while true {
             try self.waitForResult(by: deadline)
-            guard let result = self.library.nextResult(self.handle) else { break }
+            guard let result = self.library.nextResult(self.handle) else {
+                guard self.library.status(self.handle) == 0, .now() < deadline else {
+                    throw failure ?? Self.timeout(at: self.name)
+                }
+                continue
+            }
             defer { self.library.clear(result) }
-            // The statuses are `PGRES_COMMAND_OK` and `PGRES_TUPLES_OK`.
-            guard [1, 2].contains(self.library.resultStatus(result)) else {
+            let status = self.library.resultStatus(result)
+            guard status != sync else { break }
+            guard status == commandOK || status == tuplesOK else {
                 failure = failure ?? self.failure(of: result)
                 continue
             }

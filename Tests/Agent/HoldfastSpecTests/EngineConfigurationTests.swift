@@ -31,6 +31,7 @@ struct EngineConfigurationTests {
             ("etcd", "or a mapping such as"), ("{}", "'engine' requires 'etcd'"),
             ("{postgresql: {}}", "requires 'url'"), ("{postgresql: {url: db}}", "a connection URI"),
             ("{postgresql: {url: 'postgresql://u:secret@db'}}", "set 'password_file'"),
+            ("{postgresql: {url: 'postgresql://u@site:secret@db'}}", "set 'password_file'"),
             ("{postgresql: {url: 'postgresql://db?password=secret'}}", "set 'password_file'"),
             ("{postgresql: {url: 'host=db password=secret'}}", "set 'password_file'"),
             ("{etcd: {}, postgresql: {}}", "but not both"),

@@ -49,7 +49,7 @@ extension HostConfigurationParser {
         }
         let scheme = ["postgresql://", "postgres://"].first(where: url.value.hasPrefix)
         let rest = url.value.dropFirst(scheme?.count ?? 0)
-        let user = rest.firstIndex(of: "@").map { rest[..<$0] }
+        let user = rest.prefix { $0 != "?" }.lastIndex(of: "@").map { rest[..<$0] }
         if user?.contains(":") == true || rest.contains("password=") {
             diagnostics.report(url.position, "'url' cannot contain a password; set 'password_file'")
         } else if scheme == nil || hasControlCharacters(url.value) {

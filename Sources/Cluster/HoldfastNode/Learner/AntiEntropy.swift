@@ -33,7 +33,7 @@ struct AntiEntropy: Sendable {
     private var scan: BallotScan?
     /// The monotonic time at which the last ballot scan started.
     private var lastScanNanoseconds: Int64 = 0
-    private var hasFinishedScan = false
+    private(set) var hasFinishedScan = false
     /// The registers that the first ballot scan has found, and that are still being read.
     private var foundByFirstScan: Set<RegisterID> = []
 

@@ -91,7 +91,8 @@ extension Node {
             if before?.details?.address != now.record.details?.address { self.updateMembers() }
             self.placementVersion += 1
             // A voter reads the sessions before it starts to fill its cache.
-            if before != nil || !isOld && (self.isCacheWarm || !self.isVoter) {
+            let isStarting = self.isVoter && self.hasJoined && !self.antiEntropy.hasFinishedScan
+            if before != nil || !isOld && !isStarting {
                 self.emitEvents(host, before, now.record)
             }
             self.didLearnSession(host, now.record)

@@ -47,7 +47,13 @@ extension EndToEndTests {
                     try expectRefusal("'\(setting) = off'")
                     try database.set(setting, to: nil)
                 }
+                database.stop(database.servers[1])
+                try expectRefusal("synchronous standbys")
+                try database.start(database.servers[1])
                 #expect(try database.run(Self.tableCount) == "0\n")
+                try database.run("CREATE TABLE public.holdfast_rows ()")
+                try expectRefusal("planted")
+                try database.run("DROP TABLE public.holdfast_rows")
                 try database.run(
                     "SET ROLE holdfast",
                     "CREATE UNLOGGED TABLE holdfast_heads (cluster text PRIMARY KEY, head bytea)")
@@ -64,6 +70,10 @@ extension EndToEndTests {
         func sharedDatabase() throws {
             try Cluster.run(.init(size: 2, postgresql: .init())) { cluster in
                 let (database, other) = (try #require(cluster.postgresql), cluster.hosts[1])
+                // Holdfast must not call a function that another user has defined.
+                try database.run(
+                    "CREATE FUNCTION public.unnest(bytea[]) RETURNS SETOF bytea LANGUAGE sql "
+                        + "AS 'SELECT NULL::bytea'")
                 try cluster.startUnjoined()
                 try cluster.expectCommand("holdfast kv put mine 1")
                 try cluster.expectCommand(
@@ -85,6 +95,12 @@ extension EndToEndTests {
         func missingStandby() throws {
             try Cluster.runFormed(.init(size: 2, postgresql: .init(hasStandby: true))) { cluster in
                 let database = try #require(cluster.postgresql)
+                try database.set("client_min_messages", to: "error")
+                // Each call that waits for this lock must give up its connection.
+                let waiting = "SELECT count(*) FROM pg_locks WHERE NOT granted"
+                let locked = try database.run(
+                    "BEGIN", "LOCK holdfast.holdfast_heads", "SELECT pg_sleep(12)", waiting)
+                #expect(Int(locked.filter(\.isNumber)) ?? .max <= 6)
                 database.stop(database.servers[1])
                 #expect(try cluster.shell("holdfast kv put late 1").status != 0)
                 // After a restart, the primary shows the commit that its standby lacks.

@@ -10,7 +10,7 @@ import SystemPackage
 ///
 /// libpq would try them in turn, and has no timeout for the lookup of a name. Each server therefore
 /// gets a thread here, and at most one attempt at a time.
-final class PostgreSQLServers: Sendable {
+final class PrimaryLocator: Sendable {
     typealias Failure = PostgreSQLConnection.Failure
     typealias Outcome = Result<PostgreSQLConnection, Failure>
 
@@ -61,7 +61,7 @@ final class PostgreSQLServers: Sendable {
             }
             let port = options["port"].flatMap { $0.isEmpty ? nil : ":\($0)" } ?? ""
             let host = options["host"] ?? options["hostaddr"] ?? "its default socket"
-            return Server(name: host + port, options: options)
+            return Server(name: (host.contains(":") ? "[\(host)]" : host) + port, options: options)
         }
     }
 
