@@ -177,6 +177,12 @@ package struct Node: Sendable {
     /// A counter that increases whenever the set of hosts that can be assigned jobs may have
     /// changed.
     var placementVersion: UInt64 = 0
+    /// The keys that may need work although their record does not change.
+    ///
+    /// `reconcile` maintains the set, and sees every record that is learned.
+    var activeKeys = SortedKeySet<Key>()
+    /// The monotonic time from which the next periodic scan covers all keys.
+    var fullScanNanoseconds: Int64 = 0
     /// The number of keys, entries and registers that the node has visited.
     ///
     /// Tests use it to check that the work per step is bounded.

@@ -32,7 +32,27 @@ extension Node {
     /// (P10).
     mutating func reconcile(_ key: Key) {
         self.visitCount += 1
-        guard let cached = self.learner.keys[key], let session = self.localSessionID else { return }
+        guard let cached = self.learner.keys[key] else { return self.activeKeys.remove(key) }
+        guard let session = self.localSessionID else { return self.activeKeys.insert(key) }
+        self.reconcile(key, cached, in: session)
+        if self.isSettled(key) { self.activeKeys.remove(key) } else { self.activeKeys.insert(key) }
+    }
+
+    /// Returns whether only a new record, the close of its holder's session, or its tick timer can
+    /// give this host work for a key.
+    private func isSettled(_ key: Key) -> Bool {
+        guard let record = self.learner.keys[key]?.record else { return true }
+        guard record.lock == nil, !self.locks.hasAttempts(for: key), self.runs[key] == nil,
+            self.runs.claim(of: key) == nil, !record.isIdleSlot,
+            !record.isScheduled || self.calendars.isDormant(key)
+        else { return false }
+        guard let holder = record.holder else { return !record.shouldRun }
+        return holder.session.host != self.settings.host && !self.isOver(holder.session)
+    }
+
+    private mutating func reconcile(
+        _ key: Key, _ cached: Learner.Chosen<KeyRecord>, in session: SessionID
+    ) {
         let record = cached.record
         if record.lock != nil || self.locks.hasAttempts(for: key)
             || self.outbox.timers.isSet(.advanceLock(key))

@@ -291,6 +291,14 @@ extension Node {
     mutating func reconcileAll() {
         self.outbox.setTimer(.reconcileAll, after: self.settings.lease.leaseDuration)
         self.updateDrains()
+        for nonce in self.locks.attempts.unorderedNonces {
+            if let key = self.locks.attempts[nonce]?.request.key { self.activeKeys.insert(key) }
+        }
+        // No known event needs this scan. It limits the harm of a key that was settled by mistake.
+        if self.outbox.hasExpired(self.fullScanNanoseconds) {
+            self.fullScanNanoseconds = self.outbox.deadline(after: .seconds(600))
+            self.startScan(of: .allKeys)
+        }
         // A scan that is still running from the previous period is not restarted.
         if !self.scans.contains(.keys) { self.startScan(of: .keys) }
         if !self.scans.contains(.entries) { self.startScan(of: .entries) }

@@ -102,7 +102,8 @@ extension Node {
             self.runs.claim(of: key) == nil, !self.locks.hasAttempts(for: key),
             !self.subscription.wasRecentlyRead(key, self.outbox)
         else { return false }
-        guard cached.record.shouldRun || cached.record.isScheduled,
+        guard
+            cached.record.shouldRun || cached.record.isScheduled && !self.calendars.isDormant(key),
             let job = cached.record.job, job.isWanted, self.matchesLocalHost(job.spec.placement)
         else { return true }
         // A voter has offered the key to this host.
@@ -137,6 +138,7 @@ extension Node {
             if let entry = EntryID(register) {
                 self.outbox.timers.cancel(.entryExpiry(entry))
             } else if let key = try? Key(register.key) {
+                self.activeKeys.remove(key)
                 self.claimShares.remove(key)
                 self.outbox.timers.cancel(.claim(key))
                 self.outbox.timers.cancel(.advanceLock(key))

@@ -82,7 +82,7 @@ extension Node {
     }
 
     private mutating func reconcileLocks() {
-        self.startScan(of: .keysOf(self.settings.host), .keys)
+        self.startScan(of: .keysOf(self.settings.host), .allKeys)
     }
 
     // MARK: Reconciling with the record

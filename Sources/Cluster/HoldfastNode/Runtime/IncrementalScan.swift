@@ -16,7 +16,9 @@ struct IncrementalScan: Equatable, Sendable {
         case entriesBoundTo(Key)
         case entriesOfProcess(ProcessIdentity)
         case schedules
+        /// The active keys on a voter, and all keys on a non-voter.
         case keys
+        case allKeys
         case entries
 
         /// Whether the scope is directly affected by an event.
@@ -25,7 +27,7 @@ struct IncrementalScan: Equatable, Sendable {
         var isUrgent: Bool {
             switch self {
             case .keysOf, .dependentsOf, .entriesOf, .entriesBoundTo, .entriesOfProcess: true
-            case .schedules, .keys, .entries: false
+            case .schedules, .keys, .allKeys, .entries: false
             }
         }
     }

@@ -75,7 +75,9 @@ extension Node {
         case .schedules:
             let keys = self.calendars.keys(after: scan.lastKey, limit: limit)
             return ScanBatch(keys: keys, lastKey: keys.last)
-        case .keys: return self.nextKeyBatch(after: scan.lastKey, limit)
+        case .keys where self.isVoter:
+            return Self.makeBatch(self.activeKeys, after: scan.lastKey, limit)
+        case .keys, .allKeys: return self.nextKeyBatch(after: scan.lastKey, limit)
         case .entries where !self.isVoter:
             // A non-voter scans all entries, to evict those that do not involve it.
             return ScanBatch(

@@ -1,7 +1,7 @@
 import HoldfastCore
 import HoldfastRecords
 
-/// Computes the cluster time, which is the median of the wall clocks of all reachable hosts.
+/// Computes the cluster time, which is the median of the wall clocks of the reachable hosts.
 ///
 /// Schedules use the cluster time. A host whose wall clock was stepped follows the other hosts,
 /// provided that a majority of clocks agree. If the clocks are evenly split, the earlier time is
@@ -24,6 +24,7 @@ struct ClusterClock: Sendable {
 
     /// The age at which a sample of a peer's clock is ignored.
     private static let maximumSampleAge = Duration.seconds(10)
+    private static let peerLimit = 16
     private static let broadcastInterval = Duration.seconds(1)
     /// How long a deferred request waits for the clocks of the other hosts.
     private static let responseTimeout = Duration.seconds(1)
@@ -113,6 +114,13 @@ struct ClusterClock: Sendable {
     }
 
     // MARK: Exchanging clock samples
+
+    /// Returns whether the clock of a non-voter counts.
+    ///
+    /// The limit bounds the cost of the median, which most steps compute.
+    func hasRoom(for host: HostName) -> Bool {
+        self.peers.count < Self.peerLimit || self.peers[host] != nil
+    }
 
     /// Records a sample of a peer's wall clock, and the fingerprints of the time zones that the
     /// peer uses.

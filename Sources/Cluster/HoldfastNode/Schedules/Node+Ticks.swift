@@ -10,7 +10,7 @@ import HoldfastSessions
 ///
 /// Each key has one timer, set to its next tick. Every matching host sets that timer, each slightly
 /// later than the host that ranks before it (C6). A tick is therefore decided even if the first
-/// host is down.
+/// host is down. Until a minute before its tick, a key is *dormant*: it is neither ranked nor offered.
 extension Node {
     /// The additional delay for each position in the order in which hosts try to decide a tick.
     private static let tickRankDelay = Duration.milliseconds(60)
@@ -19,6 +19,9 @@ extension Node {
     ///
     /// A later tick is recomputed from the cluster time when the timer fires.
     static let maximumTickDelay = Duration.seconds(86_400)
+
+    /// How long before its tick a key is ranked and offered.
+    private static let wakeUpLead = Duration.seconds(60)
 
     /// Updates a key's tick calendar after its record was learned.
     mutating func updateSchedule(_ key: Key, _ record: KeyRecord) {
@@ -65,7 +68,9 @@ extension Node {
         _ wall: WallTime, _ zones: [TimeZoneFingerprint], wantsResponse: Bool, from host: HostName
     ) {
         self.clock.timekeeper = self.timekeeper
-        self.clock.record(wall, zones, from: host, at: self.now)
+        if self.clock.hasRoom(for: host) || self.configuration?.voter(host) != nil {
+            self.clock.record(wall, zones, from: host, at: self.now)
+        }
         if wantsResponse {
             self.clock.sendClock(
                 self.calendars.zoneFingerprints, [host], wantsResponse: false, &self.outbox)
@@ -75,10 +80,11 @@ extension Node {
 
     /// Broadcasts the local clock, and reschedules timers if the cluster time has changed.
     mutating func broadcastClock() {
+        // Most non-voters need no cluster time, so those that do ask for it.
         guard !self.calendars.isEmpty || self.outbox.timers.isSet(.drainExpiry),
             self.clock.broadcast(
-                self.calendars.zoneFingerprints, self.gossipPeers, asking: self.clockSources,
-                &self.outbox)
+                self.calendars.zoneFingerprints, self.otherVoters,
+                asking: self.isVoter ? self.clockSources : self.otherVoters, &self.outbox)
         else { return }
         self.updateDrains()
         self.startScan(of: .schedules)
@@ -151,9 +157,12 @@ extension Node {
 
     /// Offers a scheduled key to non-voters, and sets the timer for its next tick if needed.
     mutating func reconcileSchedule(_ key: Key, _ cached: Learner.Chosen<KeyRecord>) {
-        self.offerTicks(key, cached.record)
+        let isDormant = self.dormancy(of: key, cached.record) != nil
+        if !isDormant {
+            self.offerTicks(key, cached.record, isForced: self.calendars.isDormant(key))
+        }
         let inputs = TickCalendars.TimerInputs(
-            ballot: cached.ballot, placementVersion: self.placementVersion,
+            ballot: cached.ballot, placementVersion: isDormant ? nil : self.placementVersion,
             clockVersion: self.clock.changeCount)
         // Keys are reconciled frequently, and few of them have changed.
         guard self.calendars.record(inputs, of: key) || !self.outbox.timers.isSet(.tick(key)) else {
@@ -162,30 +171,40 @@ extension Node {
         self.setTickTimer(key, cached.record)
     }
 
-    private mutating func setTickTimer(_ key: Key, _ record: KeyRecord) {
+    /// Returns the time until a key's next tick is due, or `nil` if none is.
+    private func timeUntilTick(_ key: Key, _ record: KeyRecord) -> Duration? {
         guard let calendar = self.calendar(of: key), let state = record.schedule,
-            record.job?.isWanted == true, let rankDelay = self.tickDelay(key, record)
-        else {
-            self.outbox.timers.cancel(.tick(key))
-            return
-        }
-        let now = self.wall
-        var due: WallTime?
-        if let next = calendar.next(after: state.decidedThrough) { due = calendar.due(next) }
+            record.job?.isWanted == true, let next = calendar.next(after: state.decidedThrough)
+        else { return nil }
+        var due = calendar.due(next)
         if let pause = state.pause {
-            guard let until = pause.until else {
-                self.outbox.timers.cancel(.tick(key))
-                return
-            }
-            due = due.map { max($0, until) }
+            guard let until = pause.until else { return nil }
+            due = max(due, until)
         }
-        guard let due else {
+        return .milliseconds(max(0, due.milliseconds - self.wall.milliseconds))
+    }
+
+    /// Returns for how long a key stays dormant, up to a day, or `nil` if it is not dormant.
+    private func dormancy(of key: Key, _ record: KeyRecord) -> Duration? {
+        // A voter that lacks the time zone keeps offering the key to hosts that have it.
+        guard self.calendar(of: key) != nil else { return nil }
+        guard let wait = self.timeUntilTick(key, record) else { return Self.maximumTickDelay }
+        return wait > Self.wakeUpLead ? min(wait - Self.wakeUpLead, Self.maximumTickDelay) : nil
+    }
+
+    private mutating func setTickTimer(_ key: Key, _ record: KeyRecord) {
+        let delay: Duration
+        if let dormancy = self.dormancy(of: key, record) {
+            delay = dormancy
+        } else if let wait = self.timeUntilTick(key, record), let rank = self.tickDelay(key, record)
+        {
+            delay = wait + rank
+        } else {
             self.outbox.timers.cancel(.tick(key))
             return
         }
         self.clock.recordTimer(at: self.now)
-        let wait = Duration.milliseconds(max(0, due.milliseconds - now.milliseconds))
-        self.outbox.setTimer(.tick(key), after: min(wait, Self.maximumTickDelay) + rankDelay)
+        self.outbox.setTimer(.tick(key), after: delay)
     }
 
     /// Offers a scheduled key to the non-voters that should decide its next ticks.
@@ -219,6 +238,7 @@ extension Node {
 
     /// Proposes the outcomes of all due ticks of a key when its timer fires.
     mutating func decideDueTicks(_ key: Key) {
+        guard !self.calendars.isDormant(key) else { return self.reconcile(key) }
         guard let session = self.localSessionID, let cached = self.learner.keys[key],
             let calendar = self.calendar(of: key), let state = cached.record.schedule,
             let job = cached.record.job, job.isWanted

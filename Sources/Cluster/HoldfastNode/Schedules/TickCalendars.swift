@@ -33,7 +33,8 @@ struct TickCalendars: Sendable {
     /// The timer needs no update while they are unchanged.
     struct TimerInputs: Equatable, Sendable {
         var ballot: Ballot
-        var placementVersion: UInt64
+        /// The version of the placement, or `nil` if the tick is too far away to be ranked.
+        var placementVersion: UInt64?
         var clockVersion: UInt64
     }
 
@@ -66,6 +67,11 @@ struct TickCalendars: Sendable {
 
     func keys(after last: Key?, limit: Int) -> [Key] {
         self.entries.keys(after: last, limit: limit)
+    }
+
+    /// Returns whether a key's timer was set for a tick that is too far away to be ranked.
+    func isDormant(_ key: Key) -> Bool {
+        self.entries[key]?.timerInputs.map { $0.placementVersion == nil } ?? false
     }
 
     func rules(of zone: String) -> TimeZoneRules? { self.zones[zone]?.rules }

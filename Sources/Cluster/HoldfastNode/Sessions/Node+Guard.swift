@@ -39,7 +39,7 @@ extension Node {
             self.releaseDeferredWrites()
             self.freeEndedTasks()
             // C16: the dependents must not start elsewhere because these runs are still ready.
-            self.startScan(of: .keysOf(self.settings.host), .keys)
+            self.startScan(of: .keysOf(self.settings.host), .allKeys)
         case .stopping(let name):
             let outputs = self.runs.didStartStopping(name)
             self.route(outputs)

@@ -109,7 +109,10 @@ extension Node {
             self.failureDetector.recordRoundTrip(self.now.clocks.voterElapsed(since: sent))
         }
         self.updateQuorumState()
-        if renewal == .started { self.reconcileAll() }
+        if renewal == .started {
+            self.fullScanNanoseconds = 0
+            self.reconcileAll()
+        }
     }
 
     mutating func handleProbeResponse(_ sequence: UInt64, from host: HostName) {
