@@ -170,7 +170,8 @@ extension Node {
                 .heartbeatAcknowledged(
                     agentNumber: heartbeat.agentNumber, sequence: heartbeat.sequence,
                     replica: self.replicaHost), to: host)
-            self.scheduleExpiryCheck()
+            // A heartbeat only postpones an expiry, and finding the next one visits every host.
+            if !self.outbox.timers.isSet(.sessionExpiryCheck) { self.scheduleExpiryCheck() }
         case .stale: break
         case .refused: self.outbox.send(.heartbeatRefused(epoch: heartbeat.epoch), to: host)
         }
