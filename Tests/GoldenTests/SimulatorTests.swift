@@ -30,7 +30,7 @@ struct SimulatorTests {
         case .schedules: ([1], [\.wallClockSteps, \.powerCuts, \.launches])
         case .entries: ([2], [\.agentCrashes, \.isolations, \.bindingEnds])
         case .locks: ([1], [\.agentCrashes, \.isolations, \.lockGrants])
-        case .queues: ([1], [\.tasks, \.taskRuns, \.poisonTaskCrashes, \.rivalOperations])
+        case .queues: ([3], [\.tasks, \.taskRuns, \.poisonTaskCrashes, \.rivalOperations])
         case .controllers:
             (
                 [1],
@@ -41,7 +41,7 @@ struct SimulatorTests {
                 ]
             )
         case .supervision: ([1], [\.hooksAndProbes, \.isolations])
-        case .members: ([1, 2], [\.admissions, \.removals, \.reconfigurations])
+        case .members: ([1, 3], [\.admissions, \.removals, \.reconfigurations])
         case .recovery: ([1, 2], [\.backups, \.recoveries, \.restores])
         case .undying: ([15], [\.slowKills])
         }

@@ -7,8 +7,9 @@ internal import NIOPosix
 
 /// Provides best-effort delivery of frames between this host and its peers.
 ///
-/// The set of peers can change at any time. Every host dials every other host, sends only on its
-/// outbound connections, and receives only on its inbound ones. Frames to one peer arrive in order
+/// The set of peers can change at any time. A host sends only on its outbound connections, and
+/// receives only on its inbound ones. It stays connected to its standing peers, and dials any other
+/// peer when one of the two sends a frame. Frames to one peer arrive in order
 /// and at most once. A frame is dropped and counted if the peer is disconnected or reads too
 /// slowly. Consensus requires no stronger guarantee.
 ///
@@ -35,6 +36,17 @@ package final class PeerNetwork {
     ///
     /// Each is used when its peer first appears in the member list.
     package var savedAddresses: [HostName: PeerAddress] = [:]
+
+    /// The peers to stay connected to without traffic, or `nil` for all.
+    package var standingPeers: Set<HostName>? {
+        didSet {
+            for (host, peer) in self.peers {
+                peer.link.isStanding = self.standingPeers?.contains(host) ?? true
+            }
+        }
+    }
+    /// The time without traffic after which the connection to any other peer is closed.
+    package var idleTimeout = TimeAmount.seconds(30)
 
     private let incarnation: UInt64
     private let directoryID: Identifier128
@@ -164,6 +176,7 @@ package final class PeerNetwork {
                     advertised: peer.address,
                     verified: self.savedAddresses.removeValue(forKey: peer.host))
                 let link = OutboundPeerConnection(to: peer.host, at: addresses, loop: self.loop)
+                link.isStanding = self.standingPeers?.contains(peer.host) ?? true
                 self.peers[peer.host] = Peer(link: link, info: peer)
                 if addresses.verified != nil { self.reportRoute(of: peer.host) }
                 if self.listener != nil { link.start(reportingTo: self) }
@@ -279,6 +292,19 @@ package final class PeerNetwork {
     /// Returns whether this host has connected to the peer, but the peer has not connected back.
     package func isOneWay(to host: HostName) -> Bool {
         self.peers[host].map { $0.link.isUp && $0.isOneWay } ?? false
+    }
+
+    /// Dials a peer that is not a standing one, and stays connected for the idle timeout.
+    package func dial(_ host: HostName) {
+        if let link = self.peers[host]?.link, !link.isStanding { link.use() }
+    }
+
+    /// Returns whether a peer has been dialed on demand, and the attempt has no result yet.
+    package func isDialing(_ host: HostName) -> Bool { self.peers[host]?.link.isOpening ?? false }
+
+    /// Returns whether a peer that was dialed on demand has accepted the connection just now.
+    package func hasJustAccepted(_ host: HostName) -> Bool {
+        self.peers[host]?.link.hasJustOpened ?? false
     }
 
     /// The key fingerprint that each peer had on record for this host when it last accepted a
@@ -411,7 +437,9 @@ extension PeerNetwork {
     }
 
     func handleFrame(_ frame: [UInt8], from host: HostName) {
-        self.peers[host]?.lastReceived = .now()
+        let peer = self.peers[host]
+        peer?.lastReceived = .now()
+        peer?.link.didReceiveFrame()
         self.delegate?.didReceive(frame, from: host)
     }
 
@@ -449,6 +477,11 @@ extension PeerNetwork {
         let isOneWay = self.peers[host]?.inbound == nil
         self.peers[host]?.isOneWay = isOneWay
         self.delegate?.peerUp(host)
+        self.reportRoute(of: host)
+    }
+
+    func linkIsIdle(to host: HostName) {
+        self.peers[host]?.isOneWay = false
         self.reportRoute(of: host)
     }
 

@@ -33,6 +33,35 @@ extension TransportTests {
             try await b.stop()
         }
 
+        @Test(
+            "A peer that is not a standing one is dialed at the first frame, and loses none",
+            .timeLimit(.minutes(2)))
+        func onDemand() async throws {
+            let (portA, portB) = try RawSocket.freePorts()
+            let a = try await PeerTestHost("a", port: portA, peers: [("b", portB)])
+            let b = try await PeerTestHost("b", port: portB, peers: [("a", portA)])
+            try await eventually("b is up") { a.recorder.events.contains(.up("b")) }
+            let (network, name) = (a.network, try HostName("b"))
+            for host in [a, b] {
+                try await host.loop.submit { [network = host.network] in
+                    network.value.idleTimeout = .milliseconds(500)
+                    network.value.standingPeers = []
+                }.get()
+            }
+            for round: UInt8 in 1...2 {
+                while try await a.loop.submit({ network.value.isUp(name) }).get() {
+                    try await Task.sleep(for: .milliseconds(20))
+                }
+                try await a.send([[round, 1], [round, 2]], to: "b")
+                try await eventually("both frames arrive") {
+                    b.recorder.frames.suffix(2) == [[round, 1], [round, 2]]
+                }
+            }
+            #expect(!a.recorder.events.contains(.down("b")))
+            try await a.stop()
+            try await b.stop()
+        }
+
         @Test("An empty or oversized frame is dropped, and the connection stays up")
         func invalidFrameSize() async throws {
             let (portA, portB) = try RawSocket.freePorts()

@@ -43,6 +43,8 @@ package final class NodeDriver {
     /// Set it before calling `start`.
     package var sequences: IDSequenceAllocatorClient?
     private var members: [Member] = []
+    /// The version of the configuration whose standing peers the network has.
+    private var standingVersion: UInt64?
     private var acceptorIDs: [HostName: AcceptorID] = [:]
     /// The hosts whose removal is known to be chosen.
     private var removedHosts: Set<HostName> = []
@@ -156,6 +158,7 @@ package final class NodeDriver {
         self.isEndOfTurnScheduled = false
         guard !self.isStopped else { return }
         let now = Self.now()
+        if self.standingVersion != self.node.configurationVersion { self.updatePeers() }
         for effect in self.node.endTurn(at: now) { self.perform(effect, now) }
         if let writes = self.pendingWrites.take() {
             self.committer.submit(writes, ticket: self.newestTicket)
@@ -182,6 +185,8 @@ package final class NodeDriver {
     }
 
     private func updatePeers() {
+        self.standingVersion = self.node.configurationVersion
+        self.network?.standingPeers = self.node.standingPeers
         self.network?.set(peers: self.members.map(PeerInfo.init), removed: self.removedHosts)
     }
 
@@ -250,7 +255,12 @@ package final class NodeDriver {
     /// Must be called on the lease loop.
     package func handle(_ command: NodeCommand) {
         switch command {
-        case .event(let event): self.step(event)
+        case .event(let event):
+            // M17: a peer confirms a new key only when this host connects to it.
+            if case .requested(_, .rekey) = event {
+                for member in self.members { self.network?.dial(member.host) }
+            }
+            self.step(event)
         case .relay(let bytes, let host, let budget):
             budget.release(bytes.count)
             self.step(.relay(bytes, to: host))
@@ -304,11 +314,17 @@ package final class NodeDriver {
         if case .recovery = detail, let alive = self.peerEvents?.rejectingHosts.first {
             vitals.refusal = .hostIsAlive(alive)
         }
-        // A host that accepts connections is alive, even if it cannot reach this one (R1).
-        if case .recovery(let lost) = detail,
-            let alive = lost.first(where: { self.network?.isOneWay(to: $0) == true })
-        {
-            vitals.refusal = .hostIsAlive(alive)
+        if case .recovery(let lost) = detail, let network = self.network {
+            // R1: a host that was never dialed is not known to be dead.
+            for host in lost { network.dial(host) }
+            // A host that accepts connections is alive, even if it cannot reach this one.
+            if let alive = lost.first(where: {
+                network.isOneWay(to: $0) || network.hasJustAccepted($0)
+            }) {
+                vitals.refusal = .hostIsAlive(alive)
+            } else if vitals.refusal == nil, lost.contains(where: network.isDialing) {
+                vitals.refusal = .hasJustStarted
+            }
         }
         for (host, reason) in self.peerEvents?.rejectionReasons ?? [:] {
             guard let index = vitals.status.peers.firstIndex(where: { $0.host == host }) else {

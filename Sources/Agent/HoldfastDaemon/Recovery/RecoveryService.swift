@@ -32,7 +32,7 @@ final class RecoveryService {
         without hosts: [HostName], above: Token?,
         _ completion: @escaping ReplyHandler<RecoveryPreviewDocument>
     ) {
-        self.node.refresh(.recovery(hosts)) {
+        self.checkLostHosts(hosts) {
             if let refusal = self.cache.health.refusal {
                 return completion(.failure(self.failure(refusal, Self.recoverFailureSummary)))
             }
@@ -89,7 +89,7 @@ final class RecoveryService {
         without hosts: [HostName], cluster: String, above: Token?,
         _ completion: @escaping ReplyHandler<MembershipDocument>
     ) {
-        self.node.refresh(.recovery(hosts)) {
+        self.checkLostHosts(hosts) {
             if let name = self.cache.configuration?.name, name != cluster {
                 return completion(
                     .failure(
@@ -124,6 +124,16 @@ final class RecoveryService {
                     document.holds = self.holds
                     completion(.success(document))
                 }
+            }
+        }
+    }
+
+    /// Refreshes the node's verdict on a recovery, and waits briefly while `lost` are being dialed.
+    private func checkLostHosts(_ lost: [HostName], tries: Int = 15, _ body: @escaping () -> Void) {
+        self.node.refresh(.recovery(lost)) {
+            guard self.cache.health.refusal == .hasJustStarted, tries > 0 else { return body() }
+            self.node.loop.assumeIsolated().scheduleTask(in: .milliseconds(100)) {
+                self.checkLostHosts(lost, tries: tries - 1, body)
             }
         }
     }

@@ -12,6 +12,8 @@ internal import NIOPosix
 ///       │  ▼                        ▼                       │
 ///     backingOff ◀──────────────────────────────────────────┘
 ///
+/// A link that is not standing stays idle until it is used, and closes when it no longer is.
+///
 /// Each connection attempt has a number, and late events from earlier attempts are ignored.
 /// Confined to one event loop.
 final class OutboundPeerConnection {
@@ -37,6 +39,15 @@ final class OutboundPeerConnection {
     private var phase = Phase.idle
     private var attempt: UInt64 = 0
     private var backoff = Backoff()
+    /// Whether the link stays connected without traffic.
+    var isStanding = true {
+        didSet { if self.isStanding != oldValue, self.network != nil { self.use() } }
+    }
+    /// When the link was last used, or `nil` if it has been closed for that reason.
+    private var lastUse: NIODeadline?
+    private var idleTimer: Scheduled<Void>?
+    /// The frames that wait for the first attempt to connect, or `nil` if that attempt has ended.
+    private var waiting: (frames: [[UInt8]], byteCount: Int)?
     /// The number of bytes queued on the current connection that the socket has not accepted yet.
     ///
     /// It excludes small frames that were written while the channel was writable. The channel's
@@ -84,6 +95,58 @@ final class OutboundPeerConnection {
         self.dial()
     }
 
+    // MARK: Connecting on demand
+
+    /// Whether the link was idle, and its first attempt to connect has no result yet.
+    var isOpening: Bool { self.waiting != nil }
+
+    /// Whether the link is not standing, and has connected within the last seconds.
+    var hasJustOpened: Bool {
+        guard !self.isStanding, case .up(_, let since) = self.phase else { return false }
+        return .now() < since + .milliseconds(Int64(Self.userTimeoutMilliseconds))
+    }
+
+    /// Keeps the link connected for the idle timeout, and dials if it is idle.
+    func use() {
+        guard let timeout = self.network?.idleTimeout else { return }
+        let wasAsleep = self.lastUse == nil
+        self.lastUse = .now()
+        if self.idleTimer == nil { self.scheduleIdleCheck(in: timeout) }
+        guard wasAsleep, case .idle = self.phase else { return }
+        self.waiting = ([], 0)
+        self.dial()
+    }
+
+    /// Notes a frame from the peer, which keeps an open link from closing.
+    func didReceiveFrame() { if !self.isStanding, self.lastUse != nil { self.lastUse = .now() } }
+
+    private func scheduleIdleCheck(in delay: TimeAmount) {
+        self.idleTimer = self.loop.assumeIsolated().scheduleTask(in: delay) {
+            self.idleTimer = nil
+            guard let network = self.network, let lastUse = self.lastUse else { return }
+            let remaining = lastUse + network.idleTimeout - .now()
+            guard remaining <= .zero else { return self.scheduleIdleCheck(in: remaining) }
+            self.lastUse = nil
+            guard !self.isStanding else { return }
+            _ = self.close(to: .idle)
+            self.backoff = Backoff()
+            self.version = network.versions.upperBound
+            network.linkIsIdle(to: self.host)
+        }
+    }
+
+    /// Holds a frame back if the link is opening, and returns whether it did.
+    private func holdBack(_ frame: [UInt8]) -> Bool {
+        if !self.isStanding { self.use() }
+        guard let count = self.waiting?.byteCount, count + frame.count <= Limits.peerBacklogBytes
+        else { return false }
+        self.waiting?.frames.append(frame)
+        self.waiting?.byteCount += frame.count
+        return true
+    }
+
+    // MARK: Connecting and sending
+
     /// Updates the peer's advertised address.
     ///
     /// An established connection is kept.
@@ -114,10 +177,15 @@ final class OutboundPeerConnection {
     ///
     /// The returned future completes when the connection, if any, is closed.
     func stop() -> EventLoopFuture<Void> {
-        let phase = self.phase
         self.network = nil
+        self.idleTimer?.cancel()
+        return self.close(to: .stopped)
+    }
+
+    private func close(to next: Phase) -> EventLoopFuture<Void> {
+        let phase = exchange(&self.phase, with: next)
         self.attempt += 1
-        self.phase = .stopped
+        self.dropUnsent()
         switch phase {
         case .awaitingHelloReply(let channel, let deadline):
             deadline.cancel()
@@ -133,6 +201,7 @@ final class OutboundPeerConnection {
     ///
     /// Called when the peer has just connected to this host and is therefore probably reachable.
     func dialNow() {
+        if !self.isStanding { self.use() }
         switch self.phase {
         case .backingOff(let timer): timer.cancel()
         case .dialing(let since) where since + Self.stalledDialThreshold <= .now(): break
@@ -144,6 +213,7 @@ final class OutboundPeerConnection {
 
     /// Writes a frame to the socket immediately, or drops it.
     func send(_ frame: [UInt8]) {
+        guard !self.holdBack(frame) else { return }
         let size = FrameDecoder.headerBytes + frame.count
         guard case .up(let channel, _) = self.phase, Self.hasValidSize(frame),
             self.unsentByteCount + size <= Limits.peerBacklogBytes
@@ -162,6 +232,7 @@ final class OutboundPeerConnection {
 
     /// Queues one frame of a large transfer at low priority, so that other frames can overtake it.
     func sendBulk(_ frame: [UInt8]) {
+        guard !self.holdBack(frame) else { return }
         guard case .up = self.phase, Self.hasValidSize(frame),
             self.bulkByteCount + frame.count <= Limits.peerBacklogBytes
         else {
@@ -233,7 +304,10 @@ final class OutboundPeerConnection {
 
     private func dial() {
         if case .stopped = self.phase { return }
-        guard let address = self.addresses.next, let security = self.network?.security else {
+        guard self.isStanding || self.lastUse != nil, let address = self.addresses.next,
+            let security = self.network?.security
+        else {
+            self.dropWaiting()
             return self.phase = .idle
         }
         (self.address, self.unverifiedAddress) = (address, address)
@@ -338,6 +412,7 @@ extension OutboundPeerConnection {
         }
         self.phase = .up(channel, since: .now())
         self.keyKnownToPeer = reply.key ?? self.presentedKey
+        for frame in self.waiting.take()?.frames ?? [] { self.send(frame) }
         self.network?.linkIsUp(to: self.host)
         return true
     }
@@ -349,11 +424,16 @@ extension OutboundPeerConnection {
 
     /// Discards the unsent frames of a closed connection, because the peer may never return.
     private func dropUnsent() {
+        self.dropWaiting()
         self.droppedFrameCount += UInt64(self.bulkFrames.count - self.nextBulkIndex)
         self.unsentByteCount = 0
         self.bulkFrames = []
         self.nextBulkIndex = 0
         self.bulkByteCount = 0
+    }
+
+    private func dropWaiting() {
+        self.droppedFrameCount += UInt64(self.waiting.take()?.frames.count ?? 0)
     }
 
     /// Handles the end of a connection or connection attempt, and schedules the next attempt.
@@ -376,6 +456,7 @@ extension OutboundPeerConnection {
         let failed = self.unverifiedAddress.take()
         if failed == nil { self.addresses.startRound() }
         let hasAlternative = failed.map { self.addresses.recordFailure($0) } ?? false
+        if !hasAlternative { self.dropWaiting() }
         let delay = hasAlternative ? .zero : self.backoff.next(using: &generator)
         let timer = self.loop.assumeIsolated().scheduleTask(
             in: .nanoseconds(delay.wholeNanoseconds)

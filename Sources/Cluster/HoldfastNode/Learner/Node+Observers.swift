@@ -150,6 +150,20 @@ extension Node {
 
     // MARK: As a voter
 
+    /// Learns a chosen record, and forwards a non-voter's news about hosts to the other non-voters.
+    mutating func handleAnnouncement(
+        _ register: RegisterID, _ accepted: Accepted, from host: HostName
+    ) {
+        let isNews =
+            !register.isKeyOrEntry && self.configuration?.voter(host) == nil
+            && self.learner.ballot(of: register).map { $0 < accepted.ballot } ?? true
+        self.handleChosen(register, accepted)
+        guard isNews, self.isResponsibleVoter(for: register.key) else { return }
+        for other in self.hosts where other != host && self.configuration?.voter(other) == nil {
+            self.outbox.send(.chosen(register, accepted), to: other)
+        }
+    }
+
     /// Sends a page of the cached records to a non-voter.
     mutating func handleSyncRequest(
         _ attempt: UInt64, allRecords: Bool, after cursor: LearnerCursor?, from host: HostName
@@ -244,14 +258,17 @@ extension Node {
     }
 
     /// Returns whether this host is the voter that offers `key`.
+    func mayOffer(_ key: Key) -> Bool { self.isResponsibleVoter(for: key.text) }
+
+    /// Returns whether this host is the voter that tells the non-voters about `name`.
     ///
     /// The voter is chosen among the live voters by rendezvous hashing.
-    func mayOffer(_ key: Key) -> Bool {
+    private func isResponsibleVoter(for name: String) -> Bool {
         guard let voters = self.configuration?.voters, self.isVoter,
             self.hosts.count > voters.count
         else { return false }
         let first = voters.map(\.host).filter { self.isUp($0) && !self.isUnresponsive($0) }.max {
-            (StableHash.of(key.text, $0.text), $0) < (StableHash.of(key.text, $1.text), $1)
+            (StableHash.of(name, $0.text), $0) < (StableHash.of(name, $1.text), $1)
         }
         return first == self.settings.host
     }

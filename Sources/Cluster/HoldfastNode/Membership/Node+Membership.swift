@@ -13,6 +13,18 @@ extension Node {
         return voters.contains(self.settings.host) ? self.hosts : voters
     }
 
+    /// The hosts that this host exchanges messages with while nothing changes, or `nil` for all.
+    ///
+    /// It depends only on the configuration.
+    package var standingPeers: Set<HostName>? {
+        guard let configuration = self.configuration, configuration.voter(self.settings.host) == nil
+        else { return nil }
+        return Set((configuration.voters + configuration.previousVoters).map(\.host))
+    }
+
+    /// The version of the newest known configuration, or `nil` if this host is not in a cluster.
+    package var configurationVersion: UInt64? { self.configuration?.version }
+
     /// The names of all cluster members, sorted.
     package var hosts: [HostName] { self.membership.hosts }
 

@@ -176,7 +176,7 @@ extension Node {
                 self.handleAccept(
                     attempt, register, accepted, promiseNext: true, isChosen: true, from: host)
             }
-            self.handleChosen(register, accepted)
+            self.handleAnnouncement(register, accepted, from: host)
         case .read(let attempt, let register):
             if host != self.settings.host {
                 self.proposals.recordPeerRead(of: register, at: self.now.clocks)
@@ -189,14 +189,15 @@ extension Node {
         case .promise, .accepted, .nack: self.handleBallotResponse(message, from: host)
         case .readResponse(let attempt, let accepted, let isCopy):
             self.handleReadResponse(attempt, accepted, isCopy: isCopy, from: host)
-        case .chosen(let register, let accepted): self.handleChosen(register, accepted)
+        case .chosen(let register, let accepted):
+            self.handleAnnouncement(register, accepted, from: host)
         case .chosenBallot(let register, let ballot):
             // Any other record is found by the read that its acceptance scheduled.
             guard let accepted = self.acceptor.read(register).accepted,
                 // mutant p17BallotMustMatch: ballot.counter > 0
                 accepted.ballot == ballot
             else { return }
-            self.handleChosen(register, accepted)
+            self.handleAnnouncement(register, accepted, from: host)
         case .digest(let digest): self.handleDigest(digest, from: host)
         case .inventory(let buckets, let known, let isResponse):
             self.handleInventory(buckets, known, isResponse: isResponse, from: host)

@@ -201,7 +201,7 @@ extension Outbox {
         // With contention, a voter may accept a newer record before the announcement arrives.
         let isStoredByResponders = !unasked.isEmpty && !proposer.wasRejected
         // mutant p10Broadcast: [HostName]()
-        let recipients = view.recipients(of: register, accepted)
+        let recipients = view.recipients(of: register, accepted, from: host)
         for other in recipients where other != host {
             let message: PeerMessage
             // mutant p17EveryVoterAccepts: false

@@ -67,11 +67,18 @@ struct NodeStateView {
 
     /// Returns the hosts to notify of a chosen record: the voters, and the hosts that the record
     /// involves.
-    func recipients(of register: RegisterID, _ accepted: Accepted) -> [HostName] {
-        guard let configuration, register.isKeyOrEntry,
-            self.hosts.count > configuration.voters.count
-        else { return self.hosts }
+    ///
+    /// Other records concern all hosts. A non-voter leaves it to a voter to forward those.
+    func recipients(of register: RegisterID, _ accepted: Accepted, from host: HostName)
+        -> [HostName]
+    {
+        guard let configuration, self.hosts.count > configuration.voters.count else {
+            return self.hosts
+        }
         var hosts = Set(configuration.voters.map(\.host))
+        guard register.isKeyOrEntry else {
+            return configuration.voter(host) == nil ? hosts.sorted() : self.hosts
+        }
         if register.isEntry {
             let before = self.learner.entries[register]?.record.bindings
             let now = try? EntryRecord(bytes: accepted.value).bindings

@@ -100,7 +100,7 @@ struct PeerTestHost {
     let recorder = PeerEventRecorder()
     let loop = PeerTestHost.group.next()
     let port: UInt16
-    private let network: NIOLoopBound<PeerNetwork>
+    let network: NIOLoopBound<PeerNetwork>
 
     /// Starts a host that listens on `port`.
     ///

@@ -6,7 +6,8 @@ import Testing
 
 @Suite("Dormant schedules (C7)")
 struct DormantScheduleTests {
-    private let (voter, worker) = (name("a"), name("d"))
+    private let voter = name("a")
+    private let worker = name("d")
     private let keys = (1...20).map { key("job\($0)") }
 
     /// Returns a cluster whose jobs can run only on a non-voter, with a tick after `delay`.
