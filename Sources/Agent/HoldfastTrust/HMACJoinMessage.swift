@@ -15,7 +15,8 @@ package struct HMACJoinMessage: Equatable, Sendable {
         case member = "welcome"
     }
 
-    private static let formatVersion: UInt8 = 2
+    /// The first byte, whose high bit distinguishes it from the version of a plain message.
+    private static let formatVersion: UInt8 = 0x81
 
     /// The ID of the invitation.
     package var invitationID: UInt64

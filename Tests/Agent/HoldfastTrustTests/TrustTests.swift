@@ -82,6 +82,8 @@ struct TrustTests {
         ) -> Bool { message.isAuthentic(by: verifier, sender, joiner: joiner, member: member) }
         let read = try HMACJoinMessage(bytes: message.bytes)
         #expect(read == message && HMACJoinMessage.hasFormatPrefix(message.bytes))
+        // A join request without an invitation starts with its own version.
+        #expect(!(0..<0x80).contains { HMACJoinMessage.hasFormatPrefix([$0]) })
         #expect(isValid(read, by: verifier))
         #expect(!isValid(read, by: InvitationSecretHash(of: Self.invitation(6))))
         #expect(!isValid(read, by: verifier, .member))
