@@ -72,7 +72,10 @@ final class MembershipService {
                         .failure(self.failure(.wasRemoved(self.hostInfo.host), summary)))
                 }
                 return self.waitUntil({ self.isServing }) {
-                    let text = "This host is already in cluster \(name), so nothing was changed"
+                    let warnings = self.node.addresses?.warningsForJoining ?? []
+                    let text =
+                        "This host is already in cluster \(name), so nothing was changed"
+                        + warnings.map { ". Warning: \($0)" }.joined()
                     completion(.success(self.document(text, counts: true)))
                 }
             }
