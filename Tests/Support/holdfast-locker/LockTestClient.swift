@@ -6,6 +6,7 @@ import Holdfast
 ///
 ///     locker KEY count FILE ROUNDS TASKS     increments the number in FILE under the lock
 ///     locker KEY hold [CANCEL-MILLISECONDS]  holds the lock until the task is canceled
+///     locker KEY linger                      holds the lock, and ignores a cancellation
 ///     locker KEY leave FILE                  waits for FILE, starts a child, cancels the request
 ///
 /// It writes each line to standard output with one write(2).
@@ -25,6 +26,7 @@ enum LockTestClient {
             case ("hold", 3...4):
                 let limit = arguments.count == 4 ? Int(arguments[3]) : nil
                 try await Self.hold(arguments[1], cancelledAfter: limit)
+            case ("linger", 3): try await Self.hold(arguments[1], lingers: true)
             case ("leave", 4): try await Self.cancelAfterSpawning(arguments[1], once: arguments[3])
             default: exit(64)
             }
@@ -57,7 +59,9 @@ enum LockTestClient {
         }
     }
 
-    private static func hold(_ key: String, cancelledAfter milliseconds: Int?) async throws {
+    private static func hold(
+        _ key: String, cancelledAfter milliseconds: Int? = nil, lingers: Bool = false
+    ) async throws {
         let task = Task {
             try await HoldfastClient().withLock(key) { token in
                 Self.printLine("held \(token)")
@@ -65,6 +69,7 @@ enum LockTestClient {
                     try await Task.sleep(for: .seconds(1000))
                 } catch {
                     Self.printLine("cancelled")
+                    if lingers { sleep(1000) }
                 }
             }
         }

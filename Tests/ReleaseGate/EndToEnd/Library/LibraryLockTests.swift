@@ -170,8 +170,10 @@ extension EndToEndTests {
             .timeLimit(.minutes(3)))
         func quorumLoss() throws {
             try Cluster.runFormed { cluster in
-                let holder = try Self.startLocker(["q", "hold"], at: 0, cluster)
+                let holder = try Self.startLocker(["q", "linger"], at: 0, cluster)
+                let cooperative = try Self.startLocker(["c", "hold"], at: 0, cluster)
                 try holder.wait(for: "held")
+                try cooperative.wait(for: "held")
                 for host in cluster.hosts.dropFirst() { host.kill() }
                 let timing = TimeLimit()
                 let lost = MonotonicClock.now()
@@ -180,6 +182,8 @@ extension EndToEndTests {
                 timing.expect(
                     MonotonicClock.now() - lost, below: cluster.leaseSeconds + 2,
                     "end of the holder")
+                try #require(try cooperative.waitForExit() == .exited(1), "\(cooperative.output)")
+                #expect(cooperative.output.contains("cancelled\nerror lockLost"))
                 try #require(try other.waitForExit() == .exited(1))
                 #expect(other.output.hasPrefix("error unavailable notCommitted"), "\(other.output)")
                 for host in cluster.hosts.dropFirst() { try host.start() }

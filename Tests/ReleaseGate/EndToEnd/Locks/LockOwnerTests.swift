@@ -99,7 +99,7 @@ extension EndToEndTests {
                 }
                 for name in ["deploy", "reports2", "users"] {
                     try cluster.expectCommand(
-                        "\(lock) \(name) -- true", status: 77, prints: "access.locks")
+                        "\(lock) \(name) -- true", status: 77, prints: "locks: [\(name)]")
                 }
                 for name in ["alerts/a", "users/a/renumbered"] {
                     try cluster.expectCommand(
