@@ -33,6 +33,9 @@ package struct IDSequenceStateMachine: Sendable {
     /// The number of heartbeat intervals for which a host stays awake after the last need (N13).
     private static let lingerHeartbeats = 4
 
+    /// The largest cluster in which a new host wakes all others for its first view (N13).
+    private static let maxHostsForFirstView = 16
+
     private let host: HostName
     private var randomness: SeededRandom
     private var member: SequenceViewParticipant
@@ -140,11 +143,13 @@ package struct IDSequenceStateMachine: Sendable {
 
     /// Whether this host needs the heartbeats of its peers (N13).
     ///
-    /// A host that knows no sequence needs them only until it has been in its first view (N11).
+    /// A host that knows no sequence needs them only until it has been in its first view (N11), and
+    /// only in a small cluster, because the heartbeats grow with the square of its size.
     private var needsHeartbeats: Bool {
         self.wasAskedForNumbers || !self.member.durableState.sequences.isEmpty
             || !self.disk.isHealthy || self.member.pendingWrite != nil
             || self.member.durableState.promised == nil
+                && self.failureDetector.members.count <= Self.maxHostsForFirstView
             || self.member.view != nil && self.member.openView == nil
     }
 

@@ -36,6 +36,15 @@ struct IDSequenceStateMachineTests {
         #expect(cluster.nodes.prefix(3).allSatisfy { $0?.nextWakeUp(after: cluster.now) != nil })
     }
 
+    @Test("N13: The new hosts of a large cluster wait for the first request")
+    func largeClusterStartsAsleep() throws {
+        var cluster = try SequenceTestCluster(17)
+        #expect(cluster.nodes.allSatisfy { $0?.nextWakeUp(after: cluster.now) == nil })
+        #expect(
+            cluster.call(9, .next(self.name, count: 1), within: 1200) == .success(.numbers([1...1]))
+        )
+    }
+
     @Test("N13: Hosts that wake together return different numbers", arguments: [false, true])
     func wakeTogether(isHostDown: Bool) throws {
         var cluster = try SequenceTestCluster(4)
