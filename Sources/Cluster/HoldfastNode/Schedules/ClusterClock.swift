@@ -26,6 +26,8 @@ struct ClusterClock: Sendable {
     private static let maximumSampleAge = Duration.seconds(10)
     private static let peerLimit = 16
     private static let broadcastInterval = Duration.seconds(1)
+    /// The number of broadcasts after which a voter sends its clock to all hosts again.
+    private static let broadcastsPerRound = 30
     /// How long a deferred request waits for the clocks of the other hosts.
     private static let responseTimeout = Duration.seconds(1)
     /// The largest change of the cluster time that does not reschedule existing timers.
@@ -40,6 +42,7 @@ struct ClusterClock: Sendable {
     private var timerOffsetsMilliseconds: ClosedRange<Int64>?
     /// The number of times that all timers were rescheduled because the cluster time changed.
     private(set) var changeCount: UInt64 = 0
+    private var broadcastCount = 0
     private var requests: [DeferredRequest] = []
     /// The voter of an external store, which computes the cluster time for all hosts.
     ///
@@ -115,11 +118,16 @@ struct ClusterClock: Sendable {
 
     // MARK: Exchanging clock samples
 
-    /// Returns whether the clock of a non-voter counts.
+    /// Returns whether the clock of a non-voter counts, and discards an old sample if necessary.
     ///
     /// The limit bounds the cost of the median, which most steps compute.
-    func hasRoom(for host: HostName) -> Bool {
-        self.peers.count < Self.peerLimit || self.peers[host] != nil
+    mutating func makeRoom(for host: HostName, keeping voters: [HostName], at now: EventTime)
+        -> Bool
+    {
+        guard self.peers.count >= Self.peerLimit, self.peers[host] == nil else { return true }
+        let oldest = now.clocks.monotonicNanoseconds - Self.maximumSampleAge.wholeNanoseconds
+        self.peers = self.peers.filter { $1.receivedAtNanoseconds >= oldest || voters.contains($0) }
+        return self.peers.count < Self.peerLimit
     }
 
     /// Records a sample of a peer's wall clock, and the fingerprints of the time zones that the
@@ -151,6 +159,9 @@ struct ClusterClock: Sendable {
         self.sendClock(zones, hosts, wantsResponse: true, &outbox)
     }
 
+    /// Whether the next broadcast goes to all hosts, any of which may have to recover (R8).
+    var isFullBroadcastDue: Bool { self.broadcastCount.isMultiple(of: Self.broadcastsPerRound) }
+
     /// Sends the local wall clock to `hosts`, asks `sources` for theirs, and schedules the next
     /// broadcast.
     ///
@@ -159,6 +170,7 @@ struct ClusterClock: Sendable {
         _ zones: [TimeZoneFingerprint], _ hosts: [HostName], asking sources: [HostName],
         _ outbox: inout Outbox
     ) -> Bool {
+        self.broadcastCount += 1
         outbox.setTimer(.clockBroadcast, after: Self.broadcastInterval)
         self.sendClock(
             zones, hosts.filter { !sources.contains($0) }, wantsResponse: false, &outbox)

@@ -68,7 +68,8 @@ extension Node {
         _ wall: WallTime, _ zones: [TimeZoneFingerprint], wantsResponse: Bool, from host: HostName
     ) {
         self.clock.timekeeper = self.timekeeper
-        if self.clock.hasRoom(for: host) || self.configuration?.voter(host) != nil {
+        let voters = self.otherVoters
+        if voters.contains(host) || self.clock.makeRoom(for: host, keeping: voters, at: self.now) {
             self.clock.record(wall, zones, from: host, at: self.now)
         }
         if wantsResponse {
@@ -80,10 +81,16 @@ extension Node {
 
     /// Broadcasts the local clock, and reschedules timers if the cluster time has changed.
     mutating func broadcastClock() {
-        // Most non-voters need no cluster time, so those that do ask for it.
-        guard !self.calendars.isEmpty || self.outbox.timers.isSet(.drainExpiry),
+        guard !self.calendars.isEmpty || self.outbox.timers.isSet(.drainExpiry) else { return }
+        // Most non-voters need no current cluster time, so those that do ask for it.
+        var hosts = self.otherVoters
+        if self.isVoter {
+            let replica = self.replicaHost.map { [$0] } ?? []
+            hosts = self.clock.isFullBroadcastDue ? self.hosts : hosts + replica
+        }
+        guard
             self.clock.broadcast(
-                self.calendars.zoneFingerprints, self.otherVoters,
+                self.calendars.zoneFingerprints, hosts,
                 asking: self.isVoter ? self.clockSources : self.otherVoters, &self.outbox)
         else { return }
         self.updateDrains()
@@ -159,7 +166,8 @@ extension Node {
     mutating func reconcileSchedule(_ key: Key, _ cached: Learner.Chosen<KeyRecord>) {
         let isDormant = self.dormancy(of: key, cached.record) != nil
         if !isDormant {
-            self.offerTicks(key, cached.record, isForced: self.calendars.isDormant(key))
+            let isForced = self.calendars.isDormant(key) || self.isOfferUrgent(key, cached.record)
+            self.offerTicks(key, cached.record, isForced: isForced)
         }
         let inputs = TickCalendars.TimerInputs(
             ballot: cached.ballot, placementVersion: isDormant ? nil : self.placementVersion,
@@ -169,6 +177,14 @@ extension Node {
             return
         }
         self.setTickTimer(key, cached.record)
+    }
+
+    /// Returns whether the tick of a key that was dormant is too close to risk a lost offer.
+    private func isOfferUrgent(_ key: Key, _ record: KeyRecord) -> Bool {
+        guard let decided = record.schedule?.decidedThrough,
+            .milliseconds(self.wall.milliseconds - decided.milliseconds) > Self.wakeUpLead / 2
+        else { return false }
+        return self.timeUntilTick(key, record).map { $0 <= Self.wakeUpLead / 3 } ?? false
     }
 
     /// Returns the time until a key's next tick is due, or `nil` if none is.

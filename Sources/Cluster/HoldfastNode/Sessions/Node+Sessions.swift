@@ -171,7 +171,12 @@ extension Node {
                     agentNumber: heartbeat.agentNumber, sequence: heartbeat.sequence,
                     replica: self.replicaHost), to: host)
             // A heartbeat only postpones an expiry, and finding the next one visits every host.
-            if !self.outbox.timers.isSet(.sessionExpiryCheck) { self.scheduleExpiryCheck() }
+            guard self.outbox.timers.isSet(.sessionExpiryCheck) else {
+                return self.scheduleExpiryCheck()
+            }
+            // The pending check may be for a host with a longer lease.
+            let lease = max(heartbeat.leaseDuration, self.settings.lease.leaseDuration)
+            self.outbox.setTimer(.sessionExpiryCheck, within: lease)
         case .stale: break
         case .refused: self.outbox.send(.heartbeatRefused(epoch: heartbeat.epoch), to: host)
         }

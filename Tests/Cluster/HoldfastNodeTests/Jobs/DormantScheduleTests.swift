@@ -34,6 +34,43 @@ struct DormantScheduleTests {
         #expect(self.keys.allSatisfy { cluster.runners(of: $0) == [self.worker] })
     }
 
+    @Test("A tick is on time although its first offers are lost")
+    func lostOffers() throws {
+        var cluster = try self.cluster(tickAfter: .seconds(120))
+        cluster.shouldDeliver = { envelope, _, _ in
+            !envelope.messages.contains { if case .offer = $0 { true } else { false } }
+        }
+        cluster.run(for: .seconds(85))
+        cluster.heal()
+        cluster.run(for: .seconds(21))
+        #expect(self.keys.allSatisfy { cluster.runners(of: $0) == [self.worker] })
+    }
+
+    @Test("R8: A non-voter that caches no schedule knows the voters' time for a recovery")
+    func timeForRecovery() throws {
+        var cluster = try self.cluster(tickAfter: .seconds(3600))
+        cluster.clockSkewMilliseconds[self.worker] = -300_000
+        cluster.crashAgent(self.worker)
+        cluster.start(self.worker)
+        cluster.run(for: .seconds(35))
+        let node = try #require(cluster.hosts[self.worker]?.node)
+        let time = node.clock.latestWall(
+            among: node.hosts, at: cluster.currentTime(of: self.worker))
+        #expect(abs(time.milliseconds - cluster.currentTime.wall.milliseconds) < 100)
+    }
+
+    @Test("The clocks of hosts that have fallen silent make room for others")
+    func silentClocks() throws {
+        var cluster = try self.cluster(tickAfter: .seconds(3600))
+        var clock = try #require(cluster.hosts[self.voter]?.node).clock
+        let start = cluster.currentTime
+        for number in 1...16 { clock.record(start.wall, [], from: name("h\(number)"), at: start) }
+        let hadRoom = clock.makeRoom(for: name("new"), keeping: [], at: start)
+        cluster.run(for: .seconds(11))
+        let hasRoom = clock.makeRoom(for: name("new"), keeping: [], at: cluster.currentTime)
+        #expect(!hadRoom && hasRoom)
+    }
+
     @Test("A tick that a step of all clocks makes due runs at once")
     func clockStep() throws {
         var cluster = try self.cluster(tickAfter: .seconds(3600))
