@@ -299,6 +299,13 @@ package final class PeerNetwork {
         if let link = self.peers[host]?.link, !link.isStanding { link.use() }
     }
 
+    /// Dials the peers that knew an earlier key of this host, so that they confirm the new one.
+    package func dialPeersWithOldKey() {
+        for (host, key) in self.keysKnownToPeers where key != self.security.fingerprint {
+            self.dial(host)
+        }
+    }
+
     /// Returns whether a peer has been dialed on demand, and the attempt has no result yet.
     package func isDialing(_ host: HostName) -> Bool { self.peers[host]?.link.isOpening ?? false }
 

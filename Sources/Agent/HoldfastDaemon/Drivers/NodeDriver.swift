@@ -287,6 +287,7 @@ package final class NodeDriver {
         case .refresh(let id, let detail):
             self.notify(.health(self.health(detail, Self.now())))
             if detail == .warnings {
+                self.network?.dialPeersWithOldKey()
                 self.notify(.loopLag(self.lagMonitor.statistics))
                 let waiting = self.newestTicket &- (self.durableTicket ?? self.newestTicket)
                 let slowCommit = self.slowCommit.map {
