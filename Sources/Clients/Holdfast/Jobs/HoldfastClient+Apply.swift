@@ -17,9 +17,17 @@ extension HoldfastClient {
     ///   ``HoldfastError/Code/conflict`` if a key, port or socket is in use;
     ///   ``HoldfastError/Code/unavailable`` if there is no quorum.
     public func apply(_ jobs: [ApplyRequest.Job]) async throws(HoldfastError) -> ApplyResult {
+        try await self.apply(jobs) { _ in }
+    }
+
+    /// Applies jobs, and passes the number of finished jobs to `progress` between two requests.
+    package func apply(_ jobs: [ApplyRequest.Job], progress: @Sendable (Int) -> Void)
+        async throws(HoldfastError) -> ApplyResult
+    {
         var rows: [ApplyResult.JobResult] = []
         var remaining = jobs[...]
         repeat {
+            if !rows.isEmpty { progress(rows.count) }
             var batch = remaining.prefix(0)
             do {
                 rows += try await self.call(Self.request(forPrefixOf: &remaining, &batch)).results

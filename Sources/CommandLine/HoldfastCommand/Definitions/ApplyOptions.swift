@@ -94,7 +94,12 @@ struct ApplyOptions: ParsableArguments {
         // one.
         let before = self.noWait ? nil : try Self.fetchAllKeys(client)
         var result = try TerminalWaitNotice.during("the cluster to apply \(source)") {
-            try client.wait { try await $0.apply(jobs) }
+            try client.wait {
+                try await $0.apply(jobs) { count in
+                    guard Output.errorIsTerminal else { return }
+                    Output.error("holdfast: \(count) of \(jobs.count) jobs done")
+                }
+            }
         }
         // Applying an unchanged definition again must not report a failed rollout as successful.
         for (index, row) in result.results.enumerated() where row.outcome == .unchanged {
