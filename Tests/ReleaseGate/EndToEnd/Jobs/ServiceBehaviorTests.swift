@@ -162,7 +162,7 @@ extension EndToEndTests {
                 try cluster.expectCommand(
                     """
                     echo 'exit 2' > script; export TZ=Asia/Kolkata
-                    time=$(holdfast run-now a --timeout 2>&1 | grep -oE '[0-9]{2}:[0-9]{2}' | head -n 1)
+                    time=$(holdfast run-now a --wait 2>&1 | grep -oE '[0-9]{2}:[0-9]{2}' | head -n 1)
                     holdfast history a | grep ${time:?} && holdfast alert list
                     """, prints: "status 1")
             }
