@@ -186,7 +186,7 @@ package struct Node: Sendable {
     /// The number of keys, entries and registers that the node has visited.
     ///
     /// Tests use it to check that the work per step is bounded.
-    var visitCount = 0
+    package internal(set) var visitCount = 0
 
     /// Creates a node from its durable state.
     ///

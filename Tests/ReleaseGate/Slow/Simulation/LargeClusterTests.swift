@@ -10,8 +10,7 @@ import Testing
 ///
 /// Each non-voter must learn only the keys that concern it (P10).
 ///
-/// Set `HOLDFAST_HOSTS` and `HOLDFAST_KEYS` to change the size. A run with 500 hosts and 50,000
-/// keys takes half an hour.
+/// Set `HOLDFAST_HOSTS` and `HOLDFAST_KEYS` to change the size, as `run-long-simulation` does.
 @Suite struct LargeClusterTests {
     private static let voterCount = 5
 
@@ -90,9 +89,45 @@ import Testing
         #expect((known.max() ?? 0) < keys / 2)
 
         let dead = stride(from: Self.voterCount, to: Self.voterCount + workers, by: 10)
+        let survivors = (0..<Self.voterCount + workers).filter { !dead.contains($0) }
+        let sessions = survivors.map(simulation.chosenSession)
         for host in dead { simulation.cutPower(host) }
         let failoverSeconds = try Self.waitForConvergence(&simulation, keys, within: 60)
         print("figure: all run again \(failoverSeconds) s after \(Array(dead).count) hosts died")
+        simulation.run(for: .seconds(10))
+        #expect(survivors.map(simulation.chosenSession) == sessions)
+    }
+
+    @Test("An idle voter's messages and work per host do not grow with the number of hosts")
+    func idleCostPerHost() throws {
+        let small = try Self.idleCost(workers: 5)
+        let large = try Self.idleCost(workers: Self.environmentValue("HOLDFAST_HOSTS", or: 60))
+        #expect(large.messages <= 2 * small.messages && large.visits <= 2 * small.visits)
+    }
+
+    /// Returns a voter's messages and visited records per host and second, with two keys per host.
+    private static func idleCost(workers: Int) throws -> (messages: Double, visits: Double) {
+        let (hosts, seconds) = (Self.voterCount + workers, 30)
+        var simulation = try Self.makeCluster(workers: workers, keys: 2 * hosts)
+        for index in 0..<2 * hosts {
+            simulation.request(
+                .change(simulation.key(index), .declare(Scenario.spec)), on: index % hosts)
+        }
+        _ = try Self.waitForConvergence(&simulation, 2 * hosts, within: 120)
+        simulation.run(for: .seconds(20))
+        let messages = Atomic(0)
+        let visits = simulation.visitCount(of: 0)
+        simulation.intercept = { _, from, to in
+            if from == 0 || to == 0 { messages.add(1, ordering: .relaxed) }
+            return .pass
+        }
+        simulation.run(for: .seconds(seconds))
+        let cost = (
+            messages: Double(messages.load(ordering: .relaxed)) / Double(hosts * seconds),
+            visits: Double(simulation.visitCount(of: 0) - visits) / Double(hosts * seconds)
+        )
+        print("figure: an idle voter of \(hosts) hosts, per host and second: \(cost)")
+        return cost
     }
 
     @Test("The number of messages for one change does not grow with the number of hosts")

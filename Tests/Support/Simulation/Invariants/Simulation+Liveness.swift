@@ -166,6 +166,9 @@ extension Simulation {
     /// Returns the number of keys in a host's cache.
     package func knownKeyCount(of host: Int) -> Int { self.hosts[host].node?.cache.keys.count ?? 0 }
 
+    /// Returns the number of records that a host's node has visited since it started.
+    package func visitCount(of host: Int) -> Int { self.hosts[host].node?.visitCount ?? 0 }
+
     /// Returns the newest chosen record of a host's session.
     package func chosenSession(of host: Int) -> SessionRecord? {
         self.checker.registers[.session(of: self.names[host])]?.newest.flatMap {
