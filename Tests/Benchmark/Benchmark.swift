@@ -1,13 +1,11 @@
 import Glibc
 
-/// Measures Holdfast against its performance targets, using three real hosts on this machine.
+/// Measures Holdfast against its performance targets, using real hosts on this machine.
 ///
 ///     holdfast-benchmark DIRECTORY [PART…]
 ///
 /// DIRECTORY must be empty, have a short path, and be on the disk to measure. PART is one of
-/// `peers`, `etcd`, `postgresql`, `footprint`, `guard`, `runner`, `changes`, `child`, `host`, `crowd`, `sizes`,
-/// `schedules`, `sequences`, `votes`, `dashboard`, `failures` and `forgetting`. By default all
-/// parts run.
+/// the names in `parts`. By default all parts run.
 ///
 /// The results are printed to standard output as a table. The exit status is 0 if every target was
 /// met, 1 if a target was missed, and 70 if a measurement failed.
@@ -17,10 +15,8 @@ import Glibc
 enum Benchmark {
     private static let parts = [
         "sizes", "guard", "runner", "peers", "etcd", "postgresql", "footprint", "changes", "child",
-        "crowd",
-        "host",
-        "schedules",
-        "sequences", "votes", "dashboard", "failures", "forgetting",
+        "crowd", "host", "schedules", "sequences", "votes", "dashboard", "failures", "forgetting",
+        "scale",
     ]
     private static let shortLeaseSeconds = 2.0
     private static let defaultLeaseSeconds = 6.0
@@ -68,7 +64,10 @@ enum Benchmark {
         }
         if parts.contains("guard") { try GuardBenchmark.measure(directory, baselines, &report) }
         if parts.contains("runner") { try RunnerBenchmark.measure(directory, baselines, &report) }
-        if !parts.isSubset(of: ["sizes", "guard", "runner"]) {
+        if parts.contains("scale") {
+            try ScaleBenchmark.measure(directory, leaseSeconds: Self.defaultLeaseSeconds, &report)
+        }
+        if !parts.isSubset(of: ["sizes", "guard", "runner", "scale"]) {
             try Self.measureHosts(directory, parts, baselines, &report)
         }
         return report
@@ -110,6 +109,7 @@ enum Benchmark {
             ("postgresql", EngineBenchmark.measurePostgreSQL),
             ("footprint", FootprintBenchmark.measureValues),
             ("footprint", FootprintBenchmark.measureSchedules),
+            ("footprint", FootprintBenchmark.measureIdleSchedules),
             ("dashboard", DashboardBenchmark.measure),
             ("failures", MassFailureBenchmark.measure),
             ("forgetting", TombstoneGCBenchmark.measure),

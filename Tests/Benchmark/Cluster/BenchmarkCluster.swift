@@ -4,9 +4,9 @@ import HoldfastCommand
 import HoldfastCore
 import HoldfastSpec
 
-/// A cluster of three hosts on the loopback interface.
+/// A cluster on the loopback interface.
 ///
-/// The hosts run as they would on three machines, except that they share one disk.
+/// The hosts run as they would on separate machines, except that they share one disk.
 final class BenchmarkCluster {
     let directory: String
     let leaseSeconds: Double
@@ -17,18 +17,19 @@ final class BenchmarkCluster {
 
     /// Starts a cluster, calls `body` when all hosts are serving, and then stops the cluster.
     static func run(
-        _ directory: String, leaseSeconds: Double, engine: String = "builtin",
+        _ directory: String, leaseSeconds: Double, engine: String = "builtin", size: Int = 3,
         _ body: (BenchmarkCluster) throws -> Void
     ) throws {
-        let cluster = try BenchmarkCluster(directory, leaseSeconds: leaseSeconds, engine)
-        defer { for host in cluster.hosts { host.stop() } }
+        let cluster = try BenchmarkCluster(directory, leaseSeconds: leaseSeconds, engine, size)
+        // The voters stop last, so that the other hosts can release their leases.
+        defer { for host in cluster.hosts.reversed() { host.stop() } }
         for host in cluster.hosts { try host.start() }
         try cluster.bootstrap()
         for host in cluster.hosts { try cluster.waitUntilServing(host) }
         try body(cluster)
     }
 
-    private init(_ directory: String, leaseSeconds: Double, _ engine: String)
+    private init(_ directory: String, leaseSeconds: Double, _ engine: String, _ size: Int)
         throws(BenchmarkError)
     {
         guard mkdir(directory, 0o755) == 0 else { throw .system("make \(directory)") }
@@ -37,12 +38,12 @@ final class BenchmarkCluster {
         self.engine = engine
         self.startPipe = try JobStartPipe(directory + "/signposts")
         var hosts: [BenchmarkHost] = []
-        let ports = try PortAllocator.allocate(6)
-        for index in 0..<3 {
+        let ports = try PortAllocator.allocate(2 * size)
+        for index in 0..<size {
             hosts.append(
                 try BenchmarkHost(
                     "h\(index + 1)", in: directory, port: ports[index],
-                    dashboardPort: ports[3 + index]))
+                    dashboardPort: ports[size + index]))
         }
         self.hosts = hosts
         for host in hosts { try self.configure(host) }
@@ -73,8 +74,9 @@ final class BenchmarkCluster {
             try host.api.send(
                 EndpointRequest(.join).with(.invitation, text: first.api.send(.invite).invitation))
         }
-        try BenchmarkClock.wait(30, until: "all vote") {
-            (try? first.api.send(.listVoters).voters.count) == (self.engine == "builtin" ? 3 : 1)
+        try BenchmarkClock.wait(30, until: "the voters are chosen") {
+            (try? first.api.send(.listVoters).voters.count) ?? 0
+                >= (self.engine == "builtin" ? 3 : 1)
         }
     }
 

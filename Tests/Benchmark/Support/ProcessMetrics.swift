@@ -25,6 +25,14 @@ enum ProcessMetrics {
         return (user + system) / Double(sysconf(Int32(_SC_CLK_TCK)))
     }
 
+    /// Returns the number of bytes that a process has written to sockets, pipes and files.
+    static func writtenBytes(_ processID: pid_t) throws(BenchmarkError) -> Double {
+        let lines = try Self.read("/proc/\(processID)/io").split(separator: "\n")
+        let count = lines.first { $0.hasPrefix("wchar: ") }.flatMap { Double($0.dropFirst(7)) }
+        guard let count else { throw BenchmarkError("cannot read the output of \(processID)") }
+        return count
+    }
+
     /// Returns the number of voluntary context switches of all threads of a process.
     static func wakeUps(_ processID: pid_t) throws(BenchmarkError) -> Double {
         guard let directory = opendir("/proc/\(processID)/task") else {
