@@ -21,7 +21,7 @@ package protocol StoreClient: AnyObject {
 package struct StoreError: Error, Hashable, Sendable {
     /// What went wrong, with the address of the server.
     package var reason: String
-    /// What an operator should do.
+    /// The next step for an operator.
     package var advice: String
 
     package init(_ reason: String, advice: String) {

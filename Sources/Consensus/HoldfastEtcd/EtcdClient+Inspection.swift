@@ -73,7 +73,7 @@ extension EtcdClient {
 
     /// Returns the ways in which others could write to the cluster's keys, and thereby run any command.
     private func accessRisks(isOpen: Bool) -> [StoreError] {
-        let consequence = "and whoever can write to etcd administers the cluster"
+        let consequence = "and any user who can write to etcd administers the cluster"
         var risks: [StoreError] = []
         if let plain = self.settings.endpoints.first(where: { !$0.usesTLS && $0.address != nil }),
             plain.address?.isLoopback == false || self.settings.user == nil

@@ -40,7 +40,7 @@ extension PostgreSQLClient {
     }
 
     private func accessRisks(_ servers: PrimaryLocator) -> [StoreError] {
-        let consequence = "and whoever can write to the tables administers the cluster"
+        let consequence = "and any user who can write to the tables administers the cluster"
         var risks: [StoreError] = []
         if let name = servers.unverifiedServer {
             risks.append(

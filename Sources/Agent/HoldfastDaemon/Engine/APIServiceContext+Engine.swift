@@ -52,7 +52,7 @@ extension APIServiceContext {
             next: (name == nil
                 ? "" : "to add this host to that cluster, use 'holdfast join'. Otherwise, ")
                 + "\(location.alternative). Only if that cluster "
-                + "is gone for good, delete its data with \(store.deleteCommand(for: cluster))",
+                + "no longer exists, delete its data with \(store.deleteCommand(for: cluster))",
             exit: .configuration)
     }
 

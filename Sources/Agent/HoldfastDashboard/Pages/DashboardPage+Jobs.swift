@@ -18,7 +18,7 @@ extension DashboardPage {
         package var definition: String?
         /// The revisions, newest first, each with the fields that differ from the one before.
         package var revisions: [(revision: JobRevisionDocument, changes: [String])] = []
-        /// What the current run uses now.
+        /// The processor time and memory that the current run uses.
         package var usage: (cores: Double, memoryBytes: UInt64)?
         package var output = OutputExcerpt.text([])
         /// The sentence that replaces a definition or tasks that the client may not see.

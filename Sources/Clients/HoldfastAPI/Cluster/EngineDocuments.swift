@@ -48,7 +48,7 @@ public struct EngineCheckDocument: Codable, Hashable, Sendable {
     public struct Finding: Codable, Hashable, Sendable {
         /// `ok`, `warn`, or `fail` if no cluster can be created.
         public var state: String
-        /// What was found.
+        /// The description of the finding.
         public var text: String
         /// What to do about a warning or a failure.
         public var hint: String?

@@ -294,7 +294,7 @@ extension Node {
         for nonce in self.locks.attempts.unorderedNonces {
             if let key = self.locks.attempts[nonce]?.request.key { self.activeKeys.insert(key) }
         }
-        // No known event needs this scan. It limits the harm of a key that was settled by mistake.
+        // No known event needs this scan. It limits the harm of a key that was wrongly settled.
         if self.outbox.hasExpired(self.fullScanNanoseconds) {
             self.fullScanNanoseconds = self.outbox.deadline(after: .seconds(600))
             self.startScan(of: .allKeys)

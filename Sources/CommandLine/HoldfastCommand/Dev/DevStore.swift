@@ -3,7 +3,7 @@ internal import HoldfastCore
 
 /// The etcd or PostgreSQL server of a development cluster.
 ///
-/// It listens only on Unix sockets in a private directory, because whoever can write to the store
+/// It listens only on Unix sockets in a private directory, because any writer of the store
 /// can run commands as the cluster's user.
 struct DevStore {
     private let engine: DevCommand.Engine

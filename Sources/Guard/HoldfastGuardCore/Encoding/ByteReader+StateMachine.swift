@@ -68,7 +68,7 @@ extension ByteReader {
     private mutating func run() throws -> GuardRun {
         var run = try self.launchedRun()
 
-        // What the guard is doing to the run.
+        // The actions of the guard that are in progress.
         run.isStarting = try self.bool()
         run.stopState = try self.stopState()
         run.freezeState = try self.freezeState()
@@ -78,7 +78,7 @@ extension ByteReader {
             throw GuardFrameError.invalid(.action)
         }
 
-        // What the guard will report when the run has ended.
+        // The results that the guard reports when the run has ended.
         run.mainExit = try self.ifPresent { try $0.mainExit() }
         run.cause = try self.value(.cause)
         run.details = try self.runDetails()
