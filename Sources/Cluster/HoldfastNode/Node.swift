@@ -290,6 +290,7 @@ package struct Node: Sendable {
 
     /// Queues the messages of the current step, and removes and returns its other effects.
     mutating func popEffects() -> [NodeEffect] {
+        self.publishMembers()
         if !self.outbox.messages.isEmpty { self.queueMessages() }
         return self.outbox.popEffects()
     }

@@ -30,6 +30,18 @@ struct PlacementOrderTests {
         #expect(forward.sorted() == ["a", "b", "c", "d"])
     }
 
+    @Test("C6: A limited order is the beginning of the whole order", arguments: [1, 7, 64, 200])
+    func limitedOrder(limit: Int) throws {
+        let hosts = (0..<150).map { Self.candidate("h\($0)", $0 % 30 == 0 ? ["ssd": "yes"] : [:]) }
+        let placement = Placement(prefer: [Label(name: "ssd", value: "yes")])
+        for key in ["a", "b", "c"] {
+            let limited = PlacementOrder.order(
+                hosts, for: try Key(key), placement: placement, lastOutcome: nil, limit: limit)
+            let whole = try Self.order(hosts, key: key, placement)
+            #expect(limited.map(\.text) == Array(whole.prefix(limit)))
+        }
+    }
+
     @Test("C6: Hosts without a required label are excluded, and 'host' matches the host name")
     func requiredLabels() throws {
         let candidates = [

@@ -138,7 +138,7 @@ package final class NodeDriver {
         let effects =
             self.detectClone()
             ? self.node.step(.machineCloned, at: now) : self.node.step(event, at: now)
-        for index in effects.indices { self.perform(effects[index], now) }
+        self.perform(effects, now)
         self.checkLag(event, now)
     }
 
@@ -159,7 +159,7 @@ package final class NodeDriver {
         guard !self.isStopped else { return }
         let now = Self.now()
         if self.standingVersion != self.node.configurationVersion { self.updatePeers() }
-        for effect in self.node.endTurn(at: now) { self.perform(effect, now) }
+        self.perform(self.node.endTurn(at: now), now)
         if let writes = self.pendingWrites.take() {
             self.committer.submit(writes, ticket: self.newestTicket)
         }
@@ -348,6 +348,20 @@ package final class NodeDriver {
         return nil
     }
 
+    private func perform(_ effects: [NodeEffect], _ now: EventTime) {
+        // One snapshot of the node's health precedes all responses of a step.
+        var hasSentHealth = false
+        for index in effects.indices {
+            if !hasSentHealth, case .respond(_, let response) = effects[index],
+                response.needsHealthUpdate
+            {
+                hasSentHealth = true
+                self.notify(.health(self.health(.basic, now)))
+            }
+            self.perform(effects[index], now)
+        }
+    }
+
     private func perform(_ effect: NodeEffect, _ now: EventTime) {
         switch effect {
         case .write(let writes, let number): self.write(writes, number, now)
@@ -367,11 +381,7 @@ package final class NodeDriver {
             let launch = PendingLaunch(name: name, epoch: epoch, spec: spec)
             guard spec.port?.tcpPorts.isEmpty == false else { return self.resume(with: launch) }
             self.notify(.portNeeded(launch))
-        case .respond(let id, let response):
-            if response.needsHealthUpdate {
-                self.notify(.health(self.health(.basic, now)))
-            }
-            self.notify(.response(id, response))
+        case .respond(let id, let response): self.notify(.response(id, response))
         case .watchProcess(let process): self.notify(.watchProcess(process))
         case .membersChanged(let members): self.updateMembers(members)
         case .learned(let update):

@@ -10,7 +10,7 @@ struct DependencyIndex: Sendable {
     private(set) var keysByHost: [HostName: SortedKeySet<Key>] = [:]
     /// The jobs that name each key in `depends_on` (C17).
     private(set) var dependentsByKey: [Key: SortedKeySet<Key>] = [:]
-    private(set) var services = ServiceCensus()
+    var services = ServiceCensus()
     /// The entries that have a binding, and are deleted when that binding ends (C5).
     private(set) var boundEntries = SortedKeySet<EntryID>()
     private(set) var entriesByHost: [HostName: SortedKeySet<EntryID>] = [:]

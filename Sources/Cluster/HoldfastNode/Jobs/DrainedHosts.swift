@@ -9,6 +9,8 @@ struct DrainedHosts: Sendable {
 
     init(host: HostName) { self.host = host }
 
+    var isEmpty: Bool { self.drained.isEmpty }
+
     func contains(_ host: HostName) -> Bool { self.drained.contains(host) }
 
     /// Replaces the set of drained hosts, and returns the hosts whose state changed, sorted by

@@ -169,7 +169,7 @@ extension Node {
             return ClaimOrder(
                 hosts: PlacementOrder.order(
                     self.liveHosts, for: key, placement: Placement(), lastOutcome: last,
-                    destination: record.destination))
+                    destination: record.destination, limit: Self.shortlistLength))
         }
         return self.evenOrder(for: key, record, last: last)
     }
@@ -196,21 +196,14 @@ extension Node {
     }
 
     /// The members whose session is known to be open, with their labels, except for witnesses.
-    var liveHosts: [PlacementOrder.Candidate] {
-        self.hosts.compactMap { host in
-            guard let details = self.learner.sessions[host]?.record.details,
-                self.membership.record(of: host)?.isMember ?? true,
-                !self.membership.witnesses.contains(host)
-            else { return nil }
-            let labels = details.labels.map { Label(name: $0.name, value: $0.value) }
-            return PlacementOrder.Candidate(host: host, labels: labels)
-        }
-    }
+    var liveHosts: [PlacementOrder.Candidate] { self.membership.liveHosts }
 
     /// The members that have an open session and are not drained, and can therefore be assigned
     /// jobs.
     package var candidates: [PlacementOrder.Candidate] {
-        self.liveHosts.filter { !self.drainedHosts.contains($0.host) }
+        let drained = self.drainedHosts
+        return drained.isEmpty
+            ? self.liveHosts : self.liveHosts.filter { !drained.contains($0.host) }
     }
 
     /// Retries freeing a key whose run has ended, and then reconciles the key.

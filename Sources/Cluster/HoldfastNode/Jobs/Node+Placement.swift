@@ -20,6 +20,9 @@ extension Node {
     /// How long a host that has its share leaves a key to the others.
     static let shareDelay = Duration.milliseconds(900)
 
+    /// The number of hosts that compete for one key, which bounds the work in a large cluster.
+    static let shortlistLength = 64
+
     /// The maximum number of earlier instances that are considered in the choice of a zone.
     private static let siblingScanLimit = 32
 
@@ -27,9 +30,11 @@ extension Node {
     static func shareInterval(among count: Int) -> Duration { Self.rankDelay * (1 + count / 256) }
 
     func evenOrder(for key: Key, _ record: KeyRecord, last: RunOutcome?) -> ClaimOrder {
-        let tiers = record.placementTiers(self.candidates, for: key, last: last)
+        let (candidates, groups) = (self.candidates, ServiceCensus.groups(of: key, record))
+        // Instances that are kept apart must be able to reach every free host and zone.
+        let limit = groups.count > 2 ? .max : Self.shortlistLength
+        let (tiers, omitted) = record.placementTiers(candidates, for: key, last: last, limit: limit)
         var order = ClaimOrder(hosts: tiers.flatMap(\.self))
-        let groups = ServiceCensus.groups(of: key, record)
         guard !groups.isEmpty,
             var pool = tiers.lazy.map({ $0.filter { !self.isUnresponsive($0) } }).first(where: {
                 !$0.isEmpty
@@ -49,14 +54,16 @@ extension Node {
             pool.removeAll { siblings.loads[$0] ?? 0 >= instanceLevel }
         }
         var tally = self.tally(of: .all)
-        tally.unclaimed = self.tally(of: groups[1]).unclaimed
+        order.unclaimed = self.tally(of: groups[1]).unclaimed
+        // Equally suitable hosts outside the shortlist take their part of the waiting services.
+        let others = pool.last.map { tiers.last?.contains($0) == true ? omitted : 0 } ?? 0
+        tally.unclaimed = order.unclaimed * max(pool.count, 1) / max(pool.count + others, 1)
         let level = tally.level(of: pool.map { tally.loads[$0] ?? 0 })
         let favored = pool.filter { tally.loads[$0] ?? 0 < level }
         for (rank, host) in favored.enumerated() {
             order.shares?[host] = ClaimShare(rank: rank, services: level, instances: instanceLevel)
         }
         order.hosts = favored + order.hosts.filter { order.shares?[$0] == nil }
-        order.unclaimed = tally.unclaimed
         return order
     }
 
@@ -103,7 +110,7 @@ extension Node {
     }
 
     private func tally(of group: ServiceCensus.Group) -> ServiceCensus.Tally {
-        self.learner.dependencies.services.tally(of: group, isOver: self.isOver)
+        self.learner.dependencies.services.tally(of: group)
     }
 
     /// Returns whether this host may claim a key now, and otherwise schedules another attempt.

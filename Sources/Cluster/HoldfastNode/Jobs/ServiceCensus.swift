@@ -1,5 +1,6 @@
 import HoldfastCore
 import HoldfastRecords
+import HoldfastSessions
 
 /// Counts the services of each session, and those that wait for a host (C6).
 struct ServiceCensus: Sendable {
@@ -31,8 +32,10 @@ struct ServiceCensus: Sendable {
         }
     }
 
-    /// The number of services by session, which is `nil` for those that any host may claim now.
-    private var counts: [Group: [SessionID?: Int]] = [:]
+    private var tallies: [Group: Tally] = [:]
+    /// The number of services of each session that is not known to have ended.
+    private var counts: [HostName: [Epoch: [Group: Int]]] = [:]
+    private var sessions: [HostName: SessionRecord] = [:]
 
     /// Returns the groups in which a job counts.
     ///
@@ -51,23 +54,42 @@ struct ServiceCensus: Sendable {
         guard !groups.isEmpty else { return }
         let session = record.holder?.session ?? record.restartSession
         guard session != nil || record.delay == .zero else { return }
+        guard let session, self.sessions[session.host]?.proves(closed: session.epoch) != true else {
+            for group in groups { self.add(change, to: nil, in: group) }
+            return
+        }
         for group in groups {
-            let count = (self.counts[group]?[session] ?? 0) + change
-            self.counts[group, default: [:]][session] = count == 0 ? nil : count
-            if self.counts[group]?.isEmpty == true { self.counts[group] = nil }
+            self.counts[session.host, default: [:]][session.epoch, default: [:]].add(
+                change, to: group)
+            self.add(change, to: session.host, in: group)
         }
     }
 
-    /// Returns the tally of a group, in which the services of an ended session are unclaimed.
-    func tally(of group: Group, isOver: (SessionID) -> Bool) -> Tally {
-        var tally = Tally()
-        for (session, count) in self.counts[group] ?? [:] {
-            if let session, !isOver(session) {
-                tally.loads[session.host, default: 0] += count
-            } else {
-                tally.unclaimed += count
+    /// Counts the services of a host's ended sessions as unclaimed.
+    mutating func update(_ host: HostName, _ record: SessionRecord) {
+        self.sessions[host] = record
+        for (epoch, counts) in self.counts[host] ?? [:] where record.proves(closed: epoch) {
+            self.counts[host]?[epoch] = nil
+            for (group, count) in counts {
+                self.add(count, to: nil, in: group)
+                self.add(-count, to: host, in: group)
             }
         }
-        return tally
+    }
+
+    private mutating func add(_ change: Int, to host: HostName?, in group: Group) {
+        var tally = self.tallies.removeValue(forKey: group) ?? Tally()
+        if let host { tally.loads.add(change, to: host) } else { tally.unclaimed += change }
+        if tally.unclaimed != 0 || !tally.loads.isEmpty { self.tallies[group] = tally }
+    }
+
+    func tally(of group: Group) -> Tally { self.tallies[group] ?? Tally() }
+}
+
+extension Dictionary where Value == Int {
+    /// Changes a count, and removes it at zero.
+    fileprivate mutating func add(_ change: Int, to key: Key) {
+        let count = (self[key] ?? 0) + change
+        self[key] = count == 0 ? nil : count
     }
 }

@@ -213,6 +213,7 @@ package struct Learner: Sendable {
             let before = self.sessions[host]?.record
             let learned = Chosen(record: record, ballot: accepted.ballot, learnedAt: now)
             self.sessions[host] = learned
+            self.dependencies.services.update(host, record)
             return .session(host, before: before, now: learned)
         case RegisterID.hostBucket:
             guard let host = try? HostName(register.key),

@@ -88,7 +88,7 @@ extension Node {
             self.didLearnHost(host, before, now.record, isOld: isOld)
         case .nextConfiguration(let next): self.seal(for: next)
         case .session(let host, let before, let now):
-            if before?.details?.address != now.record.details?.address { self.updateMembers() }
+            self.updateMembers(host)
             self.placementVersion += 1
             // A voter reads the sessions before it starts to fill its cache.
             let isStarting = self.isVoter && self.hasJoined && !self.antiEntropy.hasFinishedScan

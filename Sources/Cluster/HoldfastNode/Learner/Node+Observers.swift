@@ -122,9 +122,10 @@ extension Node {
     mutating func evictUnneeded(_ keys: [Key], _ entries: [EntryID]) {
         self.checkCacheCoverage()
         guard !self.cachesAllRecords else { return }
-        let unneeded =
-            keys.filter(self.isEvictable(_:)).map { RegisterID.key($0) }
-            + entries.filter(self.isEvictable(_:)).map(\.register)
+        // Loops instead of `filter`, whose closures would each copy the whole node.
+        var unneeded: [RegisterID] = []
+        for key in keys where self.isEvictable(key) { unneeded.append(.key(key)) }
+        for entry in entries where self.isEvictable(entry) { unneeded.append(entry.register) }
         self.evict(unneeded)
     }
 

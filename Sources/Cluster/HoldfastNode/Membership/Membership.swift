@@ -23,12 +23,16 @@ struct Membership: Sendable {
     private(set) var configuration: ClusterConfiguration?
     /// All hosts that are members or still vote, including this host, sorted by name.
     private(set) var members: [Member]
-    /// A counter that increases whenever the member list is rebuilt.
+    /// A counter that increases whenever the member list may have changed.
     private(set) var revision: UInt64 = 0
+    /// Whether the member list has changed since the node last persisted it.
+    var hasChanged = false
     /// The names of the members.
     private(set) var hosts: [HostName] = []
     /// The names of the members that never run a job (M18).
     private(set) var witnesses: Set<HostName> = []
+    /// The members whose session is known to be open, except for witnesses, sorted by name.
+    private(set) var liveHosts: [PlacementOrder.Candidate] = []
     private var acceptors: [HostName: AcceptorID] = [:]
     /// The chosen host records that this host has learned.
     private var records: [HostName: HostRecord] = [:]
@@ -50,7 +54,7 @@ struct Membership: Sendable {
         }
         self.isReadable = durable.configuration == nil || self.configuration != nil
         self.members = durable.members.flatMap { try? Member.list(bytes: $0) } ?? []
-        self.rebuildMembers([:])
+        self.indexMembers()
     }
 
     /// The reason why this host must not run with its stored configuration, if there is one.
@@ -70,73 +74,114 @@ struct Membership: Sendable {
     /// Updates the member list from the learned host and session records.
     ///
     /// - Parameters:
-    ///   - records: The host records that are known to be chosen.
-    ///   - sessions: The newest session record of each host.
+    ///   - hosts: The hosts whose records have changed. The voters are always updated.
+    ///   - learner: The chosen records.
     ///   - isReconfiguring: Whether the previous voters may still be asked for their rows (M11).
-    /// - Returns: The write that persists the member list, if the list has changed.
-    mutating func update(
-        _ records: [HostName: HostRecord], _ sessions: [HostName: SessionRecord],
-        isReconfiguring: Bool
-    ) -> [DurableAcceptorWrite] {
-        self.records = records
-        let before = self.members
-        self.rebuildMembers(
-            sessions.compactMapValues { $0.details?.address }, isReconfiguring: isReconfiguring)
-        guard self.members != before, self.configuration != nil else { return [] }
-        return [.members(Member.bytes(of: self.members))]
+    mutating func update(_ hosts: [HostName], from learner: Learner, isReconfiguring: Bool) {
+        for host in hosts where self.records[host] != learner.hosts[host]?.record {
+            self.records[host] = learner.hosts[host]?.record
+            self.revision += 1
+        }
+        let hasChanged = self.updateMembers(hosts, isReconfiguring: isReconfiguring) {
+            learner.sessions[$0]?.record.details
+        }
+        if hasChanged { self.hasChanged = true }
     }
 
-    private mutating func rebuildMembers(
-        _ addresses: [HostName: String], isReconfiguring: Bool = true
-    ) {
-        guard let configuration = self.configuration else { return }
-        let before = Dictionary(self.members.map { ($0.host, $0) }) { first, _ in first }
-        // Falls back to the previous member list until the host's record is learned.
-        func key(of voter: ClusterConfiguration.Voter) -> Identifier128? {
-            if let record = self.records[voter.host], record.acceptor == voter.acceptor {
-                return record.key
-            }
-            return before[voter.host].flatMap { $0.acceptor == voter.acceptor ? $0.key : nil }
-        }
-        // A previous member remains a member until its record is learned.
-        var members = before.filter { self.records[$0.key] == nil }
-        for (host, record) in self.records where record.isMember {
-            members[host] = Member(
-                host: host, acceptor: record.acceptor, key: record.key, address: record.address)
-        }
-        // A voter may have been replaced. A host that kept using the old data directory would never
-        // learn that.
-        for voter in configuration.voters where self.records[voter.host] == nil {
-            members[voter.host] = Member(
-                host: voter.host, acceptor: voter.acceptor, key: key(of: voter), address: "")
-        }
+    /// Updates the entries of some hosts and of all voters, and returns whether a member changed.
+    ///
+    /// A joining host learns one record at a time, so the work must not depend on the other hosts.
+    @discardableResult
+    private mutating func updateMembers(
+        _ hosts: [HostName], isReconfiguring: Bool = true,
+        details: (HostName) -> SessionHostMetadata? = { _ in nil }
+    ) -> Bool {
+        guard let configuration = self.configuration else { return false }
+        let lost = configuration.origin?.lost ?? []
         let leaving =
-            configuration.voters + (isReconfiguring ? configuration.previousVoters : [])
-            + (configuration.origin?.lost ?? [])
-        for voter in leaving where members[voter.host] == nil {
-            members[voter.host] = Member(
-                host: voter.host, acceptor: voter.acceptor, key: key(of: voter), address: "",
-                // After a restart no record is known, but the stored list has every member.
-                isLeaving: self.records[voter.host] != nil || !before.isEmpty)
-        }
-        for (host, member) in members {
-            let known = before[host].flatMap { $0.acceptor == member.acceptor ? $0 : nil }
-            members[host]?.isWitness = self.records[host]?.isWitness ?? known?.isWitness ?? false
-            guard let address = addresses[host] ?? known?.address, !address.isEmpty else {
-                continue
+            configuration.voters + (isReconfiguring ? configuration.previousVoters : []) + lost
+        let voters = (configuration.voters + configuration.previousVoters + lost).map(\.host)
+        let wasEmpty = self.members.isEmpty
+        var hasChanged = false
+        for host in hosts + voters {
+            let index = self.members.position(of: host, by: \.host)
+            let before = self.members.dropFirst(index).first.flatMap { $0.host == host ? $0 : nil }
+            var member = self.member(host, before: before, leaving: leaving, isFirst: wasEmpty)
+            let details = details(host)
+            if let known = before, known.acceptor == member?.acceptor {
+                if self.records[host] == nil { member?.isWitness = known.isWitness }
+                if details == nil, !known.address.isEmpty { member?.address = known.address }
             }
-            members[host]?.address = address
+            if let details, !details.address.isEmpty { member?.address = details.address }
+            let mayRunJobs = member?.isWitness == false && self.records[host]?.isMember != false
+            self.setLive(host, mayRunJobs ? details : nil)
+            guard member != before else { continue }
+            hasChanged = true
+            let range = index..<index + (before == nil ? 0 : 1)
+            self.members.replaceSubrange(range, with: member.map { [$0] } ?? [])
+            self.hosts.replaceSubrange(range, with: member.map { [$0.host] } ?? [])
+            self.acceptors[host] = member?.acceptor
+            self.witnesses.remove(host)
+            if member?.isWitness == true { self.witnesses.insert(host) }
         }
-        self.members = members.values.sorted { $0.host < $1.host }
-        self.revision += 1
-        self.hosts = self.members.map(\.host)
-        self.witnesses = Set(self.members.filter(\.isWitness).map(\.host))
-        self.acceptors = members.mapValues(\.acceptor)
+        if hasChanged { self.revision += 1 }
+        return hasChanged
+    }
+
+    /// Returns a host's entry according to its record and the configuration.
+    private func member(
+        _ host: HostName, before: Member?, leaving: [ClusterConfiguration.Voter], isFirst: Bool
+    ) -> Member? {
+        let record = self.records[host]
+        func member(_ voter: ClusterConfiguration.Voter, isLeaving: Bool) -> Member {
+            // Falls back to the previous entry until the host's record is learned.
+            let key =
+                record?.acceptor == voter.acceptor
+                ? record?.key : before?.acceptor == voter.acceptor ? before?.key : nil
+            return Member(
+                host: host, acceptor: voter.acceptor, key: key, address: "", isLeaving: isLeaving)
+        }
+        var result: Member?
+        if let record, record.isMember {
+            result = Member(
+                host: host, acceptor: record.acceptor, key: record.key, address: record.address)
+        } else if record == nil, let voter = self.configuration?.voter(host) {
+            // A voter may have been replaced. A host that kept using the old data directory would
+            // never learn that.
+            result = member(voter, isLeaving: false)
+        } else if record == nil, let before {
+            // A previous member remains a member until its record is learned.
+            result = before
+        } else if let voter = leaving.first(where: { $0.host == host }) {
+            // After a restart no record is known, but the stored list has every member.
+            result = member(voter, isLeaving: record != nil || !isFirst)
+        }
+        if let record { result?.isWitness = record.isWitness }
+        return result
+    }
+
+    private mutating func setLive(_ host: HostName, _ details: SessionHostMetadata?) {
+        let index = self.liveHosts.position(of: host, by: \.host)
+        let count = self.liveHosts.dropFirst(index).first?.host == host ? 1 : 0
+        let labels = details?.labels.map { Label(name: $0.name, value: $0.value) }
+        self.liveHosts.replaceSubrange(
+            index..<index + count, with: labels.map { [.init(host: host, labels: $0)] } ?? [])
     }
 
     /// Sets the member list that the cluster sent to this host when it joined.
     mutating func setMembers(_ members: [Member]) {
         self.members = members.sorted { $0.host < $1.host }
+    }
+
+    /// Derives everything else from the member list, once the first configuration is in effect.
+    private mutating func indexMembers() {
+        guard self.configuration != nil else { return }
+        self.members.sort { $0.host < $1.host }
+        self.hosts = self.members.map(\.host)
+        self.witnesses = Set(self.members.filter(\.isWitness).map(\.host))
+        self.acceptors = Dictionary(self.members.map { ($0.host, $0.acceptor) }) { first, _ in first
+        }
+        self.updateMembers(Array(self.records.keys))
     }
 
     /// Whether this host is joining a cluster whose configuration is not durable yet.
@@ -149,9 +194,8 @@ struct Membership: Sendable {
             if record.acceptor == acceptor, record.isMember { return .member }
             return isVoter ? .leaving : .removed(record.since)
         }
-        let isKnown =
-            isVoter || self.members.contains { $0.host == host && $0.acceptor == acceptor }
-        return isKnown ? .member : .unknown
+        let member = self.members.dropFirst(self.members.position(of: host, by: \.host)).first
+        return isVoter || member?.host == host && member?.acceptor == acceptor ? .member : .unknown
     }
 
     /// Returns whether this data directory has no vote and was removed, or was declared lost in a
@@ -212,8 +256,21 @@ struct Membership: Sendable {
         let isFirst = self.configuration == nil
         self.previousVersion = self.configuration?.version ?? 0
         self.configuration = writing.configuration
+        self.revision += 1
         // For later configurations, the caller invokes `update`, which reports the changes.
-        if isFirst { self.rebuildMembers([:]) }
+        if isFirst { self.indexMembers() }
         return true
+    }
+}
+
+extension Array {
+    /// Returns the index of the first element that does not precede `host`, in a sorted array.
+    fileprivate func position(of host: HostName, by name: (Element) -> HostName) -> Int {
+        var (low, high) = (0, self.count)
+        while low < high {
+            let middle = (low + high) / 2
+            if name(self[middle]) < host { low = middle + 1 } else { high = middle }
+        }
+        return low
     }
 }

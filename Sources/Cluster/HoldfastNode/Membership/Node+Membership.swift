@@ -38,17 +38,20 @@ extension Node {
     /// The cluster's members, with their addresses.
     package var members: [Member] { self.membership.members }
 
-    /// Recomputes the member list.
-    ///
-    /// If it has changed, persists it and notifies the driver.
-    mutating func updateMembers() {
-        let sessions = self.learner.sessions.mapValues(\.record)
-        let writes = self.membership.update(
-            self.learner.hosts.mapValues(\.record), sessions,
+    /// Updates one host's entry in the member list, or all entries.
+    mutating func updateMembers(_ host: HostName? = nil) {
+        self.membership.update(
+            host.map { [$0] } ?? self.hosts + self.learner.hosts.keys, from: self.learner,
             isReconfiguring: !self.isMajorityActive)
-        guard !writes.isEmpty else { return }
-        self.write(writes, number: self.acceptor.nextWrite())
-        self.outbox.add(.membersChanged(self.membership.members))
+    }
+
+    /// Persists the member list and notifies the driver, if the current step has changed it.
+    ///
+    /// One step can learn hundreds of hosts.
+    mutating func publishMembers() {
+        guard exchange(&self.membership.hasChanged, with: false) else { return }
+        self.write([.members(Member.bytes(of: self.members))], number: self.acceptor.nextWrite())
+        self.outbox.add(.membersChanged(self.members))
     }
 
     /// Handles a newly learned host record.
@@ -59,9 +62,9 @@ extension Node {
         let wasKnown =
             before == nil
             && (record.isMember ? self.membership.acceptor(of: host) == record.acceptor : isOld)
-        self.updateMembers()
+        self.updateMembers(host)
         if !wasKnown { self.emitEvents(host, before, record) }
-        self.updateDrains()
+        if before?.drain != nil || record.drain != nil { self.updateDrains() }
         if self.outbox.timers.isSet(.reconcileVoters) {
             self.outbox.setTimer(.reconcileVoters, within: .milliseconds(20))
         }

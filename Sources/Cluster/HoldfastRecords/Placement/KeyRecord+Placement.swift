@@ -11,17 +11,19 @@ extension KeyRecord {
     package func placementOrder(
         _ candidates: [PlacementOrder.Candidate], for key: Key, last: RunOutcome? = nil
     ) -> [HostName] {
-        self.placementTiers(candidates, for: key, last: last).flatMap(\.self)
+        self.placementTiers(candidates, for: key, last: last, limit: .max).tiers.flatMap(\.self)
     }
 
     /// Returns the placement order in groups of hosts that suit the job equally well.
+    ///
+    /// It has at most `limit` hosts. `omitted` counts the further hosts of the last group.
     package func placementTiers(
-        _ candidates: [PlacementOrder.Candidate], for key: Key, last: RunOutcome? = nil
-    ) -> [[HostName]] {
+        _ candidates: [PlacementOrder.Candidate], for key: Key, last: RunOutcome?, limit: Int
+    ) -> (tiers: [[HostName]], omitted: Int) {
         PlacementOrder.tiers(
             candidates, for: key, placement: self.job?.spec.placement ?? Placement(),
             lastOutcome: last ?? self.lastOutcome, destination: self.destination,
-            failures: self.hostFailures, staysAfterFailure: !self.isScheduled)
+            failures: self.hostFailures, staysAfterFailure: !self.isScheduled, limit: limit)
     }
 
     /// The session whose host ranks first for the next run, because the last one exited there.

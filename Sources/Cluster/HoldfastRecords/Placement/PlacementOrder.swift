@@ -21,7 +21,7 @@ package enum PlacementOrder {
         }
     }
 
-    /// Returns the eligible hosts, best first.
+    /// Returns at most `limit` eligible hosts, best first.
     ///
     /// All hosts compute the same order from the same input.
     ///
@@ -38,53 +38,68 @@ package enum PlacementOrder {
     package static func order(
         _ candidates: [Candidate], for key: Key, placement: Placement, lastOutcome: RunOutcome?,
         destination: HostName? = nil, failures: JobFailuresByHost = JobFailuresByHost(),
-        staysAfterFailure: Bool = true
+        staysAfterFailure: Bool = true, limit: Int = .max
     ) -> [HostName] {
         Self.tiers(
             candidates, for: key, placement: placement, lastOutcome: lastOutcome,
-            destination: destination, failures: failures, staysAfterFailure: staysAfterFailure
-        ).flatMap(\.self)
+            destination: destination, failures: failures, staysAfterFailure: staysAfterFailure,
+            limit: limit
+        ).tiers.flatMap(\.self)
     }
 
     /// Returns the hosts of `order` in groups, within which only the hash decides.
     static func tiers(
         _ candidates: [Candidate], for key: Key, placement: Placement, lastOutcome: RunOutcome?,
-        destination: HostName?, failures: JobFailuresByHost, staysAfterFailure: Bool
-    ) -> [[HostName]] {
+        destination: HostName?, failures: JobFailuresByHost, staysAfterFailure: Bool, limit: Int
+    ) -> (tiers: [[HostName]], omitted: Int) {
         // An instance should return to a host that was lost, and not join its sibling.
         let isHostLost =
             lastOutcome?.termination == .lost
             || [.hostShutdown, .fenced].contains(lastOutcome?.cause)
         let lastOutcome = placement.spread != .none && isHostLost ? nil : lastOutcome
-        let ranked =
-            candidates
-            .filter { Self.isEligible($0, placement) }
-            .map { candidate in
-                let host = candidate.host
-                // The penalty is negative, and lowest for the latest failure.
-                let penalty = failures.entries.firstIndex { $0.host == host }.map { -1 - $0 }
-                return (
-                    host: host,
-                    tier: host == destination ? 1 : failures.avoids(host) ? penalty ?? 0 : 0,
-                    preferred: Self.preference(for: candidate, placement),
-                    affinity: (staysAfterFailure ? nil : penalty)
-                        ?? Self.affinity(of: host, lastOutcome),
-                    hash: StableHash.of(key.text, host.text)
-                )
-            }
-            .sorted {
-                ($0.tier, $0.preferred, $0.affinity, $0.hash, $0.host)
-                    > ($1.tier, $1.preferred, $1.affinity, $1.hash, $1.host)
-            }
-        var tiers: [[HostName]] = []
-        var previous = (Int.max, 0, 0)
-        for host in ranked {
-            let rank = (host.tier, host.preferred, host.affinity)
-            if rank != previous { tiers.append([]) }
-            tiers[tiers.count - 1].append(host.host)
-            previous = rank
+        let isPlain = placement.require.isEmpty && placement.prefer.isEmpty
+        let hashes = StableHash.Prefix(key.text)
+        var ranks: [Rank] = []
+        ranks.reserveCapacity(candidates.count)
+        for index in candidates.indices
+        where isPlain || Self.isEligible(candidates[index], placement) {
+            let host = candidates[index].host
+            // The penalty is negative, and lowest for the latest failure.
+            let penalty = failures.entries.firstIndex { $0.host == host }.map { -1 - $0 }
+            let group = (
+                host == destination
+                    ? 1 : penalty != nil && failures.avoids(host) ? penalty ?? 0 : 0,
+                isPlain ? 0 : Self.preference(for: candidates[index], placement),
+                (staysAfterFailure ? nil : penalty) ?? Self.affinity(of: host, lastOutcome)
+            )
+            ranks.append(Rank(group: group, hash: hashes.hash(host.text), index: index))
         }
-        return tiers
+        func precedes(_ left: Rank, _ right: Rank) -> Bool {
+            guard left.group == right.group else { return left.group > right.group }
+            guard left.hash == right.hash else { return left.hash > right.hash }
+            return candidates[left.index].host > candidates[right.index].host
+        }
+        var best = ranks.prefix(limit).sorted(by: precedes)
+        for rank in ranks.dropFirst(limit) where precedes(rank, best[limit - 1]) {
+            best.removeLast()
+            best.insert(rank, at: best.lastIndex { precedes($0, rank) }.map { $0 + 1 } ?? 0)
+        }
+        var tiers: [[HostName]] = []
+        var group = (Int.max, 0, 0)
+        for rank in best {
+            if rank.group != group { tiers.append([]) }
+            tiers[tiers.count - 1].append(candidates[rank.index].host)
+            group = rank.group
+        }
+        return (tiers, ranks.count { $0.group == group } - (tiers.last?.count ?? 0))
+    }
+
+    /// The position of a candidate in an order.
+    private struct Rank {
+        /// The criteria before the hash.
+        var group: (Int, Int, Int)
+        var hash: UInt64
+        var index: Int
     }
 
     /// Returns how many of a job's preferred labels the candidate has.

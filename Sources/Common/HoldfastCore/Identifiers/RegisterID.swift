@@ -67,6 +67,20 @@ package enum StableHash {
         return Self.mix(hash)
     }
 
+    /// The common first text of many hashes of two texts.
+    package struct Prefix {
+        private let start: UInt64
+
+        package init(_ first: String) {
+            self.start = StableHash.add(first, to: 0xCBF2_9CE4_8422_2325) &* StableHash.prime
+        }
+
+        /// Returns the same value as `StableHash.of(first, second)`.
+        package func hash(_ second: String) -> UInt64 {
+            StableHash.mix(StableHash.add(second, to: self.start))
+        }
+    }
+
     private static var prime: UInt64 { 0x100_0000_01B3 }
 
     private static func add(_ text: String, to start: UInt64) -> UInt64 {

@@ -65,8 +65,8 @@ import Testing
     @Test(
         "All keys run, even after a tenth of the hosts die, and no non-voter learns them all")
     func keysRunAndFailOver() throws {
-        let workers = Self.environmentValue("HOLDFAST_HOSTS", or: 25)
-        let keys = Self.environmentValue("HOLDFAST_KEYS", or: 200)
+        let workers = Self.environmentValue("HOLDFAST_HOSTS", or: 115)
+        let keys = Self.environmentValue("HOLDFAST_KEYS", or: 1200)
         var simulation = try Self.makeCluster(workers: workers, keys: keys)
         let spec = Scenario.spec
         let initialMessages = simulation.statistics.messages
@@ -80,6 +80,14 @@ import Testing
         print(
             "figure: \(keys) keys run after \(startupSeconds) s, with \(messages / keys) messages each"
         )
+
+        var loads = [Int](repeating: 0, count: Self.voterCount + workers)
+        for index in 0..<keys {
+            loads[try #require(simulation.holder(of: simulation.key(index)))] += 1
+        }
+        print("figure: each host runs \(loads.min() ?? 0) to \(loads.max() ?? 0) keys")
+        // The hash alone would give some host about twice the mean of ten.
+        #expect(loads.max() ?? 0 <= keys / loads.count * 3 / 2)
 
         simulation.run(for: .seconds(20))
         let known = (Self.voterCount..<Self.voterCount + workers).map {
