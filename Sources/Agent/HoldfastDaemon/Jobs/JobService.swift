@@ -162,6 +162,7 @@ final class JobService {
         ) {
             let builder = self.context.documentBuilder
             var list = KeyList(keys: [])
+            list.keys.reserveCapacity(min(range.limit, builder.cache.keys.count))
             var (count, last) = (0, Key?.none)
             let listsDeliveries = ReservedKeyPrefixes.isAlertDelivery(range.prefix)
             let keys = self.node.sortedKeys().dropSortedPrefix { range.starts(after: $0) }

@@ -40,7 +40,9 @@ struct KeyDocumentBuilder {
         guard let record else {
             return KeyDocument(key: key.text, state: .unknown, basis: basis, desiredState: .absent)
         }
-        let (state, reason) = self.phaseAndReason(key, record)
+        let timer = ScheduleTickDocumentBuilder(key, record, self.cache, at: self.now)
+        let nextTick = timer?.secondsUntilNextRun
+        let (state, reason) = self.phaseAndReason(key, record, timer, nextTick)
         var document = KeyDocument(
             key: key.text, state: state, reason: reason, basis: basis,
             job: withJob ? record.job.map { JobDocument($0.spec) } : nil,
@@ -79,7 +81,9 @@ struct KeyDocumentBuilder {
                     && problem.hasSuffix(KeyDocument.noMatchingHostReason)
             document.reason = problem + (isRedundant ? "" : reason.map { "; " + $0 } ?? "")
         }
-        if state == .pending || self.cache.hasWaitingTick(key, record, at: self.now) {
+        if record.job?.spec.dependencies.isEmpty == false,
+            state == .pending || self.cache.hasWaitingTick(key, record, at: self.now)
+        {
             let dependencies = self.cache.unmetDependencies(of: key, record).map(\.key.text)
             document.waitingFor = dependencies.isEmpty ? nil : dependencies
         }
@@ -107,9 +111,7 @@ struct KeyDocumentBuilder {
             document.nextAttemptSeconds = left.inSeconds
         }
         if state.isWaiting, record.isScheduled, !record.shouldRun {
-            document.nextTickSeconds =
-                ScheduleTickDocumentBuilder(key, record, self.cache, at: self.now)?
-                .secondsUntilNextRun
+            document.nextTickSeconds = nextTick
         }
         return document
     }
@@ -246,7 +248,7 @@ struct KeyDocumentBuilder {
     func phase(_ key: Key, _ record: KeyRecord) -> KeyDocument.State {
         let isUnheld = record.lock == nil && record.holder == nil
         guard isUnheld, record.idleReason == .none, record.job?.isWanted == true else {
-            return self.phaseAndReason(key, record).0
+            return self.phaseAndReason(key, record, nil, nil).0
         }
         if record.job?.spec.hasOwnProcess == false { return .scheduled }
         if let left = self.remainingBackoff(key, record), left > .zero { return .backoff }
@@ -257,9 +259,13 @@ struct KeyDocumentBuilder {
         record.isScheduled && (!record.shouldRun || !self.mayStart(record))
     }
 
-    private func phaseAndReason(_ key: Key, _ record: KeyRecord) -> (KeyDocument.State, String?) {
+    private func phaseAndReason(
+        _ key: Key, _ record: KeyRecord, _ timer: ScheduleTickDocumentBuilder?, _ nextTick: Double?
+    ) -> (KeyDocument.State, String?) {
         if let lock = record.lock { return self.lockState(lock) }
-        guard let holder = record.holder else { return self.unheldState(key, record) }
+        guard let holder = record.holder else {
+            return self.unheldState(key, record, timer, nextTick)
+        }
         if self.cache.isClosed(holder.session) {
             return (.pending, "host \(holder.session.host) is down; waiting for failover")
         }
@@ -285,7 +291,9 @@ struct KeyDocumentBuilder {
         return "\(self.cache.explain(alert, of: key, record).text); \(text)"
     }
 
-    private func unheldState(_ key: Key, _ record: KeyRecord) -> (KeyDocument.State, String?) {
+    private func unheldState(
+        _ key: Key, _ record: KeyRecord, _ timer: ScheduleTickDocumentBuilder?, _ nextTick: Double?
+    ) -> (KeyDocument.State, String?) {
         guard let job = record.job else { return (.unknown, nil) }
         switch record.idleReason {
         case .finished: return (.finished, nil)
@@ -318,8 +326,7 @@ struct KeyDocumentBuilder {
             {
                 return (.scheduled, dependency.text)
             }
-            let timer = ScheduleTickDocumentBuilder(key, record, self.cache, at: self.now)
-            let next = timer?.secondsUntilNextRun.map {
+            let next = nextTick.map {
                 "next tick in \(DurationFormat.format(.seconds(Int64(max(0, $0).rounded(.up)))))"
             }
             let fitsNoHost = self.cache.fitsNowhere(job.spec, self.allCandidates)
@@ -331,12 +338,11 @@ struct KeyDocumentBuilder {
         if let dependency = self.cache.unmetDependency(of: key, record) {
             return (.pending, dependency.text)
         }
-        let eligibleHosts = PlacementOrder.order(
-            self.candidates, for: key, placement: job.spec.placement, lastOutcome: nil)
+        let placement = job.spec.placement
         return (
             .pending,
-            eligibleHosts.isEmpty
-                ? KeyDocument.noMatchingHostReason : "waiting for a host to start the job"
+            self.candidates.contains { PlacementOrder.isEligible($0, placement) }
+                ? "waiting for a host to start the job" : KeyDocument.noMatchingHostReason
         )
     }
 

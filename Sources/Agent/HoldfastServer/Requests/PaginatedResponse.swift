@@ -67,7 +67,7 @@ private final class PaginatedResponse<Body, List: Page> {
         if !page.items.isEmpty {
             if !self.isEmpty { bytes.append(UInt8(ascii: ",")) }
             self.isEmpty = false
-            bytes += items[1..<items.count - 1]
+            bytes.append(contentsOf: items[1..<items.count - 1] as ArraySlice)
         }
         if isLast {
             bytes += frame.dropFirst(opening.count).dropLast()

@@ -182,9 +182,9 @@ package enum CronParser {
     ///
     /// A range, as in `* 9-17 * * *` or `* * * * 1-5`, is a usual way to limit a frequent job.
     private static func minuteLint(_ words: [ArraySlice<Unicode.Scalar>]) -> ScheduleLint? {
+        let (minute, hour) = (words.count - 5, words.count - 4)
+        guard words[minute].elementsEqual(["*"]) else { return nil }
         var texts = words.map(\.text)
-        let (minute, hour) = (texts.count - 5, texts.count - 4)
-        guard texts[minute] == "*" else { return nil }
         let period: String
         if texts[hour] == "*" {
             let days = [texts[hour + 1], texts[hour + 3]]

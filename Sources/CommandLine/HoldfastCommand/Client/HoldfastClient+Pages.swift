@@ -13,14 +13,20 @@ extension HoldfastClient {
     package func forEachPage<List: Page>(
         of request: EndpointRequest<List>, prefix: String = "", _ body: ([List.Item]) throws -> Void
     ) throws {
-        var after: String?
-        repeat {
-            let page = try self.send(
-                request.with(.limit, after == nil ? Self.firstPageSize : Self.pageSize)
-                    .with(.prefix, prefix.isEmpty ? nil : prefix).with(.after, text: after))
+        let request = request.with(.prefix, prefix.isEmpty ? nil : prefix)
+        var page = try self.send(request.with(.limit, Self.firstPageSize))
+        while let after = page.next {
+            // The agent prepares the next page while this one is processed.
+            let next = Task {
+                let request = request.with(.limit, Self.pageSize).with(.after, text: after)
+                return try await Request.$sharedDeadline.withValue(CommandDeadline.cutoff) {
+                    try await self.call(request)
+                }
+            }
             try body(page.items)
-            after = page.next
-        } while after != nil
+            page = try self.wait { _ in try await next.value }
+        }
+        try body(page.items)
     }
 
     /// Calls `body` with each page of the jobs and locks that match `pattern` and `states`, in key
