@@ -51,7 +51,7 @@ struct ReferenceTableTests {
             "Waiters for a lock": Limits.lockWaiterCount,
             "Locks held or awaited on a host, per user": locks.perUser,
             "Locks held or awaited on a host, for all users": locks.allUsers,
-            "Sequences": IDSequenceStateMachine.sequenceLimit,
+            "Sequences without `--agreed`": IDSequenceStateMachine.sequenceLimit,
             "Numbers in one `seq next`": Limits.numbersPerCall,
             "API connections to a host, per user": api.connections.perUser,
             "Waiting API requests on a host, per user": api.longRequests.perUser,
@@ -73,14 +73,37 @@ struct ReferenceTableTests {
             "Body of an API request": api.maxBodyBytes,
             "API requests and unread responses on a host, per user": api.bufferedBytes.perUser,
         ]
-        let rows =
-            counts.map {
-                "| \($0) | \($1.formatted(.number.locale(Locale(identifier: "en_US")))) |"
-            }
-            + sizes.map { "| \($0) | \(Self.size($1)) |" }
+        let limits =
+            counts.map { ($0, $1.formatted(.number.locale(Locale(identifier: "en_US")))) }
+            + sizes.map { ($0, Self.size($1)) }
+        #expect(Set(Self.testedSizes.keys).isSubset(of: limits.map(\.0)))
+        let rows = limits.map { "| \($0) | \($1) | \(Self.testedSizes[$0] ?? $1) |" }
         try GoldenSet.check(
-            referencePage: "limits.md", ["| Subject | Limit |", "|---|---|"] + rows)
+            referencePage: "limits.md", ["| Subject | Limit | Tested |", "|---|---|---|"] + rows)
     }
+
+    /// The largest tested size of each limit that has not been reached on real hosts.
+    private static let testedSizes = [
+        "Hosts in a cluster": "60 real, 1,000 simulated",
+        "Jobs and lock holders on a host": "1,000",
+        "Groups of a job's user": "Unit tests only",
+        "Ticks in a schedule's history": "Unit tests only",
+        "Queued ticks of a schedule": "Unit tests only",
+        "Retries of a tick": "Unit tests only",
+        "Labels in one mapping": "Unit tests only",
+        "Waiters for a lock": "860",
+        "Locks held or awaited on a host, per user": "600",
+        "Locks held or awaited on a host, for all users": "860",
+        "API connections to a host, per user": "1,000",
+        "Waiting API requests on a host, per user": "Only a lower limit",
+        "Log streams on a host, per user": "Unit tests only",
+        "Name of a host or cluster": "Unit tests only",
+        "Name of a label": "Unit tests only",
+        "Value of a label": "Unit tests only",
+        "Jobs file": "9 MiB",
+        "All fields of a job, encoded": "130 KiB",
+        "API requests and unread responses on a host, per user": "Only a lower limit",
+    ]
 
     private static func size(_ bytes: Int) -> String {
         if bytes.isMultiple(of: 1 << 20) { return "\(bytes >> 20) MiB" }

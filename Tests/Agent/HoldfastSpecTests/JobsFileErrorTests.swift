@@ -191,7 +191,10 @@ struct JobsFileErrorTests {
             "version: 1\njobs:\n" + (1...count).map { "  j\($0): {command: [a]}\n" }.joined()
         }
         #expect(try JobsFile.parse(text: file(100_000), file: "f").jobs.count == 100_000)
-        #expect(parseErrors(file(100_001)) == ["f:3:3: more than 100000 jobs in one file"])
+        #expect(
+            parseErrors(file(100_001)) == [
+                "f:3:3: more than 100000 jobs in one file; split the file"
+            ])
     }
 
     @Test("Errors beyond the limit are counted but not shown")

@@ -92,7 +92,9 @@ extension LockService {
                     + LockBreakHints.breakLock(key.text, all: true), .badData)
         case .queueFull(let lock):
             return fail(
-                409, "too many requests are waiting: \(LockStateDocument.text(lock))",
+                409,
+                "too many requests are waiting, and a lock's queue has only "
+                    + "\(Limits.lockWaiterCount) places: \(LockStateDocument.text(lock))",
                 "try again later; \(LockBreakHints.breakLock(key.text, all: true))", .temporary)
         case .deadlock(let keys):
             let steps = zip(keys, keys.dropFirst()).map {
@@ -124,7 +126,10 @@ extension LockService {
                 "omit --contain, or give the guard a writable cgroup v2", .unavailable)
         case .tooMany:
             return fail(
-                503, "this host has reached its limit of jobs and lock holders", "try again later",
+                503,
+                "the guard on this host has reached its limit of \(Limits.runCount) jobs and lock "
+                    + "holders, or lacks processes or file descriptors",
+                "try again later or on another host; see the log of holdfast-guard",
                 .temporary)
         case .shuttingDown:
             return fail(503, "this host is shutting down", "use another host", .unavailable)

@@ -69,7 +69,9 @@ extension APIServiceContext {
                 status: 409, summary: "cannot apply job '\(key)'",
                 why: other.map { "job '\($0)' already uses \(name)" }
                     ?? "the cluster has reached its limit of \(JobPortPeerMessage.maxPorts) ports",
-                next: "choose another port or socket, or delete a job; nothing was changed",
+                next: (other == nil
+                    ? "delete a job that has a port or socket"
+                    : "choose another port or socket, or delete a job") + "; nothing was changed",
                 exit: .badData)
         }
         var ports = self.node.cache.ports

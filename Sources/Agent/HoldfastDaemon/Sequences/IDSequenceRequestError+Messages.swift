@@ -13,7 +13,8 @@ extension IDSequenceRequestError {
         case .failure(.unknownNumber): "that number was never issued to this host"
         case .failure(.badCount): "the count must be from 1 to \(Limits.numbersPerCall)"
         case .failure(.exhausted): "the sequence is exhausted"
-        case .failure(.tooMany): "the limit on the number of sequences is reached"
+        case .failure(.tooMany):
+            "the cluster has reached its limit of \(IDSequenceStateMachine.sequenceLimit) sequences"
         case .failure(.notWritten): "the disk is full"
         case .failure(.noMembers):
             "the cluster has not formed yet, because some hosts have never connected"

@@ -92,7 +92,8 @@ struct JobsFileParser {
         }
         let pairs = diagnostics.parseMapping(node, of: "jobs")
         guard pairs.count <= Limits.jobsPerFile else {
-            diagnostics.report(node.position, "more than \(Limits.jobsPerFile) jobs in one file")
+            diagnostics.report(
+                node.position, "more than \(Limits.jobsPerFile) jobs in one file; split the file")
             return
         }
         let written = pairs.compactMap { name, body in

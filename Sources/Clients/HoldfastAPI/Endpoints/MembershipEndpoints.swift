@@ -156,7 +156,9 @@ extension AnyParameter {
             return try HostName(text)
         } catch {
             throw .badRequest(
-                "invalid \(noun) name '\(text)'", why: error.reason, next: "choose another name")
+                "invalid \(noun) name '\(text)'",
+                why: "a \(noun)" + error.reason.dropFirst("a host".count),
+                next: "choose another name")
         }
     }
 

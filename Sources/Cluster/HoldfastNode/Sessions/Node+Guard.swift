@@ -157,7 +157,10 @@ extension Node {
                             + "holdfast-guard"), .spontaneous
                 )
             case .tooManyRuns:
-                (.refused("this host has reached its limit of running jobs"), .spontaneous)
+                (
+                    .refused("this host has reached its limit of \(Limits.runCount) running jobs"),
+                    .spontaneous
+                )
             }
         return KeyRecordChange.ExitReport(
             termination: how, cause: cause, endedAt: now, duration: .zero)
