@@ -54,7 +54,7 @@ struct Membership: Sendable {
         }
         self.isReadable = durable.configuration == nil || self.configuration != nil
         self.members = durable.members.flatMap { try? Member.list(bytes: $0) } ?? []
-        self.indexMembers()
+        self.activateMembers()
     }
 
     /// The reason why this host must not run with its stored configuration, if there is one.
@@ -171,16 +171,26 @@ struct Membership: Sendable {
     /// Sets the member list that the cluster sent to this host when it joined.
     mutating func setMembers(_ members: [Member]) {
         self.members = members.sorted { $0.host < $1.host }
+        guard self.configuration != nil else { return }
+        self.indexMembers()
+        self.hasChanged = true
     }
 
-    /// Derives everything else from the member list, once the first configuration is in effect.
+    /// Derives the other collections from a new member list.
     private mutating func indexMembers() {
-        guard self.configuration != nil else { return }
         self.members.sort { $0.host < $1.host }
         self.hosts = self.members.map(\.host)
         self.witnesses = Set(self.members.filter(\.isWitness).map(\.host))
-        self.acceptors = Dictionary(self.members.map { ($0.host, $0.acceptor) }) { first, _ in first
-        }
+        let acceptors = Dictionary(self.members.map { ($0.host, $0.acceptor) }) { $1 }
+        self.acceptors = acceptors
+        self.liveHosts.removeAll { acceptors[$0.host] == nil }
+        self.revision += 1
+    }
+
+    /// Adds the voters to the stored or granted list, once the first configuration is in effect.
+    private mutating func activateMembers() {
+        guard self.configuration != nil else { return }
+        self.indexMembers()
         self.updateMembers(Array(self.records.keys))
     }
 
@@ -258,7 +268,7 @@ struct Membership: Sendable {
         self.configuration = writing.configuration
         self.revision += 1
         // For later configurations, the caller invokes `update`, which reports the changes.
-        if isFirst { self.indexMembers() }
+        if isFirst { self.activateMembers() }
         return true
     }
 }

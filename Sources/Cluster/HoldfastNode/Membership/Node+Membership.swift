@@ -184,7 +184,6 @@ extension Node {
     private mutating func rejoin(with grant: JoinGrant, from configuration: ClusterConfiguration) {
         guard grant.configuration.version > configuration.version else { return }
         self.membership.setMembers(grant.members)
-        self.outbox.add(.membersChanged(grant.members))
         self.seal(for: grant.configuration)
     }
 

@@ -126,6 +126,26 @@ struct ClusterLimitTests {
         #expect(try hostCount(in: admit("extra", 2)) == Limits.hostCount)
     }
 
+    @Test("A host that joins again adopts and stores a member list that is mostly new to it")
+    func rejoinsWithOtherMembers() throws {
+        var cluster = try TestCluster.serving()
+        let node = try #require(cluster.hosts[self.a]?.node)
+        let others = (0..<5).map(Self.longestMember)
+        var configuration = try #require(node.configuration)
+        configuration.version += 5
+        configuration.voters = others.prefix(3).map { .init(host: $0.host, acceptor: $0.acceptor) }
+        let members = others + node.members.filter { $0.host == self.a }
+        _ = cluster.perform(
+            .join(.init(configuration: configuration, members: members)), at: self.a)
+        cluster.run(for: .milliseconds(100))
+        for _ in 0..<2 {
+            let node = try #require(cluster.hosts[self.a]?.node)
+            #expect(node.hosts == node.members.map(\.host))
+            #expect(others.allSatisfy { node.membership.acceptor(of: $0.host) == $0.acceptor })
+            try self.restart(&cluster) { _ in }
+        }
+    }
+
     @Test("The longest lists of members and lost hosts fit in a join response and a record")
     func longestHostListsFit() throws {
         let members = (0..<Limits.listedHostCount).map(Self.longestMember)
