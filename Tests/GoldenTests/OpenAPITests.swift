@@ -7,6 +7,29 @@ import Testing
 
 @Suite("Golden files: OpenAPI")
 struct OpenAPITests {
+    @Test("Every enumeration in a response accepts a value that a later agent adds")
+    func enumerationsAreOpen() throws {
+        let types: [any Decodable.Type] = [
+            AlertDocument.State.self, ApplyResult.Outcome.self, ClusterProblemDocument.Kind.self,
+            EntryDocument.Basis.self, EntryEventDocument.Kind.self, EntryWriteOutcome.Refusal.self,
+            HostDocument.State.self, IDSequenceDocument.Kind.self, JobRevisionDocument.Status.self,
+            KeyDocument.Basis.self, KeyDocument.DesiredState.self, KeyDocument.Failure.Kind.self,
+            KeyDocument.State.self, LockDocument.State.self, RecoveryHoldDocument.Kind.self,
+            RecoveryPreviewDocument.Source.Kind.self, RunDocument.Cause.self,
+            RunDocument.Reason.self, ScheduleTickDocument.Outcome.self,
+            ScheduledJobDocument.State.self, TaskDocument.State.self,
+        ]
+        for type in types {
+            #expect(throws: Never.self, "\(String(reflecting: type))") {
+                _ = try JSON.decode(type, from: #""added-later""#.utf8)
+            }
+        }
+        let names = types.map { String(reflecting: $0).split(separator: ".").dropFirst().joined() }
+        let schemas = try JSON.decode([String: JSON].self, from: OpenAPI.schemas.utf8)
+        let described = schemas.filter { $1["enum"] != nil && !$0.hasPrefix("LockRequest") }.keys
+        #expect(names.sorted() == described.sorted())
+    }
+
     @Test("The OpenAPI document matches the endpoints, the documents and the jobs file reference")
     func document() throws {
         var generator = try SchemaGenerator()

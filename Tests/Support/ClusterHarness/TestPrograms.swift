@@ -15,6 +15,7 @@ enum TestPrograms {
     static var migration: String { self.directory + "/example-migration" }
     static var swiftActor: String { self.directory + "/conformance-actor" }
     static var pythonActor: String { self.directory + "/python/actor.py" }
+    static var laterAgent: String { self.directory + "/python/later-agent" }
     static var witness: String { self.directory + "/holdfast-witness" }
     /// The path of the server and client program that the tests of job ports run.
     static var peer: String { self.directory + "/peer" }
@@ -61,7 +62,8 @@ enum TestPrograms {
         install "$2/Tests/Scripts/port-test-peer" "$3/peer"
         tar -C "$2" --exclude=.build -c examples | tar -C "$3" -x --no-same-owner
         mkdir "$3/python"
-        cp -r "$2/Sources/Clients/python/holdfast" "$2/Tests/Support/Conformance/actor.py" "$3/python"
+        cp -r "$2/Sources/Clients/python/holdfast" "$2/Tests/Support/Conformance/actor.py" \
+            "$2/Tests/Support/Conformance/later-agent" "$2/Tests/Golden/openapi.json" "$3/python"
         chmod -R a+rX "$3"
         """
 }

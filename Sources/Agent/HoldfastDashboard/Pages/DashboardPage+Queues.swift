@@ -159,7 +159,7 @@ extension DashboardPage {
             ? self.button("resume-queue", "Resume", for: queue.key)
             : self.button("pause-queue", "Pause", for: queue.key)
         return switch queue.desiredState {
-        case .absent: []
+        case .absent, .unknown: []
         case .stopped: self.button("start", "Start", for: queue.key)
         case .running:
             pause + self.button("stop", "Stop", for: queue.key, question: "Stop \(queue.key)?")

@@ -112,7 +112,8 @@ struct HeldLockMonitor: Sendable {
                 let update = try await updates.nextLockUpdate()
                 switch update.state {
                 case .held, .queued, .inside: break
-                case .expiring:
+                case .unknown where update.error == nil: break
+                case .expiring, .unknown:
                     state.connection.withLock { $0 = updates.exchange }
                     return self.lossError(update)
                 case .released:

@@ -164,6 +164,7 @@ package struct LockAcquisition: Sendable {
             state.record(update)
             switch update.state {
             case .queued: try onQueued(update)
+            case .unknown: if let error = update.error { throw HoldfastError(ofLock: error) }
             case .held, .inside: return try await LockGrant(update, from: response, of: self)
             case .refused, .expiring, .lost, .released:
                 throw update.error.map(HoldfastError.init(ofLock:))

@@ -14,6 +14,8 @@ public struct RecoveryHoldDocument: Codable, Hashable, Sendable {
         case fences
         /// Invitations, which are revoked.
         case invitations
+        /// A kind that a later version added.
+        case unknown
     }
 
     /// The kind of the held records.
@@ -151,4 +153,18 @@ public struct RestoreProgressDocument: Codable, Hashable, Sendable {
         case taken
         case isComplete = "is_complete"
     }
+}
+
+extension RecoveryHoldDocument.Kind {
+    /// Decodes a kind, and maps one that a later version added to ``unknown``.
+    ///
+    /// - Throws: `DecodingError` if the value is not a string.
+    public init(from decoder: any Decoder) throws { self = try decoder.decodeCase(or: .unknown) }
+}
+
+extension RecoveryPreviewDocument.Source.Kind {
+    /// Decodes a kind, and maps one that a later version added to ``partial``.
+    ///
+    /// - Throws: `DecodingError` if the value is not a string.
+    public init(from decoder: any Decoder) throws { self = try decoder.decodeCase(or: .partial) }
 }

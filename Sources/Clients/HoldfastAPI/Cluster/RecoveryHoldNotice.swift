@@ -54,6 +54,8 @@ package enum RecoveryHoldNotice {
                 ]
             )
         case .invitations: ("invitation", "will be revoked", ["create:   holdfast invite"])
+        case .unknown:
+            ("other record", "will be held", ["Upgrade this command to see the details."])
         }
     }
 }

@@ -80,6 +80,8 @@ public struct KeyDocument: Codable, Sendable {
         case stopped
         /// No job is defined under the key.
         case absent
+        /// A state that a later version added.
+        case unknown
     }
 
     /// The source from which the status was read.
@@ -291,4 +293,18 @@ extension KeyDocument.Failure.Kind {
     ///
     /// - Throws: `DecodingError` if the value is not a string.
     public init(from decoder: any Decoder) throws { self = try decoder.decodeCase(or: .unknown) }
+}
+
+extension KeyDocument.DesiredState {
+    /// Decodes a state, and maps one that a later version added to ``unknown``.
+    ///
+    /// - Throws: `DecodingError` if the value is not a string.
+    public init(from decoder: any Decoder) throws { self = try decoder.decodeCase(or: .unknown) }
+}
+
+extension KeyDocument.Basis {
+    /// Decodes a basis, and maps one that a later version added to ``cached``.
+    ///
+    /// - Throws: `DecodingError` if the value is not a string.
+    public init(from decoder: any Decoder) throws { self = try decoder.decodeCase(or: .cached) }
 }

@@ -132,6 +132,10 @@ public struct LockDocument: Codable, Hashable, Sendable {
         case lost
         /// The lock was released, and the release is committed.
         case released
+        /// A state that a later version added.
+        ///
+        /// Skip such an update, unless it has an `error`.
+        case unknown
     }
 
     /// The name of the lock.
@@ -230,4 +234,11 @@ public struct LockStateDocument: Codable, Hashable, Sendable {
         self.holders = holders
         self.waiters = waiters
     }
+}
+
+extension LockDocument.State {
+    /// Decodes a state, and maps one that a later version added to ``unknown``.
+    ///
+    /// - Throws: `DecodingError` if the value is not a string.
+    public init(from decoder: any Decoder) throws { self = try decoder.decodeCase(or: .unknown) }
 }

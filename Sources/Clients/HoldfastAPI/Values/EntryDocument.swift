@@ -146,6 +146,8 @@ public struct EntryWriteOutcome: Codable, Hashable, Sendable {
         case tokenMismatch = "token-mismatch"
         /// An earlier write presented a higher fencing token.
         case staleFence = "stale-fence"
+        /// A reason that a later version added.
+        case unknown
     }
 
     /// The commit status, which is always `committed`.
@@ -307,6 +309,10 @@ public struct EntryEventDocument: Codable, Hashable, Sendable {
         case skipped
         /// The current value of an existing entry, sent after a `skipped` event.
         case present
+        /// A kind that a later version added.
+        ///
+        /// Skip such an event.
+        case unknown
     }
 
     /// The position of the event, as `HOST:NUMBER`.
@@ -352,4 +358,25 @@ public struct EntryEventDocument: Codable, Hashable, Sendable {
         case reason = "reason"
         case missed
     }
+}
+
+extension EntryDocument.Basis {
+    /// Decodes a basis, and maps one that a later version added to ``cached``.
+    ///
+    /// - Throws: `DecodingError` if the value is not a string.
+    public init(from decoder: any Decoder) throws { self = try decoder.decodeCase(or: .cached) }
+}
+
+extension EntryWriteOutcome.Refusal {
+    /// Decodes a reason, and maps one that a later version added to ``unknown``.
+    ///
+    /// - Throws: `DecodingError` if the value is not a string.
+    public init(from decoder: any Decoder) throws { self = try decoder.decodeCase(or: .unknown) }
+}
+
+extension EntryEventDocument.Kind {
+    /// Decodes a kind, and maps one that a later version added to ``unknown``.
+    ///
+    /// - Throws: `DecodingError` if the value is not a string.
+    public init(from decoder: any Decoder) throws { self = try decoder.decodeCase(or: .unknown) }
 }

@@ -84,6 +84,8 @@ public struct IDSequenceDocument: Codable, Hashable, Sendable {
         case free
         /// Numbers are allocated only through a quorum and never change.
         case agreed
+        /// A kind that a later version added.
+        case unknown
     }
 
     /// The allocation counts of one host in a sequence.
@@ -180,4 +182,11 @@ public struct RenumberingAckDocument: Codable, Hashable, Sendable {
         self.sequence = sequence
         self.through = through
     }
+}
+
+extension IDSequenceDocument.Kind {
+    /// Decodes a kind, and maps one that a later version added to ``unknown``.
+    ///
+    /// - Throws: `DecodingError` if the value is not a string.
+    public init(from decoder: any Decoder) throws { self = try decoder.decodeCase(or: .unknown) }
 }

@@ -123,8 +123,10 @@ struct AutoRevert {
 
 extension JobDocument {
     /// Whether the job runs once for each definition, as a migration does.
+    ///
+    /// A definition that this version cannot read may be such a job.
     var runsAtMostOnce: Bool {
-        guard let spec = try? self.spec() else { return false }
+        guard let spec = try? self.spec() else { return true }
         return spec.restart.condition == .never && spec.schedule == nil && spec.queue == nil
     }
 }

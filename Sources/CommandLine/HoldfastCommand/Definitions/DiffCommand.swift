@@ -53,7 +53,7 @@ struct DiffCommand: ParsableCommand {
         for job in file.jobs {
             let document = current[ByteEqualString(job.key.text)]
             if let document { try JobRedactionNotice.requireUnredacted(document) }
-            let old = try document?.job?.spec()
+            let old = try document?.job?.storedSpec(of: job.key)
             let difference = JobDifference(
                 from: old, to: job.spec, hidesEnvironment: !self.environment.showEnv)
             if let from = document?.set, let to = inputs.sets[job.file], from != to {

@@ -64,7 +64,9 @@ struct GetCommand: ParsableCommand {
     func run() throws {
         if let number = self.revision, let key = self.keys.first {
             let list = try self.connection.client().revisionList(of: key.text)
-            return self.printYAML([(key, try list.revision(number, of: key).job.spec(of: key))])
+            return self.printYAML([
+                (key, try list.revision(number, of: key).job.storedSpec(of: key))
+            ])
         }
         let documents = try self.fetchDocuments(self.connection.client())
         if self.stale {
@@ -136,7 +138,7 @@ struct GetCommand: ParsableCommand {
                         + "use -o json to include the job")
                 continue
             }
-            jobs.append((key, try job.spec()))
+            jobs.append((key, try job.storedSpec(of: key)))
         }
         return jobs
     }

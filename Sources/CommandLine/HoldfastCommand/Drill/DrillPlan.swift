@@ -62,11 +62,11 @@ struct DrillPlan {
 
     /// Plans the drill of a job that has passed `checkState`.
     ///
-    /// - Throws: `JobDocumentError` if this version cannot read the job's definition.
+    /// - Throws: `CommandFailure` if this version cannot read the job's definition.
     init(_ document: KeyDocument, hosts: [HostDocument], freezeTime: Duration) throws {
         self.key = document.key
         self.job = document.job ?? JobDocument(fields: .null)
-        self.spec = try self.job.spec()
+        self.spec = try self.job.storedSpec(of: Key(document.key))
         self.origin = document.host ?? ""
         let time = min(freezeTime, (self.spec.freezeLimit ?? freezeTime * 2) / 2)
         self.freezeTime = self.spec.onQuorumLoss == .freeze && time >= .seconds(0.5) ? time : nil

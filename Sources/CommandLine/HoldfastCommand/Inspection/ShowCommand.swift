@@ -93,10 +93,12 @@ struct ShowCommand: ParsableCommand {
         }
         if let job = document.job, (try? JobRedactionNotice.requireUnredacted(document)) != nil {
             title("Definition")
-            Output.text(
-                JobsFile.serialize([
-                    (self.key, self.environment.redacting(try job.spec(of: self.key)))
-                ]))
+            do {
+                let spec = self.environment.redacting(try job.storedSpec(of: self.key))
+                Output.text(JobsFile.serialize([(self.key, spec)]))
+            } catch {
+                Output.line(TerminalSanitizer.sanitize("\(error.summary); \(error.next)"))
+            }
         }
         if document.job != nil, !history.rows.isEmpty {
             title("Runs")

@@ -232,6 +232,7 @@ enum EntryConditionFailureMessage {
                     "to overwrite the value, use --replace"
                 )
             case .absent, nil: ("the key does not exist", "")
+            case .unknown: ("the agent refused the change", "upgrade this command to see why")
             case .tokenMismatch:
                 (
                     "its token is \(outcome.entry?.token ?? 0), which does not match --if-token",

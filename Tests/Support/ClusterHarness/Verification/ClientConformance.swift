@@ -78,6 +78,7 @@ struct ClientConformance {
                 try suite.election()
                 try suite.tasksAndJobs()
             }
+            try suite.laterAgent(onlyLocks: onlyLocks)
             if options.isNetworked { try suite.partition() }
         }
     }
@@ -227,6 +228,26 @@ struct ClientConformance {
         #expect(TestFile.read(directory + "/ran") == "$(id)\n\n")
         let token = try #require(self.cluster.waitUntilRunning("service", within: 60).token)
         try self.cluster.retryUntilSuccess("holdfast logs service | grep 'found \(token)$'")
+    }
+
+    /// Repeats some steps through a proxy that adds unknown fields and updates to the responses.
+    private func laterAgent(onlyLocks: Bool) throws {
+        let directory = self.cluster.scratch.path + "/proxies"
+        mkdir(directory, 0o777)
+        chmod(directory, 0o777)
+        let proxy = ["/usr/bin/env", "TMPDIR=\(directory)", TestPrograms.laterAgent, "fields"]
+        let suite = ClientConformance(cluster: self.cluster, command: proxy + self.command)
+        let holder = try suite.start("hold app/later 60 STOP")
+        let token = try holder.number(after: "held")
+        try suite.start("hold app/later 0 STOP").wait(for: "error Busy")
+        try holder.stop()
+        try holder.wait(for: "end")
+        #expect(holder.lines == ["held \(token)", "released", "end"])
+        guard !onlyLocks else { return }
+        let watcher = try suite.start("watch")
+        try self.cluster.expectCommand("holdfast kv put w/later 1 --bucket app")
+        try watcher.wait(for: "w/later=1")
+        try suite.start("task $(id)").wait(for: "done failed")
     }
 
     private func partition() throws {
