@@ -95,7 +95,7 @@ enum PeerComparison {
         try cluster.createJobs(
             ["supervised"],
             try BenchmarkCluster.job(
-                "command: ['\(service)/run'], restart: {policy: always, delay: 0s}"))
+                "command: ['\(service)/run'], restart: {delay: 0s, move_after: never}"))
         var ours = try pipe.next(within: 10).processID
         // SIGTERM makes runsv stop its service.
         let runsv = try SpawnedProcess(
@@ -121,7 +121,7 @@ enum PeerComparison {
         }
         try body(
             Workload(
-                name: "restart of a killed job", peer: "runit", target: 0.65,
+                name: "restart of a killed job", peer: "runit", target: 0.8,
                 holdfast: { try restart(&ours) }, other: { try restart(&theirs) }))
     }
 

@@ -1,7 +1,7 @@
 import HoldfastAPI
 import HoldfastCommand
 
-/// Measures the idle cost and the failover of clusters of several sizes, for the sizing page.
+/// Measures the idle cost and the failover of clusters of each size and engine, for the sizing page.
 enum ScaleBenchmark {
     private static let jobsPerHost = 5
     private static let idleSeconds = 15.0
@@ -9,12 +9,27 @@ enum ScaleBenchmark {
     static func measure(_ directory: String, leaseSeconds: Double, _ report: inout BenchmarkReport)
         throws
     {
-        for size in [3, 6, 20, 60] {
+        func run(_ name: String, _ size: Int, engine: String) throws {
             try BenchmarkCluster.run(
-                "\(directory)/scale\(size)", leaseSeconds: leaseSeconds, size: size
-            ) {
-                try Self.measure($0, as: "\(size) hosts", &report)
+                "\(directory)/\(name)\(size)", leaseSeconds: leaseSeconds, engine: engine,
+                size: size
+            ) { cluster in
+                // An orderly stop would move the jobs from each host to the next.
+                defer { for host in cluster.hosts { host.kill() } }
+                try Self.measure(cluster, as: "\(name), \(size) hosts", &report)
             }
+        }
+        for size in [3, 6, 20, 60] {
+            try run("built-in", size, engine: "builtin")
+            try EtcdCluster.run("\(directory)/etcd-data\(size)") { etcd in
+                let endpoints = try etcd.service().ports.map { "http://127.0.0.1:\($0)" }
+                try run(
+                    "etcd", size,
+                    engine: "{etcd: {endpoints: [\(endpoints.joined(separator: ", "))]}}")
+            }
+            let database = try PostgreSQLServer("\(directory)/postgresql-data\(size)")
+            defer { database.stop() }
+            try run("postgresql", size, engine: "{postgresql: {url: '\(database.url)'}}")
         }
     }
 
@@ -26,7 +41,7 @@ enum ScaleBenchmark {
         let holders = try keys.map { _ in try cluster.startPipe.next(within: 30).host }
         BenchmarkClock.sleep(cluster.leaseSeconds)
 
-        // The first host is a voter. The last one is a non-voter, unless the cluster has three.
+        // The first host is a voter. The last one is a non-voter, except among three built-in hosts.
         let (first, last) = (cluster.hosts[0], cluster.hosts[cluster.hosts.count - 1])
         let agents = [first, last].map { $0.agent?.processID ?? 0 }
         let times = try agents.map(ProcessMetrics.cpuSeconds)
