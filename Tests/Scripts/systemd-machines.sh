@@ -104,6 +104,29 @@ destroy() { # NAME
     unset "inits[$1]"
 }
 
+failures=0
+
+# Runs a command and reports whether it succeeded.
+check() { # DESCRIPTION COMMAND...
+    if "${@:2}" >"$run/said" 2>&1; then
+        echo "ok    $1"
+    else
+        echo "FAIL  $1"
+        sed 's/^/      /' "$run/said" | head -n 20
+        failures=$((failures + 1))
+    fi
+}
+
+# Retries a command until it succeeds or times out, and prints the elapsed time.
+within() { # SECONDS COMMAND...
+    local start=$EPOCHREALTIME
+    while ! "${@:2}" >/dev/null 2>&1; do
+        [ "$(since "$start")" -lt $(($1 * 1000)) ] || { "${@:2}"; return 1; }
+        sleep 0.02
+    done
+}
+since() { echo $(((${EPOCHREALTIME/./} - ${1/./}) / 1000)); }
+
 cleanup() {
     local name
     for name in "${!inits[@]}"; do destroy "$name"; done
