@@ -76,12 +76,17 @@ struct MutationTest: Sendable {
     /// Runs the trial with the mutant enabled, seed by seed, until an invariant is violated.
     ///
     /// - Returns: The first violation, or `nil` if no seed up to `maxSeeds` produces one.
+    ///
+    /// A run ends at its first violation, which may hide the expected one. The search then goes on.
     func detectMutant() -> Detection? {
+        var unexpected: Detection?
         for seed in [Self.likelySeeds[self.mutant]].compactMap(\.self) + (1...self.maxSeeds) {
             guard let violation = self.runWithMutant(seed) else { continue }
-            return Detection(seed: seed, violation: violation)
+            let detection = Detection(seed: seed, violation: violation)
+            if self.expectedInvariants.contains(violation.rule) { return detection }
+            unexpected = unexpected ?? detection
         }
-        return nil
+        return unexpected
     }
 
     /// Runs the trial with the mutant disabled.
