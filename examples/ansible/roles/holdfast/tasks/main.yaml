@@ -5,13 +5,34 @@
     fail_msg: "Set 'serial: 1' in the play. Restarting several agents at once can stop all jobs."
     quiet: true
 
+# The role would not recognize a member, and would create a second cluster.
+- name: Require the paths of the package
+  ansible.builtin.assert:
+    that: holdfast_configuration.keys() | intersect(['data', 'socket', 'guard_socket']) | length == 0
+    fail_msg: Remove data, socket and guard_socket from holdfast_configuration. Mount a disk at /var/lib/holdfast instead.
+    quiet: true
+
+# A host without a working agent is exempt, so that --limit can repair it.
+- name: Require that the other voters are up
+  ansible.builtin.shell: hosts=$(timeout 4 holdfast hosts --json) && printf %s "$hosts" || echo '{}'
+  register: holdfast_hosts
+  until: >-
+    (holdfast_hosts.stdout | from_json).hosts | default([]) | selectattr('voter') | rejectattr('is_self')
+    | rejectattr('state', '==', 'up') | list | length == 0
+  retries: 5
+  delay: 2
+  changed_when: false
+  check_mode: false
+
 # A host can get jobs as soon as it has joined, so their files come first.
 - name: Install the applications
   ansible.builtin.include_tasks: application.yaml
-  loop: "{{ holdfast_applications }}"
+  vars:
+    application: "{{ holdfast_applications[holdfast_index] }}"
+  # Ansible prints the item of a loop, and an application has secrets.
+  loop: "{{ range(holdfast_applications | length) | list }}"
   loop_control:
-    loop_var: application
-    label: "{{ application.name }}"
+    loop_var: holdfast_index
 
 - name: Copy the package
   ansible.builtin.copy:

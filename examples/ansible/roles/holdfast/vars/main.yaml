@@ -10,7 +10,8 @@ holdfast_package_configuration:
 
 # Prints "member" or "none". It fails if the host may belong to a cluster but does not say so.
 holdfast_membership_check: |
-  [ -n "$(ls -A /var/lib/holdfast 2>/dev/null)" ] || { echo none; exit; }
+  [ -n "$(ls -A /var/lib/holdfast 2>/dev/null | grep -vx lost+found)" ] ||
+    systemctl is-enabled --quiet holdfast 2>/dev/null || { echo none; exit; }
   status=$(timeout 4 holdfast status --json)
   case $status in
   *'"cluster" : "{{ holdfast_cluster }}"'*) echo member ;;
