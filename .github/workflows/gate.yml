@@ -5,12 +5,45 @@ on:
     - cron: "17 2 * * *"
   workflow_dispatch:
   workflow_call:
+    outputs:
+      checksums:
+        description: The SHA-256 sums of the archives that the job `package` uploaded
+        value: ${{ jobs.package.outputs.amd64 }} ${{ jobs.package.outputs.arm64 }}
 
 permissions:
   contents: read
 
 jobs:
+  # The tests install programs from PyPI, so the packages are built in a job of their own.
+  package:
+    strategy:
+      matrix:
+        include:
+          - {architecture: amd64, runner: ubuntu-24.04}
+          - {architecture: arm64, runner: ubuntu-24.04-arm}
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 60
+    container:
+      image: swift:6.3-bookworm
+      options: --init
+    outputs:
+      amd64: ${{ steps.archive.outputs.amd64 }}
+      arm64: ${{ steps.archive.outputs.arm64 }}
+    steps:
+      - uses: actions/checkout@v4
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: Tests/gate package
+      - id: archive
+        run: |
+          tar -cf ${{ matrix.architecture }}.tar Package.resolved .build/gate/package
+          echo "${{ matrix.architecture }}=$(sha256sum <${{ matrix.architecture }}.tar | cut -c -64)" >>"$GITHUB_OUTPUT"
+      - uses: actions/upload-artifact@v4
+        with:
+          name: packages-${{ matrix.architecture }}
+          path: ${{ matrix.architecture }}.tar
+
   gate:
+    needs: package
     strategy:
       fail-fast: false
       matrix:
@@ -29,17 +62,18 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: Tests/gate ${{ matrix.phases }}
-      - uses: actions/upload-artifact@v4
+      - uses: actions/download-artifact@v4
         with:
           name: packages-${{ matrix.architecture }}
-          include-hidden-files: true
-          if-no-files-found: error
-          path: .build/gate/package/holdfast[-_]*
+          path: ${{ runner.temp }}
+      - run: tar -xf "$RUNNER_TEMP/${{ matrix.architecture }}.tar"
+      - run: Tests/gate ${{ matrix.phases }}
+      - name: Check that the gate tested those packages, and built no others
+        run: tar -df "$RUNNER_TEMP/${{ matrix.architecture }}.tar" .build/gate/package/sources
       - uses: actions/upload-artifact@v4
         if: always()
         with:
-          name: logs-${{ matrix.architecture }}
+          name: logs-${{ matrix.architecture }}-${{ github.run_attempt }}
           include-hidden-files: true
           path: |
             .build/gate/*.log

@@ -16,7 +16,10 @@ jobs:
     runs-on: ubuntu-24.04
     steps:
       - uses: actions/checkout@v4
+        with: {fetch-depth: 0}
       - run: units/documents --notes "$GITHUB_REF_NAME"
+      - name: Require the highest version, because the website and the repository are replaced
+        run: test "$(git tag --list 'v*' | sort -V | tail -n 1)" = "$GITHUB_REF_NAME"
 
   gate:
     needs: notes
@@ -26,9 +29,16 @@ jobs:
   site:
     needs: notes
     runs-on: ubuntu-24.04
+    permissions:
+      contents: read
+      pages: read
     steps:
       - uses: actions/checkout@v4
+      - id: pages
+        uses: actions/configure-pages@v5
       - run: units/site site
+        env:
+          HOLDFAST_SITE_URL: ${{ steps.pages.outputs.base_url }}
       - uses: actions/upload-artifact@v4
         with: {name: site, path: site}
 
@@ -40,10 +50,18 @@ jobs:
       contents: write
     env:
       GH_TOKEN: ${{ github.token }}
+    outputs:
+      artifact: pages-${{ github.run_attempt }}
     steps:
       - uses: actions/checkout@v4
       - uses: actions/download-artifact@v4
-        with: {pattern: packages-*, merge-multiple: true, path: packages}
+        with: {pattern: packages-*, merge-multiple: true, path: archives}
+      - name: Check that no later job has replaced the packages
+        env:
+          CHECKSUMS: ${{ needs.gate.outputs.checksums }}
+        run: |
+          test "$(sha256sum archives/{amd64,arm64}.tar | cut -c -64 | xargs)" = "$CHECKSUMS"
+          for archive in archives/{amd64,arm64}.tar; do tar -xf "$archive" .build/gate/package; done
       - uses: actions/download-artifact@v4
         with: {name: site, path: site}
       - name: Download the previous releases
@@ -61,14 +79,22 @@ jobs:
           shopt -s nullglob
           trap 'rm -f "$HOLDFAST_SIGNING_KEY"' EXIT
           (umask 077 && printenv KEY >"$HOLDFAST_SIGNING_KEY")
-          units/release "${GITHUB_REF_NAME#v}" packages release earlier/*
+          units/release "${GITHUB_REF_NAME#v}" .build/gate/package release earlier/*
           mv -T release/apt site/apt
       - uses: actions/upload-pages-artifact@v3
-        with: {path: site}
+        with:
+          path: site
+          name: pages-${{ github.run_attempt }}
+          retention-days: 30
       - name: Publish the files
         run: |
-          units/documents --notes "$GITHUB_REF_NAME" |
-            gh release create "$GITHUB_REF_NAME" --verify-tag --notes-file - release/files/* site/apt/holdfast.gpg
+          if gh release download "$GITHUB_REF_NAME" --pattern SHA256SUMS --output published; then
+            # This is a second attempt. Published files never change.
+            cmp published release/files/SHA256SUMS
+          else
+            units/documents --notes "$GITHUB_REF_NAME" >notes
+            gh release create "$GITHUB_REF_NAME" --verify-tag --notes-file notes release/files/* site/apt/holdfast.gpg
+          fi
 
   pages:
     needs: sign
@@ -79,3 +105,5 @@ jobs:
       id-token: write
     steps:
       - uses: actions/deploy-pages@v4
+        with:
+          artifact_name: ${{ needs.sign.outputs.artifact }}

@@ -22,5 +22,8 @@ def on_config(config):
 
 
 def on_page_markdown(markdown, **_):
-    """Removes the comments that are meant for tests, which would also split lists and tables."""
+    """Removes the comments that are meant for tests, and escapes that only GitHub needs."""
+    # GitHub needs "\\|" even in the code of a table cell. MkDocs would show the backslash.
+    markdown = re.sub(
+        r"(?m)^\|.*", lambda row: re.sub(r"`[^`]*`", lambda code: code[0].replace("\\|", "|"), row[0]), markdown)
     return re.sub(r"(?m)^ *<!-- (?:test:.*|(?:end )?generated) -->\n", "", markdown)

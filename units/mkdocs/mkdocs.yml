@@ -1,5 +1,7 @@
 site_name: Holdfast
 site_description: A single instance of a process across a cluster of Linux hosts, with automatic failover
+# Only the page for a missing address needs this.
+site_url: !ENV [HOLDFAST_SITE_URL, ""]
 docs_dir: ../../Sources/Documentation
 hooks: [hooks.py]
 
