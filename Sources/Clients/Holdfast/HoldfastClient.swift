@@ -93,10 +93,10 @@ public struct HoldfastClient: Sendable {
         try await self.stream(request) { $0 }
     }
 
-    /// Opens a stream, and converts each of its documents with `transform`.
+    /// Opens a stream, and converts each of its documents with `transform`, or skips it.
     func stream<Document: Decodable & Sendable, Element>(
         _ request: EndpointRequest<StreamedResponse<Document>>,
-        _ transform: @escaping @Sendable (Document) throws -> Element
+        _ transform: @escaping @Sendable (Document) throws -> Element?
     ) async throws(HoldfastError) -> Updates<Element> {
         let response = try await self.open(Request(request, timeout: self.timeout))
         response.exchange.setTimeout(nil)

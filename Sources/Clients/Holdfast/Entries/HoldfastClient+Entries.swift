@@ -200,7 +200,7 @@ extension HoldfastClient {
         _ key: String, in bucket: String = Self.defaultBucket, since index: String? = nil
     ) async throws(HoldfastError) -> Updates<EntryChange> {
         try await self.stream(EndpointRequest(.watchEntry, bucket, key).with(.sinceID, index)) {
-            try EntryChange($0)
+            $0.kind == .unknown ? nil : try EntryChange($0)
         }
     }
 
@@ -220,6 +220,6 @@ extension HoldfastClient {
     ) async throws(HoldfastError) -> Updates<EntryChange> {
         try await self.stream(
             EndpointRequest(.watchBucket, bucket).with(.prefix, prefix).with(.sinceID, index)
-        ) { try EntryChange($0) }
+        ) { $0.kind == .unknown ? nil : try EntryChange($0) }
     }
 }

@@ -15,7 +15,7 @@ public struct Updates<Element: Sendable>: AsyncSequence, Sendable {
 
     init<Document: Decodable & Sendable>(
         _ response: HTTPResponseBodyReader, of endpoint: AnyEndpoint,
-        _ transform: @escaping @Sendable (Document) throws -> Element
+        _ transform: @escaping @Sendable (Document) throws -> Element?
     ) {
         let hasEvents = if case .events = endpoint.response { true } else { false }
         self.source = Source(response, hasEvents: hasEvents) { data throws(HoldfastError) in
@@ -95,10 +95,14 @@ public struct Updates<Element: Sendable>: AsyncSequence, Sendable {
                     cause: "this sequence is already being iterated",
                     hint: "create a new sequence for each iteration")
             }
-            let data =
+            while let data =
                 try await self.source.hasEvents
                 ? self.response.nextEvent() : self.response.nextLine()
-            return try data.map(self.source.decode)
+            {
+                // A document without an element is skipped.
+                if let element = try self.source.decode(data) { return element }
+            }
+            return nil
         }
     }
 
@@ -106,12 +110,12 @@ public struct Updates<Element: Sendable>: AsyncSequence, Sendable {
         let response: HTTPResponseBodyReader
         /// Whether the response consists of server-sent events instead of lines.
         let hasEvents: Bool
-        let decode: @Sendable ([UInt8]) throws(HoldfastError) -> Element
+        let decode: @Sendable ([UInt8]) throws(HoldfastError) -> Element?
         let hasIterator = Mutex(false)
 
         init(
             _ response: HTTPResponseBodyReader, hasEvents: Bool,
-            decode: @escaping @Sendable ([UInt8]) throws(HoldfastError) -> Element
+            decode: @escaping @Sendable ([UInt8]) throws(HoldfastError) -> Element?
         ) {
             self.response = response
             self.hasEvents = hasEvents

@@ -171,6 +171,7 @@ struct LoadWorker: Sendable {
             case .absent: return .absent
             case .stopped: return .stopped
             case .running: return .running
+            case .unknown: preconditionFailure("the agent has the version of this client")
             }
         } catch {
             return error.status == 404 ? .absent : nil

@@ -148,6 +148,7 @@ struct SharedJobWorker: Sendable {
             case .absent: .absent
             case .stopped: .declared(version: version, isWanted: false)
             case .running: .declared(version: version, isWanted: true)
+            case .unknown: preconditionFailure("the agent has the version of this client")
             }
         return .found(job, token: document.token)
     }

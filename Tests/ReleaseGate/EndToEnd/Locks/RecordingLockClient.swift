@@ -95,6 +95,7 @@ final class RecordingLockClient {
     private func handle(_ document: LockDocument, _ recorder: inout Recorder) -> Bool {
         let now = Self.now()
         switch document.state {
+        case .unknown: preconditionFailure("the agent has the version of this client")
         case .expiring: return true
         case .queued:
             if self.queuePosition == nil {
