@@ -61,6 +61,10 @@ final class StallingDisk {
     /// No process may be using it.
     func remount() throws {
         try Self.run([Self.umountPath, self.path], self.image + ".log")
+        // A mount namespace that was created meanwhile keeps the failed file system alive, and
+        // mounting the same file would return it.
+        try Self.run(["/bin/cp", self.image, self.image + ".new"], self.image + ".log")
+        rename(self.image + ".new", self.image)
         try Self.run([Self.mountPath, "-o", "loop", self.image, self.path], self.image + ".log")
     }
 
