@@ -18,7 +18,7 @@ extension EndToEndTests {
             token=$(get hosts | grep -om1 'name="csrf" value="[^"]*' | cut -d '"' -f 4)
             press() {
                 browse -fL -H "Origin: ${base%/*/}" "${base}action" \\
-                    -d "csrf=$token&do=$1&key=$2&task=$3&back=locks"
+                    -d "csrf=$token&do=$1&key=$2&detail=$3&back=locks"
             }
             \(body)
             """
