@@ -158,7 +158,9 @@ package final class NodeDriver {
         self.isEndOfTurnScheduled = false
         guard !self.isStopped else { return }
         let now = Self.now()
-        if self.standingVersion != self.node.configurationVersion { self.updatePeers() }
+        // Without `inout`, reading a computed property would copy the whole node.
+        func version(of node: inout Node) -> UInt64? { node.configurationVersion }
+        if self.standingVersion != version(of: &self.node) { self.updatePeers() }
         self.perform(self.node.endTurn(at: now), now)
         if let writes = self.pendingWrites.take() {
             self.committer.submit(writes, ticket: self.newestTicket)
