@@ -86,11 +86,19 @@ struct LockGrantRaceTests {
         #expect(failure is CancellationError)
     }
 
-    @Test("An invalid response immediately counts as the loss of the lock")
-    func invalidResponseLosesLock() async throws {
+    @Test(
+        "An invalid update, or an unknown one with an error, counts as the loss of the lock",
+        arguments: [
+            (#""state":7"#, "state"),
+            (
+                #""state":"odd","error":{"error":"lost","cause":"oddly","hint":"","exit":74}"#,
+                "oddly"
+            ),
+        ])
+    func invalidResponseLosesLock(fields: String, cause: String) async throws {
         let lines = """
             {"key":"k","state":"held","token":1,"id":"i"}
-            {"key":"k","state":"odd"}
+            {"key":"k",\(fields)}
 
             """
         let server = try CannedResponseServer(
@@ -105,7 +113,7 @@ struct LockGrantRaceTests {
         }
         #expect(wasCanceled.value)
         #expect(failure?.code == .lockLost)
-        #expect(failure?.cause.contains("'odd'") == true, "\(failure?.cause ?? "")")
+        #expect(failure?.cause.contains(cause) == true, "\(failure?.cause ?? "")")
     }
 
     @Test(
