@@ -113,13 +113,13 @@ struct HeldLockMonitor: Sendable {
                 switch update.state {
                 case .held, .queued, .inside: break
                 case .unknown where update.error == nil: break
-                case .expiring, .unknown:
+                case .expiring:
                     state.connection.withLock { $0 = updates.exchange }
                     return self.lossError(update)
                 case .released:
                     state.outcome.withLock { $0 = .released }
                     return nil
-                case .lost, .refused:
+                case .lost, .refused, .unknown:
                     let loss = self.lossError(update)
                     state.outcome.withLock { $0 = .lost(loss) }
                     return loss
