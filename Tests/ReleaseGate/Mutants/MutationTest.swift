@@ -77,7 +77,7 @@ struct MutationTest: Sendable {
     ///
     /// - Returns: The first violation, or `nil` if no seed up to `maxSeeds` produces one.
     ///
-    /// A run ends at its first violation, which may hide the expected one. The search then goes on.
+    /// A run ends at its first violation, which may hide the expected one. The search then continues.
     func detectMutant() -> Detection? {
         var unexpected: Detection?
         for seed in [Self.likelySeeds[self.mutant]].compactMap(\.self) + (1...self.maxSeeds) {
