@@ -72,16 +72,15 @@ struct OutageScenarioTests {
         #expect(scenario.executingTokens.allSatisfy { $0 == nil })
         scenario.simulation.run(for: .seconds(15))
         #expect(!scenario.simulation.observed.contains { $0.event.kind == .hostDown })
-        // The simulator makes one freeze in ten so slow that the job is killed instead (G4).
+        // The simulator makes one freeze in ten so slow that the job is killed instead (G11).
         let killed = zip(before, scenario.executingTokens).count { $0 != $1 }
-        #expect(
-            killed <= scenario.simulation.statistics.guardsKilledByTimer && killed < shape.hosts)
+        #expect(killed <= scenario.simulation.statistics.slowFreezes && killed < shape.hosts)
         #expect(scenario.simulation.violation == nil)
     }
 
     @Test("The job of a host that died in the outage fails over one lease after the outage")
     func hostDiesDuringOutage() throws {
-        // With this seed, no freeze is so slow that the job is killed instead (G4).
+        // With this seed, no freeze is so slow that the job is killed instead (G11).
         var scenario = try Scenario.cluster(seed: 2)
         try scenario.runOneJobPerHost()
         let before = scenario.executingTokens

@@ -184,8 +184,9 @@ extension Simulation {
 
     mutating func requestFreeze(_ host: Int, _ name: RunID) {
         guard let child = self.hosts[host].children[name] else { return }
-        let end = self.now + self.drawSignalLatency()
-        self.queue.add(.childFreezes(host, name, timerID: child.timerID), at: end)
+        let latency = self.drawSignalLatency()
+        if latency > self.settings.lease.wakeUpLatency { self.statistics.slowFreezes += 1 }
+        self.queue.add(.childFreezes(host, name, timerID: child.timerID), at: self.now + latency)
     }
 
     mutating func completeFreeze(_ host: Int, _ name: RunID, _ timerID: UInt64) {

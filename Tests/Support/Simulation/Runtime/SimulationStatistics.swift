@@ -115,6 +115,8 @@ package struct SimulationStatistics: Equatable, Sendable {
     package var frozenRunners = 0
     package var launches = 0
     package var freezes = 0
+    /// The number of freezes that take longer than G, after which the guard kills the run (G11).
+    package var slowFreezes = 0
     package var failovers = 0
     /// The longest time between a key's process stopping on one host and starting on another.
     package var worstFailover: Duration = .zero
@@ -187,7 +189,7 @@ package struct SimulationStatistics: Equatable, Sendable {
             ("backups", \.backups), ("restores", \.restores), ("recoveries", \.recoveries),
             ("recoveries abandoned", \.failedRecoveries), ("clocks rejected", \.clockRejections),
             ("claims", \.claims),
-            ("launches", \.launches), ("freezes", \.freezes),
+            ("launches", \.launches), ("freezes", \.freezes), ("slow freezes", \.slowFreezes),
             ("failovers", \.failovers), ("conflicts", \.conflicts),
             ("histories checked", \.histories), ("histories undecided", \.undecidedHistories),
         ]
