@@ -73,7 +73,7 @@ struct ProtocolModelTests {
         #expect(
             sizes == [
                 StateSpaceSize(states: 128_467, depth: 32),
-                StateSpaceSize(states: 13_786, depth: 25),
+                StateSpaceSize(states: 14_050, depth: 25),
             ])
     }
 

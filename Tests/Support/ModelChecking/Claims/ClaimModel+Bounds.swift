@@ -10,7 +10,7 @@ extension ClaimModel.Bounds {
         ("1 claim, 1 restart of each agent", Self(ticks: 1, claims: 1, restarts: 1)),
     ]
 
-    /// Bounds that take about a minute to check: 965,002, 3,944,058, 1,190,064 and 302,644 states.
+    /// Bounds that take about a minute to check: 980,618, 3,944,058, 1,190,064 and 302,644 states.
     package static let thorough: [Named] = [
         ("2 claims, 1 restart of each agent", Self(ticks: 1, claims: 2, restarts: 1)),
         ("2 claims, 1 heartbeat", Self(ticks: 3, claims: 2, heartbeats: 1)),
