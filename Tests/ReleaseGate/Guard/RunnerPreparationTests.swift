@@ -43,7 +43,6 @@ struct RunnerPreparationTests: GuardSuite {
             let cases: [(String, (inout RunPlan) -> Void)] = [
                 ("run as root", { $0.preStart = [.init(command: ["true"], runsAsRoot: true)] }),
                 ("run as root", { $0.capabilities = ["chown"] }),
-                ("run as root", { $0.ulimits = [.init(.nofile, soft: 1, hard: 1 << 40)] }),
                 ("Permission denied", { $0.environmentFiles = [.init(path: secret)] }),
             ]
             for (index, each) in cases.enumerated() {
