@@ -182,8 +182,8 @@ extension EndToEndTests {
                 try cluster.waitUntilServing()
                 try cluster.expectCommand(
                     "holdfast doctor; true", at: host, prints: "without credentials")
-                try cluster.retryUntilSuccess(
-                    "holdfast kv put kept 1 && holdfast remove h1", at: host)
+                try cluster.expectCommand("holdfast kv put kept 1", at: host)
+                try cluster.retryUntilSuccess("holdfast remove h1", at: host)
                 try cluster.retryUntilSuccess("holdfast status | grep 'was removed'")
                 try cluster.expectCommand("holdfast leave --destroy test")
                 try cluster.retryUntilSuccess("holdfast kv get kept", at: host)
@@ -218,8 +218,8 @@ extension EndToEndTests {
                 let (etcd, host) = (try #require(cluster.etcd), cluster.hosts[1])
                 try cluster.apply("  web: {command: [sleep, '1000']}")
                 try cluster.expectCommand("for i in $(seq 150); do holdfast kv put k$i $i; done")
-                // The voter hands over when it leaves.
-                try cluster.expectCommand("holdfast leave")
+                // The voter hands over when it leaves. It refuses during its first three seconds.
+                try cluster.retryUntilSuccess("holdfast leave")
                 var token = try cluster.waitUntilRunning("web", at: host).token ?? 0
                 for engine in [nil, etcd.configuration()] {
                     try cluster.expectCommand(
