@@ -1,4 +1,5 @@
 import Glibc
+import Synchronization
 
 /// Finds unused TCP ports on the loopback interface.
 enum FreePorts {
@@ -7,12 +8,15 @@ enum FreePorts {
     /// Otherwise a host that dials a stopped peer could be assigned the peer's port and connect to
     /// itself.
     private static let range: Range<UInt16> = 12_000..<23_000
+    /// The ports that were tried before, whose users may not have bound them yet.
+    private static let tried = Mutex<Set<UInt16>>([])
 
     static func find(_ count: Int) throws -> [UInt16] {
         var ports: [UInt16] = []
         for _ in 0..<1000 where ports.count < count {
             let port = UInt16.random(in: Self.range)
-            if !ports.contains(port), Self.isFree(port) { ports.append(port) }
+            let isNew = Self.tried.withLock { $0.insert(port).inserted }
+            if isNew, Self.isFree(port) { ports.append(port) }
         }
         guard ports.count == count else { throw HarnessError("there is no free port") }
         return ports
