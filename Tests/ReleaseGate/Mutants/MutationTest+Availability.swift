@@ -59,7 +59,10 @@ extension MutationTest {
             Self.scenario(
                 .p14RankSkipsSilent, "the preferred host is down", configure: { $0.keyCount = 2 }
             ) { scenario in
-                let key = scenario.simulation.key(1)
+                let (key, drained) = (scenario.simulation.key(1), scenario.simulation.names[0])
+                // With two alternatives, their shares would rank the silent host last (C6).
+                scenario.simulation.request(.drain(drained, HostRecord.Drain(until: nil)), on: 0)
+                scenario.simulation.run(for: .seconds(2))
                 scenario.simulation.hangAgent(2, for: .seconds(3))
                 scenario.simulation.run(for: .milliseconds(1200))
                 var spec = MutationScenario.spec
@@ -68,6 +71,7 @@ extension MutationTest {
                 scenario.require("the job starts", within: .milliseconds(55)) {
                     $0.holder(of: key) != nil
                 }
+                scenario.simulation.request(.drain(drained, nil), on: 0)
             },
         ]
     }

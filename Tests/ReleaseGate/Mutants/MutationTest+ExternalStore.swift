@@ -34,7 +34,7 @@ extension MutationTest {
         _ profile: FaultProfile, _ mutant: Mutant, violates: Set<Violation.Rule>
     ) -> MutationTest {
         let kind = Kind.scenario("profile \(profile.rawValue) on a store")
-        return MutationTest(mutant, kind, violates: violates, maxSeeds: 200) { seed in
+        return MutationTest(mutant, kind, violates: violates, maxSeeds: 1000) { seed in
             var simulation = Simulation(profile.settings(seed: seed).on(.etcd))
             simulation.runToEnd()
             return simulation.violation

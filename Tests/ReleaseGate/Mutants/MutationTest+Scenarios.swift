@@ -137,7 +137,13 @@ extension MutationTest {
                 violates: [.noExecutionAfterClose, .mutualExclusion]
             ) { scenario in
                 scenario.simulation.cut(scenario.holder, scenario.others[0], for: .seconds(30))
-                scenario.simulation.run(for: .seconds(20))
+                scenario.simulation.run(for: .seconds(10))
+                // A host rarely looks at a key whose record has not changed.
+                var spec = MutationScenario.spec
+                spec.restart = RestartPolicy(delay: .seconds(1))
+                scenario.simulation.request(
+                    .change(scenario.key, .declare(spec)), on: scenario.others[0])
+                scenario.simulation.run(for: .seconds(10))
             },
             Self.scenario(
                 .g7ExitIsKept, "a run ends while its agent is down", Self.exitWhileAgentIsDown(_:)),

@@ -8,7 +8,7 @@ extension MutationTest {
         Self.sequences(.n1AllHavePromised, violates: Self.duplicateNumberInvariants),
         Self.sequences(
             .n1AllHaveInstalled, violates: Self.duplicateNumberInvariants.union([.durableInView])),
-        Self.sequences(.n2HigherBallot, violates: [.partitionResponds], maxSeeds: 100),
+        Self.sequences(.n2HigherBallot, violates: [.partitionResponds], maxSeeds: 1000),
         Self.sequences(.n2SentWhenDurable, violates: [.durableInView]),
         MutationTest(
             .n2OldViewIsOver, .scenario("exhaustive model check"),

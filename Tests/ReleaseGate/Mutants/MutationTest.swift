@@ -67,10 +67,10 @@ struct MutationTest: Sendable {
     /// An outdated entry costs only one extra simulation.
     private static let likelySeeds: [Mutant: UInt64] = [
         .c2RecordsAreScanned: 11, .g8OrphansAreKilled: 15, .m1FirstSuccessorStays: 182,
-        .n2HigherBallot: 17, .n4HostNumberIsReplicated: 13, .n6LostIsNotReturned: 13,
+        .n2HigherBallot: 194, .n4HostNumberIsReplicated: 13, .n6LostIsNotReturned: 13,
         .n9ReachableBothWays: 38,
         .p2CachedBallotOnce: 14, .p8ReadPrecedesPrepare: 19, .p8RejectionBypassesCache: 29,
-        .v5VersionRisesByTwo: 75,
+        .v5VersionRisesByTwo: 637,
     ]
 
     /// Runs the trial with the mutant enabled, seed by seed, until an invariant is violated.
