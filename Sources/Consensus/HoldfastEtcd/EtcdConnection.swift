@@ -194,9 +194,12 @@ final class EtcdConnection {
         case ResponseCollector.Failure.tooLarge:
             return StoreError("the response of etcd at \(endpoint) is too large", advice: check)
         default:
+            // TLS 1.3 rejects a client after the handshake, and a reset can discard the alert.
+            let certificate =
+                endpoint.usesTLS ? ", and whether etcd accepts this host's client certificate" : ""
             return StoreError(
                 "etcd at \(endpoint) closed the connection without a valid response",
-                advice: "\(check). If it is, \(scheme)")
+                advice: "\(check). If it is, \(scheme)\(certificate)")
         }
     }
 }
