@@ -40,7 +40,7 @@ enum ContainerPrerequisites {
                 let range = Self.unusedSubordinateIDs()
                 throw ContainerError(
                     "user '\(user)' has no subordinate IDs; run 'usermod --add-subuids \(range) "
-                        + "--add-subgids \(range) \(user)'")
+                        + "--add-subgids \(range) \(shell: user)'")
             }
         }
         try Self.require("newuidmap", from: "uidmap")

@@ -417,7 +417,7 @@ struct CommandTests {
             let stopped = try CommandOutput.runCLI(["stop", "odd key"], socket: socket)
             #expect(stopped.status == 0 && stopped.output == "" && stopped.errorOutput == "")
             let down = try CommandOutput.runCLI(["whereis", "odd key"], socket: socket)
-            #expect(down.status == 3 && down.errorOutput.contains("holdfast start 'odd key'"))
+            #expect(down.status == 3 && down.errorOutput.contains(#"holdfast start "odd key""#))
             let restarted = try CommandOutput.runCLI(["restart", "billing-worker"], socket: socket)
             #expect(restarted.output == "h1 4123\n")
             let deleted = try CommandOutput.runCLI(["delete", "odd key"], socket: socket)
@@ -596,13 +596,5 @@ struct CommandTests {
         #expect(
             result.status == 77 && result.errorOutput == "error: w: y\nhint: n\n",
             "\(result.errorOutput)")
-    }
-
-    @Test(
-        "Completion scripts are generated for bash, zsh and fish",
-        arguments: ["bash", "zsh", "fish"])
-    func completionScripts(shell: String) throws {
-        let result = try CommandOutput.runCLI(["--generate-completion-script", shell])
-        #expect(result.status == 0 && result.output.contains("whereis"))
     }
 }

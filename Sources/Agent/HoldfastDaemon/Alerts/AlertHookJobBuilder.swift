@@ -189,14 +189,14 @@ struct AlertHookJobBuilder {
         if updates[0].spec.isClusterAlerts {
             return text + "\nFor details, run:\n    holdfast status\n    holdfast alert list\n"
         }
-        let (key, state) = (TerminalSanitizer.shellQuote(updates[0].key.text), updates[0].state)
+        let (key, state) = (updates[0].key, updates[0].state)
         if state.reason == AlertPolicy.JobStatus.deletedReason { return text }
         if updates[0].spec.queue != nil {
-            return text + "\nFor details, run:\n    holdfast queue list \(key) --failed\n"
+            return text + "\nFor details, run:\n    holdfast queue list \(shell: key) --failed\n"
         }
-        text += "\nFor details, run:\n    holdfast show \(key)\n"
+        text += "\nFor details, run:\n    holdfast show \(shell: key)\n"
         if state.host != nil, !state.reason.hasPrefix("failed to start") {
-            text += "    holdfast logs \(key) --run \(state.token)\n"
+            text += "    holdfast logs \(shell: key) --run \(shell: state.token)\n"
         }
         return text + (updates.count > 1 ? "    holdfast ps --failed\n" : "")
     }

@@ -117,7 +117,7 @@ final class PeerEventHandler: PeerNetworkDelegate {
         case .wrongReceiver: "a different host answers at the address of \(host). \(reach)"
         case .unexpectedKey:
             "the host at the address of \(host) has an unexpected key. \(reach). If it "
-                + "has a new disk, run 'holdfast join --in-place-of \(host)' there"
+                + "has a new disk, run 'holdfast join --in-place-of \(shell: host)' there"
         default: "\(host) rejects this host: \(status)"
         }
     }

@@ -81,7 +81,7 @@ extension APIServiceContext {
                     status: 409, summary: summary,
                     why: "it \(UnmetDependency(key: other, reason: .awaitsTick).obstacleText)",
                     next:
-                        "apply \(name) by itself first, and run 'holdfast run-now \(name) --wait'; "
+                        "apply \(name) by itself first, and run 'holdfast run-now \(shell: other) --wait'; "
                         + "nothing was changed", exit: .badData)
             }
             let obstacles = cache.restartObstacles(of: key, spec, findsCycles: false)
@@ -100,10 +100,11 @@ extension APIFailure {
         let next =
             switch obstacle.reason {
             case .cycle: "remove one of these dependencies"
-            case .stopped: "run 'holdfast start \(key)' first"
-            case .awaitsTick: "run 'holdfast run-now \(key) --wait' first"
+            case .stopped: "run 'holdfast start \(shell: obstacle.key)' first"
+            case .awaitsTick: "run 'holdfast run-now \(shell: obstacle.key) --wait' first"
             case .missing: "define \(key), or remove it from 'depends_on'"
-            case .notReady, .notFinished, .notStarted, .failed: "see 'holdfast show \(key)'"
+            case .notReady, .notFinished, .notStarted, .failed:
+                "see 'holdfast show \(shell: obstacle.key)'"
             }
         self.init(
             status: 409, summary: summary, why: "it \(obstacle.obstacleText)",

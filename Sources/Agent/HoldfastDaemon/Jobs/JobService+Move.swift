@@ -88,7 +88,10 @@ extension JobService {
             } else if cache.isWitness(host) {
                 ("\(host) is a witness, which never runs jobs", "choose another host")
             } else if cache.hostRecords[host]?.isDrained(at: cache.clusterTime(at: now)) == true {
-                ("\(host) is drained", "choose another host, or run 'holdfast undrain \(host)'")
+                (
+                    "\(host) is drained",
+                    "choose another host, or run 'holdfast undrain \(shell: host)'"
+                )
             } else if !available.contains(where: { $0.host == host }) {
                 ("\(host) is down or unreachable", "check 'holdfast hosts'")
             } else {
@@ -105,7 +108,7 @@ extension JobService {
     /// Returns the error for a job that would not run again after a move.
     private static func immovableError(_ key: Key, _ record: KeyRecord) -> APIFailure? {
         guard let job = record.job else { return .unknownKey(key) }
-        let start = "run 'holdfast start \(Self.quoted(key))' first"
+        let start = "run 'holdfast start \(shell: key)' first"
         let place = "set 'hosts.prefer' or 'hosts.require' to choose its host"
         if job.spec.isClusterAlerts {
             return Self.moveError(key, why: "it has no process of its own", next: place)
@@ -134,6 +137,4 @@ extension JobService {
             status: 409, summary: "cannot move '\(key)'" + (host.map { " to \($0)" } ?? ""),
             why: why, next: next + "; nothing was changed", exit: .badData)
     }
-
-    private static func quoted(_ key: Key) -> String { TerminalSanitizer.shellQuote(key.text) }
 }

@@ -115,7 +115,7 @@ final class JobService {
                     self.context.failure(
                         "cannot locate '\(key)'", response,
                         next: "try again later, or run 'holdfast whereis --stale "
-                            + "\(TerminalSanitizer.shellQuote(key.text))' for the last known host"))
+                            + "\(shell: key)' for the last known host"))
             )
             return
         }
@@ -280,7 +280,7 @@ final class JobService {
         APIFailure(
             status: 409, summary: "\(summary) '\(key)'", why: "'\(key)' is a queue, not a job",
             next:
-                "list its tasks with 'holdfast queue list \(TerminalSanitizer.shellQuote(key.text))', "
+                "list its tasks with 'holdfast queue list \(shell: key)', "
                 + "then inspect one with 'holdfast queue show'",
             exit: .badData)
     }
@@ -344,7 +344,8 @@ final class JobService {
         let isScheduled = record?.isScheduled ?? false
         let next =
             isScheduled && record?.job?.isWanted == true
-            ? "run it now with 'holdfast run-now \(key)'" : "start it with 'holdfast start \(key)'"
+            ? "run it now with 'holdfast run-now \(shell: key)'"
+            : "start it with 'holdfast start \(shell: key)'"
         return APIFailure(
             status: 409, summary: "cannot run another command as '\(key)'",
             why: "a jobs file defines a \(isScheduled ? "scheduled " : "")job with this name, "
@@ -492,7 +493,7 @@ final class JobService {
                     APIFailure(
                         status: 409, summary: "cannot \(verb) '\(key)'",
                         why: JobUpdater.conflictText(record),
-                        next: "run 'holdfast revisions \(TerminalSanitizer.shellQuote(key.text))' "
+                        next: "run 'holdfast revisions \(shell: key)' "
                             + "to see the change", exit: .negative)))
         case .refused(.unknownKey, let record) where record?.lock == nil:
             completion(.failure(self.context.unknownKey(key)))

@@ -140,7 +140,7 @@ extension LockService {
         case .drained:
             return fail(
                 503, "this host is draining and accepts no new locks",
-                "use another host, or run 'holdfast undrain \(self.node.host)'", .temporary)
+                "use another host, or run 'holdfast undrain \(shell: self.node.host)'", .temporary)
         case .notHeld:
             return fail(
                 404, "no lock is held with this id", "request the lock again without an id",

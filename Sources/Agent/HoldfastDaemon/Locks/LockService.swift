@@ -261,7 +261,7 @@ final class LockService {
         let notHeld = APIFailure(
             status: 404, summary: "cannot release the lock '\(key)'",
             why: "no lock with the scope 'connection' is held on this host with this id",
-            next: "run 'holdfast whereis \(key)' to find the holder", exit: .unknownKey)
+            next: "run 'holdfast whereis \(shell: key)' to find the holder", exit: .unknownKey)
         guard Identifier128(id) != nil else { return completion(.failure(notHeld)) }
         self.authorize("release", key, id: id, caller) { result in
             switch result {

@@ -32,13 +32,14 @@ package enum FaultToleranceCheck {
             let risk = "no further host failure is tolerated while \(names) cannot vote."
             guard let nonVoter else {
                 return "\(risk) Bring \(missing) back, or replace it: run 'holdfast invite' here "
-                    + "and 'holdfast join --in-place-of \(missing)' on a new host."
+                    + "and 'holdfast join --in-place-of \(shell: missing)' on a new host."
             }
             let automatic = delay.map {
                 " That happens automatically once a voter has been down for "
                     + "\(DurationFormat.format($0))."
             }
-            return "\(risk) Run 'holdfast voters \(voters.count)' to promote a non-voter such "
+            return
+                "\(risk) Run 'holdfast voters \(shell: voters.count)' to promote a non-voter such "
                 + "as \(nonVoter).\(automatic ?? "")"
         }
         let risk = "no host failure is tolerated: all jobs stop if \(first) fails."

@@ -121,7 +121,7 @@ enum MembershipFormatter {
             return refused(
                 "\(host) is the last host of \(cluster) and holds all of its jobs and data",
                 next: "to delete the cluster and its data, run 'holdfast leave --destroy "
-                    + "\(cluster)'", .notPermitted)
+                    + "\(shell: cluster)'", .notPermitted)
         case .lastServer(let host):
             return refused(
                 "\(host) is the only host of \(cluster) that is not a witness, and a witness can "

@@ -75,7 +75,8 @@ extension MembershipService {
             status: 409, summary: Self.keyUnchangedSummary,
             why: "a key can prove at most \(HostKey.predecessorLimit) rotations, and \(host) has "
                 + "not confirmed the last one, so another rotation could lock it out",
-            next: "start \(host), or run 'holdfast remove \(host)', and try again", exit: .temporary
+            next: "start \(host), or run 'holdfast remove \(shell: host)', and try again",
+            exit: .temporary
         )
     }
 

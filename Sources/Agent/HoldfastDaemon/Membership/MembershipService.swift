@@ -375,7 +375,7 @@ final class MembershipService {
             if failure.status == 503 {
                 failure.document.hint =
                     "the jobs on \(host) were stopped. Once there is a quorum, run "
-                    + "'holdfast leave' again, or 'holdfast undrain \(host)' to stay"
+                    + "'holdfast leave' again, or 'holdfast undrain \(shell: host)' to stay"
             }
             self.node.reopenSession()
             self.node.request(.drain(host, nil)) { _ in completion(.failure(failure)) }

@@ -389,7 +389,7 @@ final class QueueService {
             status: 404, summary: "cannot find the task '\(id)' of '\(queue)'",
             why: "the task was never added, was deleted, or is older than the queue's "
                 + "'retention' period",
-            next: "see 'holdfast queue list \(TerminalSanitizer.shellQuote(queue.text))'",
+            next: "see 'holdfast queue list \(shell: queue)'",
             exit: .unknownKey)
         func reportMissing() {
             self.context.refreshAll { isComplete in
@@ -427,7 +427,7 @@ final class QueueService {
     }
 
     private static func command(showing name: QueuedTaskID) -> String {
-        "holdfast queue show \(TerminalSanitizer.shellQuote(name.queue.text)) \(TerminalSanitizer.shellQuote(name.id.text))"
+        "holdfast queue show \(shell: name.queue) \(shell: name.id)"
     }
 
     private static func refusal(
@@ -466,7 +466,7 @@ extension KeyAlert {
     func withListHint(for queue: Key) -> KeyAlert {
         var alert = self
         alert.text +=
-            "; see 'holdfast queue list \(TerminalSanitizer.shellQuote(queue.text)) --failed'"
+            "; see 'holdfast queue list \(shell: queue) --failed'"
         return alert
     }
 }

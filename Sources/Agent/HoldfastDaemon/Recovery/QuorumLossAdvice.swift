@@ -9,7 +9,7 @@ enum QuorumLossAdvice {
     /// unreachable members (R12).
     static func command(without lost: [HostName], _ status: NodeStatus) -> String {
         let names = Set(lost + status.unreachableMembers).sorted().map(\.text)
-        return "'holdfast recover --lost \(names.joined(separator: ","))'"
+        return "'holdfast recover --lost \(shell: names.joined(separator: ","))'"
     }
 
     /// Returns the instruction to recover without the voters in `lost`, including the host on which
@@ -27,8 +27,8 @@ enum QuorumLossAdvice {
     /// Returns the instructions for restoring a backup, which apply if no surviving host has data.
     static func restoreSteps(for cluster: String) -> String {
         "restore a backup, because no reachable host has usable data: run "
-            + "'holdfast leave --destroy \(cluster)' on each remaining host, then "
-            + "'holdfast init \(cluster) --from BACKUP' on one of them"
+            + "'holdfast leave --destroy \(shell: cluster)' on each remaining host, then "
+            + "'holdfast init \(shell: cluster) --from BACKUP' on one of them"
     }
 
     /// Returns the hint for a command that needs a quorum, or `nil` if there is a quorum or no

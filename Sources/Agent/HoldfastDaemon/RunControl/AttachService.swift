@@ -40,7 +40,7 @@ final class AttachService {
         -> PortProxy.AttachedRun
     {
         let key = request[.key]
-        let (summary, name) = ("cannot attach to '\(key)'", TerminalSanitizer.shellQuote(key.text))
+        let summary = "cannot attach to '\(key)'"
         guard case .chosen(let record) = response else {
             throw self.context.failure(summary, .noQuorum)
         }
@@ -50,12 +50,12 @@ final class AttachService {
         else {
             throw APIFailure(
                 status: 409, summary: summary, why: "the run has not started or has ended",
-                next: "see 'holdfast show \(name)'", exit: .notRunning)
+                next: "see 'holdfast show \(shell: key)'", exit: .notRunning)
         }
         guard let secret = spec.plan.attachSecret else {
             throw APIFailure(
                 status: 409, summary: summary, why: "the job was started without --attach",
-                next: "follow its output with 'holdfast logs -f \(name)'", exit: .badData)
+                next: "follow its output with 'holdfast logs -f \(shell: key)'", exit: .badData)
         }
         guard spec.role <= request.role else {
             throw APIFailure(

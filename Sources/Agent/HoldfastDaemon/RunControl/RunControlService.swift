@@ -119,10 +119,10 @@ final class RunControlService {
         _ action: RunControlMessage.Action, _ key: Key, _ record: KeyRecord,
         _ document: KeyDocument, _ token: Token?, _ summary: String
     ) -> APIFailure? {
-        let name = TerminalSanitizer.shellQuote(key.text)
         if let lock = record.lock {
             return .isLock(
-                summary, key, lock, next: "find the lock's holder with 'holdfast whereis \(name)'")
+                summary, key, lock,
+                next: "find the lock's holder with 'holdfast whereis \(shell: key)'")
         }
         if record.job?.spec.queue != nil {
             return APIFailure(
@@ -138,19 +138,20 @@ final class RunControlService {
             return APIFailure(
                 status: 409, summary: summary, why: "the job has no 'reload' field",
                 next: "add one to the jobs file, such as 'reload: HUP', or run "
-                    + "'holdfast restart \(name)'", exit: .badData)
+                    + "'holdfast restart \(shell: key)'", exit: .badData)
         }
         if let token, token != document.token {
             return APIFailure(
                 status: 409, summary: summary, why: "run \(token) is not the job's current run",
-                next: "see 'holdfast history \(name)'; nothing was sent", exit: .notRunning)
+                next: "see 'holdfast history \(shell: key)'; nothing was sent", exit: .notRunning)
         }
         guard let host = record.holder?.session.host, document.token != nil else {
             return APIFailure(
                 status: 409, summary: summary,
                 why: "the job is not running: its state is \(document.stateText)",
                 next: document.phase.isWaiting
-                    ? "see 'holdfast why \(name)'" : "start it with 'holdfast start \(name)'",
+                    ? "see 'holdfast why \(shell: key)'"
+                    : "start it with 'holdfast start \(shell: key)'",
                 exit: .notRunning)
         }
         if document.phase == .frozen { return Self.failure(.frozen, document, summary) }
@@ -172,20 +173,20 @@ final class RunControlService {
         _ result: RunControl.Result?, _ document: KeyDocument, _ summary: String,
         _ timeout: Duration
     ) -> Result<Outcome, APIFailure> {
-        let (name, host) = (TerminalSanitizer.shellQuote(document.key), document.host ?? "its host")
+        let (name, host) = (document.key, document.host ?? "its host")
         switch result {
         case nil:
             return .failure(
                 .outcomeUnknown(
                     "the outcome of the request is unknown",
                     why: "\(host) reported no result within \(DurationFormat.format(timeout))",
-                    checkWith: "holdfast logs \(name)"))
+                    checkWith: "holdfast logs \(shell: name)"))
         case .refused(let refusal)?: return .failure(Self.failure(refusal, document, summary))
         case .failed(let reason)?:
             return .failure(
                 APIFailure(
                     status: Self.failedStatus, summary: "\(summary) on \(host)", why: reason,
-                    next: "see 'holdfast logs \(name)'", exit: .negative))
+                    next: "see 'holdfast logs \(shell: name)'", exit: .negative))
         case let result?: return .success(Outcome(result: result, document: document))
         }
     }
@@ -193,12 +194,12 @@ final class RunControlService {
     static func failure(_ refusal: RunControl.Refusal, _ document: KeyDocument, _ summary: String)
         -> APIFailure
     {
-        let (name, host) = (TerminalSanitizer.shellQuote(document.key), document.host ?? "its host")
-        let wait = "wait with 'holdfast whereis \(name) --timeout 5m', then try again"
+        let (name, host) = (document.key, document.host ?? "its host")
+        let wait = "wait with 'holdfast whereis \(shell: name) --timeout 5m', then try again"
         let (why, next, exit): (String, String, ExitStatusCode) =
             switch refusal {
             case .notRunning:
-                ("the run on \(host) has ended", "see 'holdfast show \(name)'", .notRunning)
+                ("the run on \(host) has ended", "see 'holdfast show \(shell: name)'", .notRunning)
             case .starting: ("the job is still starting on \(host)", wait, .temporary)
             case .frozen:
                 (
@@ -206,7 +207,10 @@ final class RunControlService {
                     .temporary
                 )
             case .stopping:
-                ("the job is stopping on \(host)", "see 'holdfast show \(name)'", .notRunning)
+                (
+                    "the job is stopping on \(host)", "see 'holdfast show \(shell: name)'",
+                    .notRunning
+                )
             case .busy:
                 (
                     "an earlier request is still in progress on \(host)", "try again later",
@@ -215,7 +219,7 @@ final class RunControlService {
             case .unsupervised:
                 (
                     "the run on \(host) was started before the job had this reload command",
-                    "run 'holdfast restart \(name)' once", .badData
+                    "run 'holdfast restart \(shell: name)' once", .badData
                 )
             }
         return APIFailure(status: 409, summary: summary, why: why, next: next, exit: exit)

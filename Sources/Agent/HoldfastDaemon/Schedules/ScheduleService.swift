@@ -240,23 +240,23 @@ final class ScheduleService {
             APIFailure(
                 status: 409, summary: "'\(key)' is not a scheduled job",
                 why: "the job has no schedule",
-                next: "to keep it from running, use 'holdfast stop \(key)'", exit: .badData)
+                next: "to keep it from running, use 'holdfast stop \(shell: key)'", exit: .badData)
         case .notScheduled: Self.notScheduled(key)
         case .running:
             APIFailure(
                 status: 409, summary: summary, why: "a run of the job is in progress or held",
                 next:
-                    "wait for the run to finish; if 'holdfast history \(key)' shows it "
-                    + "as held, run 'holdfast acknowledge \(key)'",
+                    "wait for the run to finish; if 'holdfast history \(shell: key)' shows it "
+                    + "as held, run 'holdfast acknowledge \(shell: key)'",
                 exit: .temporary)
         case .notWanted:
             APIFailure(
                 status: 409, summary: summary, why: "the job is stopped",
-                next: "start it with 'holdfast start \(key)'", exit: .negative)
+                next: "start it with 'holdfast start \(shell: key)'", exit: .negative)
         case .already:
             APIFailure(
                 status: 409, summary: summary, why: "the job has no held tick",
-                next: "see 'holdfast history \(key)'", exit: .negative)
+                next: "see 'holdfast history \(shell: key)'", exit: .negative)
         case .held, .declared, .locked, .otherPermits, .queueFull, .tooLarge, .conflict:
             self.context.failure(summary, response)
         }
@@ -267,7 +267,7 @@ final class ScheduleService {
         guard key != ClusterAlerts.key else {
             return APIFailure(
                 status: 409, summary: summary, why: "it is the 'cluster_alerts' section",
-                next: "to suppress its alerts, run 'holdfast alert silence \(key) --for 1h'",
+                next: "to suppress its alerts, run 'holdfast alert silence \(shell: key) --for 1h'",
                 exit: .badData)
         }
         return APIFailure(

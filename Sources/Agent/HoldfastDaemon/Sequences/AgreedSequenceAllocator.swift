@@ -68,7 +68,7 @@ struct AgreedSequenceAllocator {
                 failure = self.context.failure(
                     "cannot get a number from sequence '\(name)'", response,
                     next: "restore the quorum and try again; no number was issued",
-                    checkWith: "holdfast seq list \(name)")
+                    checkWith: "holdfast seq list \(shell: name)")
             default: failure = Self.contentionError(name)
             }
             completion(.failure(failure))
@@ -81,7 +81,7 @@ struct AgreedSequenceAllocator {
             why: "the sequence is held after a recovery, because the lost hosts may have "
                 + "issued numbers above \(last)",
             next: "find the highest number in use, then run "
-                + "'holdfast seq resume \(name) --above NUMBER'", exit: .temporary)
+                + "'holdfast seq resume \(shell: name) --above NUMBER'", exit: .temporary)
     }
 
     private static func contentionError(_ name: IDSequenceName) -> APIFailure {

@@ -79,7 +79,7 @@ extension AgreedSequenceRecord.Conflict {
     }
 
     private func advice(_ name: IDSequenceName) -> String {
-        "replace each void number using 'holdfast seq next \(name) --agreed'"
+        "replace each void number using 'holdfast seq next \(shell: name) --agreed'"
     }
 
     /// Returns the conflict warning for `holdfast status`, `events` and `seq list`.

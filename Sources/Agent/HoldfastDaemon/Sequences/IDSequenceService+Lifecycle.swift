@@ -24,7 +24,7 @@ extension IDSequenceService {
         }
         let exists = APIFailure(
             status: 409, summary: summary, why: "the sequence exists with other settings",
-            next: "see 'holdfast seq list \(name)', or choose another name", exit: .negative)
+            next: "see 'holdfast seq list \(shell: name)', or choose another name", exit: .negative)
         self.checkKind(name, isAgreed: true) { refusal in
             guard refusal == nil else { return completion(.failure(exists)) }
             let put = EntryPut(
@@ -69,7 +69,7 @@ extension IDSequenceService {
             guard record.fence == 0 else {
                 return refuse(
                     "the sequence is held after a recovery",
-                    "first run 'holdfast seq resume \(name) --above NUMBER'", .negative)
+                    "first run 'holdfast seq resume \(shell: name) --above NUMBER'", .negative)
             }
             guard tries > 0 else {
                 return refuse(

@@ -231,7 +231,7 @@ final class IDSequenceService {
                         status: 404,
                         summary: "cannot look up number \(number) in sequence '\(name)'",
                         why: "that number was never issued",
-                        next: "see 'holdfast seq list \(name)'", exit: .badData)
+                        next: "see 'holdfast seq list \(shell: name)'", exit: .badData)
                     return completion(.failure(failure))
                 }
                 return completion(.success(self.document(name, number)))

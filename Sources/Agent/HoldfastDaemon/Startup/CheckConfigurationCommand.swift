@@ -124,7 +124,8 @@ struct CheckConfigurationCommand {
         } else if access(file, R_OK) != 0 {
             let text = "the agent's user, \(Self.userName), cannot read the file"
             if isInstalled {
-                self.fileErrors.append("\(text); run 'chmod 644 \(file)', and check its directory")
+                self.fileErrors.append(
+                    "\(text); run 'chmod 644 \(shell: file)', and check its directory")
             } else {
                 self.notes.append("\(text) at this path; install it with mode 644")
             }
@@ -224,7 +225,7 @@ struct CheckConfigurationCommand {
             let remedy =
                 cause == .readOnlyFileSystem
                 ? "add it to ReadWritePaths= with 'systemctl edit holdfast-agent'"
-                : "run 'install -d -o \(Self.userName) \(path)'"
+                : "run 'install -d -o \(shell: Self.userName) \(shell: path)'"
             self.report(
                 field,
                 "user \(Self.userName) cannot \(needed == path ? "write to" : "create") \(path): "

@@ -136,11 +136,13 @@ struct DataDirectoryAdvice: Sendable {
         case ENOENT where step == .createDirectory, EACCES where step == .createDirectory:
             return [
                 "if this host has data, mount its disk and let user \(user) reach the directory",
-                "for a new host, run 'install -d -m 700 -o \(user) \(self.directory)'",
+                "for a new host, run 'install -d -m 700 -o \(shell: user) \(shell: self.directory)'",
             ]
         case ENOTDIR: return ["correct 'data' in \(self.file)"]
         case EACCES, EPERM:
-            return ["run 'chown -R \(user): \(self.directory)', then \(Self.startStep)"]
+            return [
+                "run 'chown -R \(shell: user): \(shell: self.directory)', then \(Self.startStep)"
+            ]
         default: return nil
         }
     }
@@ -151,8 +153,8 @@ struct DataDirectoryAdvice: Sendable {
     func rejoinSteps(_ host: String, when condition: String = "") -> [String] {
         [
             condition + self.resetStep,
-            "then \(Self.startStep), and run 'holdfast join --in-place-of \(host)' with a new invitation",
-            "if the other hosts have no quorum, run 'holdfast recover --lost \(host)' there first, "
+            "then \(Self.startStep), and run 'holdfast join --in-place-of \(shell: host)' with a new invitation",
+            "if the other hosts have no quorum, run 'holdfast recover --lost \(shell: host)' there first, "
                 + "and omit --in-place-of",
         ]
     }

@@ -144,9 +144,10 @@ package enum OfflineDataDirectoryChange: Sendable {
         let heading = "Adopted \(directory) for host \(host)."
         guard let holds = adoption.holds else {
             let options =
-                (others.isEmpty ? "" : " --lost \(others.joined(separator: ","))")
-                + (above.map { " --above \($0)" } ?? "")
-            return "\(heading)\nStart the agent, and run 'holdfast recover\(options)', which also "
+                (others.isEmpty ? [] : ["--lost", others.joined(separator: ",")])
+                + (above.map { ["--above", "\($0)"] } ?? [])
+            return
+                "\(heading)\nStart the agent, and run 'holdfast \(shell: ["recover"] + options)', which also "
                 + "uses the data in the external store. Nothing runs until then."
         }
         let lines = [

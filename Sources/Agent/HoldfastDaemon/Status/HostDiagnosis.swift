@@ -171,7 +171,7 @@ package struct HostDiagnosis {
         return (
             "this host runs with its last good configuration: \(reason). No later change "
                 + "is in effect, so access that the file revokes is still granted",
-            "fix the file until 'holdfast check \(rejected.file)' passes, then restart the agent "
+            "fix the file until 'holdfast check \(shell: rejected.file)' passes, then restart the agent "
                 + "(with systemd: 'systemctl restart holdfast-agent'). The last good copy is "
                 + "\(rejected.copy)."
         )
@@ -201,7 +201,7 @@ package struct HostDiagnosis {
             "split brain: a separate cluster runs on \(Self.list(self.foreignHosts)), so every job "
                 + "may be running twice",
             "choose the cluster to keep. In the other cluster, run 'holdfast leave' on each host, "
-                + "and 'holdfast leave --destroy \(self.clusterName)' on the last one. "
+                + "and 'holdfast leave --destroy \(shell: self.clusterName)' on the last one. "
                 + Self.rejoinHint
         )
     }
@@ -411,7 +411,7 @@ package struct HostDiagnosis {
         return (
             "hosts or guards keep failing right after they start \(Self.list(keys))",
             "a job may be the cause, for example by exhausting memory. Check its logs, and stop it "
-                + "with 'holdfast stop \(TerminalSanitizer.shellQuote(first.text))'."
+                + "with 'holdfast stop \(shell: first)'."
         )
     }
 
@@ -421,7 +421,7 @@ package struct HostDiagnosis {
         return (
             "the schedule of \(key)\(others > 0 ? " and \(others) more" : "") is blocked, because "
                 + "the clock was set back",
-            "if the clock is correct now, run 'holdfast delete \(TerminalSanitizer.shellQuote(key.text))' "
+            "if the clock is correct now, run 'holdfast delete \(shell: key)' "
                 + "and apply the job again. 'holdfast ps --failed' lists all affected jobs."
         )
     }

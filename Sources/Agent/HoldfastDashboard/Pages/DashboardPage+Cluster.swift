@@ -72,7 +72,7 @@ extension DashboardPage {
                 .bad,
                 "The alert '\(delivery.subject)' was not delivered, "
                     + (delivery.retrying ? "and is being retried" : "and is no longer retried")
-                    + ". Run 'holdfast show \(delivery.key)'.")
+                    + ". Run 'holdfast show \(shell: delivery.key)'.")
         }
         return self.render(
             "alerts", title: "Alerts", section: "alerts",

@@ -66,7 +66,8 @@ extension JobsFile {
                         "\(quoted(others[0].text)) and \(quoted(job.key.text)) get the same number "
                             + "from '\(sequence)' if they run on the same host; for a number per "
                             + "job, replace 'number' and start the command with 'holdfast lock "
-                            + "ids/\(sequence) -n \(Limits.lockPermitCount) --number --'")
+                            + "ids/\(shell: sequence) -n \(shell: Limits.lockPermitCount) --number --'"
+                    )
                 }
                 sequenceUsers[sequence, default: []].append(job.key)
             }

@@ -226,8 +226,7 @@ extension TaskDocument {
     package static func retryCommand(_ id: String, in queue: String) -> String {
         let words = [queue, id]
         let separator = words.contains { $0.hasPrefix("-") } ? ["--"] : []
-        return (["holdfast queue retry"] + separator + words.map(TerminalSanitizer.shellQuote))
-            .joined(separator: " ")
+        return "holdfast queue retry \(shell: separator + words)"
     }
 }
 

@@ -31,50 +31,19 @@ package enum TerminalSanitizer {
         return result
     }
 
-    /// Returns `text` as a single shell word, quoted only if necessary.
+    /// Returns `text` as a single shell word for display, quoted only if necessary.
+    ///
+    /// A command in a hint uses `ShellWord` instead, which is harder to read and to paste wrongly.
     package static func shellQuote(_ text: String) -> String {
-        // zsh expands a leading `=`, as in `=ls`, to the path of a program.
-        if !text.isEmpty, text.utf8.first != UInt8(ascii: "="),
-            text.unicodeScalars.allSatisfy(Self.isShellSafe)
-        {
-            return text
-        }
-        if text.unicodeScalars.contains(where: Self.isControl) { return Self.ansiCQuote(text) }
+        if ShellWord.isPlain(text) { return text }
+        if text.unicodeScalars.contains(where: Self.isControl) { return ShellWord.encode(text) }
         var quoted = "'"
-        for scalar in text.unicodeScalars { quoted += scalar == "'" ? "'\\''" : String(scalar) }
-        return quoted + "'"
-    }
-
-    /// Returns `text` in the ANSI-C quoting that bash and zsh understand, such as `$'\u202e'`.
-    private static func ansiCQuote(_ text: String) -> String {
-        var quoted = "$'"
         for scalar in text.unicodeScalars {
-            if Self.isControl(scalar) {
-                let digits = String(scalar.value, radix: 16)
-                let width = scalar.value > 0xFFFF ? 8 : 4
-                quoted += width == 8 ? "\\U" : "\\u"
-                quoted += String(repeating: "0", count: width - digits.count) + digits
-            } else {
-                if scalar == "'" || scalar == "\\" { quoted += "\\" }
-                quoted.unicodeScalars.append(scalar)
-            }
+            // In fish, a backslash is an escape character even inside single quotes.
+            quoted += scalar == "'" || scalar == "\\" ? "'\\\(scalar)'" : String(scalar)
         }
         return quoted + "'"
     }
 
     private static func isControl(_ scalar: Unicode.Scalar) -> Bool { scalar.isTerminalControl }
-
-    private static func isShellSafe(_ scalar: Unicode.Scalar) -> Bool {
-        switch scalar.value {
-        case 0x30...0x39, 0x41...0x5A, 0x61...0x7A: return true
-        case 0...0x7F: return "_@%+=:,./-".unicodeScalars.contains(scalar)
-        default: break
-        }
-        switch scalar.properties.generalCategory {
-        case .uppercaseLetter, .lowercaseLetter, .titlecaseLetter, .modifierLetter, .otherLetter,
-            .nonspacingMark, .spacingMark, .decimalNumber:
-            return true
-        default: return false
-        }
-    }
 }

@@ -45,7 +45,7 @@ extension Node {
         case .gaveUp:
             self.outbox.logEvent(
                 .restartLimitReached, key: key, token: now.token,
-                "restart limit reached; run 'holdfast start \(key)' to try again")
+                "restart limit reached; run 'holdfast start \(shell: key)' to try again")
         }
     }
 

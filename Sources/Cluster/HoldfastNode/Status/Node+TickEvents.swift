@@ -13,7 +13,7 @@ extension Node {
             self.outbox.logEvent(
                 .held, key: key, host: held.result.host, token: held.result.token,
                 "tick \(self.text(held.run.tick, record)) is held because its host "
-                    + "failed during the run. Resolve it with 'holdfast acknowledge \(key)'")
+                    + "failed during the run. Resolve it with 'holdfast acknowledge \(shell: key)'")
         }
         guard let run = now.run, let started = run.startedAt, before.run?.startedAt != started,
             let limit = record.job?.spec.schedule?.lateThreshold, !run.isManual, run.attempt == 1

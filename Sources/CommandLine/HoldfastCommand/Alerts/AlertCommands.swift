@@ -54,8 +54,8 @@ struct AlertListCommand: ParsableCommand {
         throw CommandFailure(
             summary: "cannot deliver \(Formatting.count(list.undelivered.count, "alert"))",
             why: "the alert command has failed",
-            next: "see 'holdfast show \(first.key)'. Try again with 'holdfast restart "
-                + "\(first.key)', or discard the alert with 'holdfast delete \(first.key)'",
+            next: "see 'holdfast show \(shell: first.key)'. Try again with 'holdfast restart "
+                + "\(shell: first.key)', or discard the alert with 'holdfast delete \(shell: first.key)'",
             exitStatus: .negative)
     }
 
@@ -152,8 +152,9 @@ struct AlertTestCommand: ParsableCommand {
             throw CommandFailure(
                 summary: "'\(field)' of '\(self.key)' has not finished",
                 why: document.reason ?? "its state is \(document.stateText)",
-                next: "follow it with 'holdfast logs \(document.key) --follow', or stop it with "
-                    + "'holdfast delete \(document.key)'", exitStatus: .temporary)
+                next:
+                    "follow it with 'holdfast logs \(shell: document.key) --follow', or stop it with "
+                    + "'holdfast delete \(shell: document.key)'", exitStatus: .temporary)
         }
         guard last.hasSucceeded else {
             throw CommandFailure(

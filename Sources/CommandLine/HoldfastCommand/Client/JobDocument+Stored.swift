@@ -16,7 +16,7 @@ extension JobDocument {
                 summary: "this version of holdfast cannot read the definition of '\(key)'",
                 why: error.why,
                 next: "upgrade it to the agent's version, or run "
-                    + "'holdfast get \(TerminalSanitizer.shellQuote(key.text)) -o json'",
+                    + "'holdfast get \(shell: key) -o json'",
                 exitStatus: .unavailable)
         }
     }

@@ -113,7 +113,7 @@ enum CommandEquivalentHints {
 
     static func hint(forCommand name: String) -> String? {
         Self.commands.first { $0.foreignNames.contains(name) }
-            .map { "to \($0.purpose), run 'holdfast \($0.usage)'" }
+            .map { "to \($0.purpose), run '\("holdfast " + $0.usage)'" }
     }
 
     /// Returns a hint for an unknown option, usually the entry of `names` that is closest in
@@ -132,7 +132,7 @@ enum CommandEquivalentHints {
             return "to select a run, use --run last, --run failed or --run TOKEN"
         case (_, "-f"), (_, "--file"), (_, "--filename"):
             guard ["apply", "check", "diff", "backup"].contains(command) else { break }
-            return "pass the file as an argument: holdfast \(command) FILE"
+            return "pass the file as an argument: holdfast \(shell: command) FILE"
         default: break
         }
         let synonym = Self.synonyms.map { $0.split(separator: " ").map(String.init) }

@@ -42,8 +42,9 @@ extension CompletionKind {
     ) -> Self {
         .custom { _, _, prefix in
             let names = (try? query(HoldfastClient(), prefix)) ?? []
-            // The shell prints candidates unescaped, so omit names that contain control characters.
-            return names.filter { TerminalSanitizer.sanitize($0) == $0 }
+            // Any user can choose a name. Bash expands the candidates, and one that begins with a
+            // dash would become an option.
+            return names.filter { ShellWord.isPlain($0) && $0.utf8.first != UInt8(ascii: "-") }
         }
     }
 }

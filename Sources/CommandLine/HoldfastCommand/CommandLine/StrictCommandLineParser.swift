@@ -194,7 +194,7 @@ struct StrictCommandLineParser {
 
     private static func helpHint(_ path: [String]) -> String {
         path.isEmpty
-            ? "see 'holdfast help --all'" : "see 'holdfast \(path.joined(separator: " ")) --help'"
+            ? "see 'holdfast help --all'" : "see 'holdfast \(shell: path) --help'"
     }
 
     private static func unknownCommandError(
@@ -222,7 +222,7 @@ struct StrictCommandLineParser {
                 "option '\(word)' comes before the command",
                 next: ["-v", "-V", "-version"].contains(word)
                     ? "to print the version, run 'holdfast --version'"
-                    : "put options after the command: holdfast COMMAND \(word)")
+                    : "put options after the command: holdfast COMMAND \(shell: word)")
         }
         let why = "'\(name)' has no option '\(option)'"
         let dashHint = Self.dashHint(word, path, command, hasKey: !positionals.isEmpty)
@@ -254,7 +254,7 @@ struct StrictCommandLineParser {
         let other = Self.dashHint(word, path, command, hasKey: true).map { ", or \($0)" } ?? ""
         return .usage(
             "\(word) comes after the argument '\(first)'",
-            next: "run 'holdfast \(path.joined(separator: " ")) \(word)'\(other)")
+            next: "run 'holdfast \(shell: path) \(shell: word)'\(other)")
     }
 
     private static let commandHint = "put the command to run, with its options, after '--'"
@@ -265,13 +265,12 @@ struct StrictCommandLineParser {
     private static func dashHint(
         _ word: String, _ path: [String], _ command: CommandHelpDump, hasKey: Bool
     ) -> String? {
-        let (name, word) = (path.joined(separator: " "), TerminalSanitizer.shellQuote(word))
         if command.takesCommand, hasKey { return Self.commandHint }
         guard command.positionalCount > 0 else { return nil }
         // Only top-level commands accept a second '--'; see `withKeyFirst`.
         if command.takesCommand, path.count > 1 { return nil }
-        return "put '--' before an argument that starts with a dash: holdfast \(name)"
-            + (hasKey ? " … -- \(word)" : " -- \(word)")
+        return "put '--' before an argument that starts with a dash: holdfast \(shell: path)"
+            + (hasKey ? " … -- \(shell: word)" : " -- \(shell: word)")
             + (command.takesCommand ? " -- COMMAND" : "")
     }
 

@@ -124,9 +124,9 @@ struct ApplyOptions: ParsableArguments {
         if action != .report, let row = result.results.first(where: { $0.runs == false }),
             row.outcome == .unchanged, Self.isUndoAdvisable(row.key, client)
         {
-            let key = TerminalSanitizer.shellQuote(row.key)
+            let key = row.key
             hints[row.key] =
-                "run 'holdfast show \(key)' for the cause, or roll back with 'holdfast undo \(key)'"
+                "run 'holdfast show \(shell: key)' for the cause, or roll back with 'holdfast undo \(shell: key)'"
         }
         return (result, hints)
     }
@@ -272,7 +272,7 @@ struct ApplyOptions: ParsableArguments {
         let notes = [
             row.error ?? row.note, row.previousSet.map { "moved from set \($0)" },
             advisesUndo
-                ? "roll back with 'holdfast undo \(TerminalSanitizer.shellQuote(row.key))'" : nil,
+                ? "roll back with 'holdfast undo \(shell: row.key)'" : nil,
         ]
         return [
             .init(TerminalSanitizer.shellQuote(row.key)),
@@ -294,7 +294,7 @@ struct ApplyOptions: ParsableArguments {
         guard failed + unknown > 0 else {
             let notRunning = result.results.filter { $0.runs == false }
             guard let first = notRunning.first else { return }
-            let key = TerminalSanitizer.shellQuote(first.key)
+            let key = first.key
             let reverted = notRunning.count { $0.reverted == true }
             guard reverted == 0 else {
                 throw CommandFailure(
@@ -311,7 +311,7 @@ struct ApplyOptions: ParsableArguments {
                 why: (notRunning.count == 1 ? "" : "for example, ")
                     + "\(first.key) \(first.note ?? "")",
                 next: hints[first.key]
-                    ?? "run 'holdfast show \(key)' for the cause and the job's last output",
+                    ?? "run 'holdfast show \(shell: key)' for the cause and the job's last output",
                 exitStatus: .negative)
         }
         throw CommandFailure(

@@ -67,10 +67,9 @@ struct DeleteCommand: ParsableCommand {
         if self.json { try Output.json(document) }
         client.warnOfDependents(of: [key.text])
         if document.tasks != nil {
-            let name = TerminalSanitizer.shellQuote(key.text)
             Output.error(
                 "holdfast: the queue's tasks are kept, but no more will start; "
-                    + "list them with 'holdfast queue list \(name)'")
+                    + "list them with 'holdfast queue list \(shell: key)'")
         }
         guard let host = document.host else { return }
         Output.error(

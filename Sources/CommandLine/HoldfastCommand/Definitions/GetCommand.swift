@@ -121,7 +121,7 @@ struct GetCommand: ParsableCommand {
             why: document.lock == nil
                 ? "no such job" : "the name belongs to a lock, not a job",
             next:
-                "run 'holdfast whereis \(TerminalSanitizer.shellQuote(document.key))' to see its state",
+                "run 'holdfast whereis \(shell: document.key)' to see its state",
             exitStatus: .unknownKey)
     }
 

@@ -58,7 +58,7 @@ extension JobRevisionList {
             why: revision == nil
                 ? "it does not exist, is too old, or was applied again under a higher number"
                 : "its definition was too large to keep",
-            next: "run 'holdfast revisions \(TerminalSanitizer.shellQuote(key.text))' to list the "
+            next: "run 'holdfast revisions \(shell: key)' to list the "
                 + "revisions", exitStatus: .unknownKey)
     }
 }
@@ -74,7 +74,7 @@ extension HoldfastClient {
             summary: "'\(key)' has no revisions",
             why:
                 "it was created by 'holdfast run' or 'holdfast queue add', not by 'holdfast apply'",
-            next: "run 'holdfast get \(TerminalSanitizer.shellQuote(key))' to see its definition",
+            next: "run 'holdfast get \(shell: key)' to see its definition",
             exitStatus: .unknownKey)
     }
 }

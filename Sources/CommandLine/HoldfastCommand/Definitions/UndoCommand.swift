@@ -50,15 +50,14 @@ struct UndoCommand: ParsableCommand {
     }
 
     private func noTarget(_ list: JobRevisionList) -> CommandFailure {
-        let key = TerminalSanitizer.shellQuote(self.key.text)
         let hasEarlier = list.revisions.count > 1
         return CommandFailure(
             summary: "cannot roll back '\(self.key)'",
             why: hasEarlier ? "no earlier revision ran well" : "the job has no earlier revision",
             next: hasEarlier
-                ? "choose one from 'holdfast revisions \(key)', and run 'holdfast undo \(key) "
+                ? "choose one from 'holdfast revisions \(shell: self.key)', and run 'holdfast undo \(shell: self.key) "
                     + "--to REVISION'"
-                : "apply a corrected jobs file, or run 'holdfast stop \(key)'",
+                : "apply a corrected jobs file, or run 'holdfast stop \(shell: self.key)'",
             exitStatus: .unknownKey)
     }
 }

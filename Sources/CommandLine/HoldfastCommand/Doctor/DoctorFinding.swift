@@ -58,7 +58,7 @@ extension DoctorMeasurements {
             return [
                 DoctorFinding(
                     subject, .failure, (errors.first ?? "cannot check \(check.file)") + more,
-                    next: "fix the file until 'holdfast check \(check.file)' passes")
+                    next: "fix the file until 'holdfast check \(shell: check.file)' passes")
             ]
         }
         return [DoctorFinding(subject, .ok, "\(check.file) has no errors")]

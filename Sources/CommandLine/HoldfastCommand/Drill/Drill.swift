@@ -34,7 +34,6 @@ final class Drill {
     private var isRestoring = false
 
     private var key: String { self.plan.key }
-    private var quotedKey: String { TerminalSanitizer.shellQuote(self.plan.key) }
     private var isInterrupted: Bool { TerminationSignalRecorder.exitStatus != nil }
     private var isCanceled: Bool { self.isInterrupted && !self.isRestoring }
 
@@ -301,7 +300,7 @@ final class Drill {
         step.fail(
             "not ready after \(DurationFormat.format(self.timeout)): "
                 + (state ?? "the cluster did not respond"),
-            hint: "see 'holdfast show \(self.quotedKey)', or allow more time with --timeout")
+            hint: "see 'holdfast show \(shell: self.plan.key)', or allow more time with --timeout")
     }
 
     /// Fails the step unless the run stays up for `minHealthyTime`.
@@ -320,7 +319,7 @@ final class Drill {
             guard let run = self.firstRun(of: step, above: token - 1, document) else {
                 return step.fail(
                     "the run did not stay up: the job is \(document.stateText)",
-                    hint: "see 'holdfast history \(self.quotedKey)'")
+                    hint: "see 'holdfast history \(shell: self.plan.key)'")
             }
             return self.fail(&step, with: run)
         } while ContinuousClock.now < end && !CommandDeadline.isOverdue
@@ -368,7 +367,7 @@ final class Drill {
             ? missing?.hint
                 ?? "fix the cause on \(run.host), or restrict the job to other hosts with "
                 + "'hosts.require'"
-            : "see 'holdfast logs \(self.quotedKey) --run \(run.token)'"
+            : "see 'holdfast logs \(shell: self.plan.key) --run \(shell: run.token)'"
         step.host = run.host
         step.fail(
             Formatting.explainExecFailure(RunFormat.outcome(run), self.plan.job),

@@ -27,7 +27,7 @@ struct DrillPlan {
 
     /// Checks that a key is a job that is running and could fail over.
     static func checkState(of document: KeyDocument) throws(CommandFailure) {
-        let name = TerminalSanitizer.shellQuote(document.key)
+        let name = document.key
         func refusal(_ why: String, _ next: String, _ exit: ExitStatusCode) -> CommandFailure {
             CommandFailure(
                 summary: "cannot rehearse the failover of '\(document.key)'", why: why, next: next,
@@ -43,7 +43,7 @@ struct DrillPlan {
         } else if document.timeZone != nil {
             throw refusal(
                 "it is a scheduled job, and a drill would run it outside its schedule",
-                "\(check), or try one run with 'holdfast run-now \(name)'", .badData)
+                "\(check), or try one run with 'holdfast run-now \(shell: name)'", .badData)
         } else if case .object(let restart)? = document.job?.fields["restart"],
             restart.contains(where: { $0.name == "policy" && $0.value == .string("never") })
         {
@@ -55,8 +55,8 @@ struct DrillPlan {
         throw refusal(
             "it is not running: its state is \(document.stateText)",
             [.stopped, .finished, .failed].contains(document.phase)
-                ? "start it with 'holdfast start \(name)', then try again"
-                : "wait with 'holdfast whereis \(name) --timeout 5m', or see 'holdfast why \(name)'",
+                ? "start it with 'holdfast start \(shell: name)', then try again"
+                : "wait with 'holdfast whereis \(shell: name) --timeout 5m', or see 'holdfast why \(shell: name)'",
             .notRunning)
     }
 
@@ -99,7 +99,7 @@ struct DrillPlan {
         throw CommandFailure(
             summary: "cannot rehearse the failover of '\(document.key)'",
             why: "it \(document.warning ?? "could not start again")",
-            next: "see 'holdfast show \(TerminalSanitizer.shellQuote(dependency))'",
+            next: "see 'holdfast show \(shell: dependency)'",
             exitStatus: .notRunning)
     }
 

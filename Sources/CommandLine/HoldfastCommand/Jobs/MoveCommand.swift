@@ -88,13 +88,12 @@ struct MoveCommand: ParsableCommand {
     private func check(
         _ document: KeyDocument, from before: KeyDocument, token: Token
     ) throws(CommandFailure) {
-        let key = TerminalSanitizer.shellQuote(self.key.text)
         if let last = document.last, last.token > token, last.failed {
             throw CommandFailure(
                 summary: "cannot move job '\(self.key)'", why: Formatting.outcome(last),
                 next: document.phase == .failed
-                    ? "fix the error, then run 'holdfast start \(key)'"
-                    : "the job is restarted automatically; see 'holdfast history \(key)'",
+                    ? "fix the error, then run 'holdfast start \(shell: self.key)'"
+                    : "the job is restarted automatically; see 'holdfast history \(shell: self.key)'",
                 exitStatus: .negative)
         }
         guard document.phase == .running, let host = document.host,
@@ -104,7 +103,7 @@ struct MoveCommand: ParsableCommand {
             throw CommandFailure(
                 summary: "job '\(self.key)' has not moved yet",
                 why: "it is still stopping on \(host)",
-                next: "the move continues; check it with 'holdfast whereis \(key)'",
+                next: "the move continues; check it with 'holdfast whereis \(shell: self.key)'",
                 exitStatus: .notRunning)
         }
         throw CommandFailure(

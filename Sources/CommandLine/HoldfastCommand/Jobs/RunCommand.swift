@@ -185,7 +185,7 @@ struct RunCommand: ParsableCommand {
             ? "different options" : "a different command"
         Output.error(
             "holdfast: job \(key) already exists with \(difference) and was not changed; "
-                + "see 'holdfast get \(key)'")
+                + "see 'holdfast get \(shell: self.key)'")
     }
 
     private static func parseRestartCondition(_ text: String) throws -> RestartPolicy.Condition {

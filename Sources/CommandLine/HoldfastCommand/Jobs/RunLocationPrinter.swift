@@ -43,7 +43,7 @@ enum RunLocationPrinter {
                     next: last.exitReason == .failedToStart
                         ? "fix the error, then run the command again"
                         : last.hint(for: document.key)
-                            ?? "run 'holdfast logs \(TerminalSanitizer.shellQuote(document.key))' to see "
+                            ?? "run 'holdfast logs \(shell: document.key)' to see "
                             + "its output",
                     exitStatus: .negative)
             }
@@ -63,13 +63,12 @@ enum RunLocationPrinter {
     }
 
     private static func notRunning(_ document: KeyDocument) -> CommandFailure {
-        let key = TerminalSanitizer.shellQuote(document.key)
-        return CommandFailure(
+        CommandFailure(
             summary: document.phase == .unknown
                 ? "cannot determine whether '\(document.key)' is running"
                 : "'\(document.key)' is not \(document.ready == false && document.phase == .starting ? "ready" : "running")",
             why: Self.cause(document),
-            next: Self.hint(document, key),
+            next: Self.hint(document),
             exitStatus: document.phase == .unknown ? .unavailable : .notRunning)
     }
 
@@ -89,29 +88,31 @@ enum RunLocationPrinter {
         return why
     }
 
-    private static func hint(_ document: KeyDocument, _ key: String) -> String {
+    private static func hint(_ document: KeyDocument) -> String {
+        let key = document.key
         if document.hasFailed, document.phase != .stopped,
             let hint = document.last?.hint(for: document.key)
         {
-            return document.phase == .failed ? "\(hint); then run 'holdfast start \(key)'" : hint
+            return document.phase == .failed
+                ? "\(hint); then run 'holdfast start \(shell: key)'" : hint
         }
         // A job that failed to start has no log to check.
         let hasRun = document.last?.exitReason != .failedToStart
         return switch document.phase {
         case .unknown: "try again in a few seconds, or run 'holdfast status'"
-        case .stopped, .finished: "start it with 'holdfast start \(key)'"
-        case .failed where !hasRun: "fix the error, then run 'holdfast start \(key)'"
-        case .failed: "check 'holdfast logs \(key)', then run 'holdfast start \(key)'"
+        case .stopped, .finished: "start it with 'holdfast start \(shell: key)'"
+        case .failed where !hasRun: "fix the error, then run 'holdfast start \(shell: key)'"
+        case .failed: "check 'holdfast logs \(shell: key)', then run 'holdfast start \(shell: key)'"
         case .scheduled where document.tasks != nil:
-            "run 'holdfast queue list \(key)' to list the queue's tasks"
+            "run 'holdfast queue list \(shell: key)' to list the queue's tasks"
         case .scheduled where document.isClusterAlerts:
             "run 'holdfast alert list' to list the cluster's problems"
         case _ where document.phase.isWaiting && !hasRun:
             "fix the error; the job is retried automatically"
         case .scheduled, .pending, .backoff:
-            "wait with 'holdfast whereis \(key) --timeout 1m', or check 'holdfast logs \(key)'"
+            "wait with 'holdfast whereis \(shell: key) --timeout 1m', or check 'holdfast logs \(shell: key)'"
         case .starting, .running, .locked, .stopping:
-            "wait with 'holdfast whereis \(key) --timeout 1m'"
+            "wait with 'holdfast whereis \(shell: key) --timeout 1m'"
         case .frozen:
             "the job resumes or fails over automatically; check the quorum with "
                 + "'holdfast status'"

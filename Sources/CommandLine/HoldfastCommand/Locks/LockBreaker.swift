@@ -28,7 +28,7 @@ struct LockBreaker {
         while all, !lock.waiters.isEmpty {
             let timeLeft = deadline - ContinuousClock.now
             guard timeLeft > .zero else { throw self.waitersRemainError(lock.waiters[0]) }
-            let cleared = try self.client.wait(checkWith: "holdfast whereis \(self.key)") {
+            let cleared = try self.client.wait(checkWith: "holdfast whereis \(shell: self.key)") {
                 try await $0.clearLockQueue(self.key.text, wait: min(timeLeft, Self.attemptTimeout))
             }
             guard let remaining = cleared.lock else { return }
@@ -43,7 +43,7 @@ struct LockBreaker {
         guard let token = holder.token else { return }
         while true {
             let timeLeft = max(.zero, deadline - ContinuousClock.now)
-            let document = try self.client.wait(checkWith: "holdfast whereis \(self.key)") {
+            let document = try self.client.wait(checkWith: "holdfast whereis \(shell: self.key)") {
                 try await $0.breakLock(
                     self.key.text, token: FencingToken(rawValue: token),
                     wait: min(timeLeft, Self.attemptTimeout))
@@ -72,7 +72,7 @@ struct LockBreaker {
         CommandFailure(
             summary: "cannot break '\(self.key)'", why: "it is a job, not a lock",
             next:
-                "to stop the job, run 'holdfast stop \(TerminalSanitizer.shellQuote(self.key.text))'",
+                "to stop the job, run 'holdfast stop \(shell: self.key)'",
             exitStatus: .badData)
     }
 

@@ -81,7 +81,7 @@ final class LockHolderCommandMonitor {
     }
 
     /// The command with which the user can check the lock.
-    private var inspectionCommand: String { "holdfast whereis \(self.key)" }
+    private var inspectionCommand: String { "holdfast whereis \(shell: self.key)" }
 
     // MARK: - Acquiring
 

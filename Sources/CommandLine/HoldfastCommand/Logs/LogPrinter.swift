@@ -54,7 +54,7 @@ struct LogPrinter: Sendable {
         {
             self.printNotice(
                 "has no matching output. The run may have failed to start or printed nothing, or "
-                    + "its log was rotated. See 'holdfast history \(TerminalSanitizer.shellQuote(self.key.text))'"
+                    + "its log was rotated. See 'holdfast history \(shell: self.key)'"
             )
         }
         return isComplete

@@ -135,7 +135,7 @@ struct LogsCommand: ParsableCommand {
             throw CommandFailure(
                 summary: "no logs to show", why: "no matching run was found",
                 next:
-                    "run 'holdfast history \(TerminalSanitizer.shellQuote(keys[0].text))' to list "
+                    "run 'holdfast history \(shell: keys[0])' to list "
                     + "the runs, or use --since",
                 exitStatus: .notRunning)
         }

@@ -1,4 +1,5 @@
 internal import HoldfastAPI
+internal import HoldfastCore
 
 extension RunDocument {
     /// Whether the cause of the run's failure shows that it never became ready.
@@ -9,7 +10,7 @@ extension RunDocument {
 
     /// The next step for a run that Holdfast or the kernel ended, or `nil` if none is known.
     func hint(for key: String) -> String? {
-        let logs = "'holdfast logs \(TerminalSanitizer.shellQuote(key)) --run \(self.token)'"
+        let logs = "'holdfast logs \(shell: key) --run \(shell: self.token)'"
         switch self.cause {
         case .outOfMemory?: return "raise 'limits.memory', or reduce the job's memory use"
         case .notReady?:

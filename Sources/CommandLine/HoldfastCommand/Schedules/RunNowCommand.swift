@@ -55,21 +55,19 @@ struct RunNowCommand: ParsableCommand {
 
     @OptionGroup var connection: ConnectionOptions
 
-    private var quotedKey: String { TerminalSanitizer.shellQuote(self.key.text) }
-
     func run() throws {
         let client = try self.connection.client()
         let timer = try client.wait { try await $0.runNow(self.key.text) }
         guard self.wait else {
             guard !self.json else { return try Output.json(timer) }
             return Output.line(
-                "requested a run of '\(self.key)'; see 'holdfast history \(self.key)' for "
+                "requested a run of '\(self.key)'; see 'holdfast history \(shell: self.key)' for "
                     + "the result")
         }
         guard let time = timer.manualTick else {
             throw CommandFailure(
                 summary: "job '\(self.key)' did not run", why: "another request canceled the run",
-                next: "see 'holdfast history \(self.quotedKey)'", exitStatus: .negative)
+                next: "see 'holdfast history \(shell: self.key)'", exitStatus: .negative)
         }
         // The times are in the job's zone, like those of 'history'.
         let formatter = RelativeTimeFormatter.of(zone: timer.timeZone)
@@ -84,8 +82,8 @@ struct RunNowCommand: ParsableCommand {
             return
         }
         let hint =
-            tick.token.map { "holdfast logs \(self.quotedKey) --run \($0)" }
-            ?? "holdfast history \(self.quotedKey)"
+            tick.token.map { "holdfast logs \(shell: self.key) --run \(shell: $0)" }
+            ?? "holdfast history \(shell: self.key)"
         Output.report(
             CommandFailure(summary: text, why: "", next: "see '\(hint)'", exitStatus: .negative))
         throw ExitCode(status)
@@ -124,7 +122,7 @@ struct RunNowCommand: ParsableCommand {
         }
         throw APIFailure(
             status: 504, summary: "stopped waiting for the run of '\(self.key)'", why: state,
-            next: "the run was not canceled; see 'holdfast history \(self.quotedKey)' for its "
+            next: "the run was not canceled; see 'holdfast history \(shell: self.key)' for its "
                 + "result", exit: .temporary)
     }
 

@@ -122,7 +122,7 @@ struct ResumeCommand: ParsableCommand {
         guard let timer else {
             return try self.options.show(client.wait { try await $0.resumeQueue(self.key.text) })
         }
-        let start = "holdfast start \(TerminalSanitizer.shellQuote(self.key.text))"
+        let start = "holdfast start \(shell: self.key)"
         let next =
             timer.state == .stopped
             ? ", but the job is stopped; run '\(start)' to start it"

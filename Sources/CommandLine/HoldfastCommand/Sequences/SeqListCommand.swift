@@ -77,7 +77,7 @@ struct SeqListCommand: ParsableCommand {
         if sequence.held == true {
             lines.append(
                 "held after a recovery; to release it, run 'holdfast seq resume "
-                    + "\(sequence.sequence) --above NUMBER'")
+                    + "\(shell: sequence.sequence) --above NUMBER'")
         }
         if let warning = sequence.warning { lines.append("warning: \(warning)") }
         var table = Table(

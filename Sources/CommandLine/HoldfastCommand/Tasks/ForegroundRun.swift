@@ -202,7 +202,7 @@ final class ForegroundRun: Sendable {
         throw CommandFailure(
             summary: "cannot determine the result of job '\(self.key)'",
             why: "another client has started the job again",
-            next: "see 'holdfast history \(TerminalSanitizer.shellQuote(self.key.text))'",
+            next: "see 'holdfast history \(shell: self.key)'",
             exitStatus: .inputOutput)
     }
 
@@ -211,7 +211,7 @@ final class ForegroundRun: Sendable {
             return CommandFailure(
                 summary: "job '\(self.key)' was left running", why: "another client started it",
                 next:
-                    "to stop the job, run 'holdfast stop \(TerminalSanitizer.shellQuote(self.key.text))'",
+                    "to stop the job, run 'holdfast stop \(shell: self.key)'",
                 exitStatus: .temporary)
         }
         return CommandFailure(
@@ -240,7 +240,7 @@ final class ForegroundRun: Sendable {
                 else {
                     throw APIFailure.outcomeUnknown(
                         "the outcome of job '\(self.key)' is unknown", why: failure.why,
-                        checkWith: "holdfast history \(TerminalSanitizer.shellQuote(self.key.text))"
+                        checkWith: "holdfast history \(shell: self.key)"
                     )
                 }
                 usleep(200_000)

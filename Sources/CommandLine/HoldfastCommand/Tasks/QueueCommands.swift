@@ -32,7 +32,7 @@ struct QueueCommand: ParsableCommand {
 
     /// Returns the command that lists the tasks of a queue.
     static func list(_ queue: Key) -> String {
-        "holdfast queue list \(TerminalSanitizer.shellQuote(queue.text))"
+        "holdfast queue list \(shell: queue)"
     }
 }
 
