@@ -87,6 +87,7 @@ def membership():
     call("GET", "/readyz", status=503)
     call("GET", "/v1/status")
     call("POST", "/v1/cluster/init", name="test")
+    call("DELETE", "/v1/cluster/invite")
     call("POST", "/v1/cluster/voters", count=1)
     call("POST", "/v1/cluster/voter-replacement", after=3600)
     join(h2)

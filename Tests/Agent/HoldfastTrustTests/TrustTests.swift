@@ -1,7 +1,8 @@
 import HoldfastAddresses
 import HoldfastCore
-import HoldfastTrust
 import Testing
+
+@testable import HoldfastTrust
 
 @Suite("Host keys and invitations")
 struct TrustTests {
@@ -68,25 +69,32 @@ struct TrustTests {
         #expect(throws: HostKeyError.invalidKey) { try HostKey(pem: text) }
     }
 
-    @Test("A message is authentic only for its content, its two endpoints and its direction")
-    func messageAuthentication() throws {
-        let verifier = InvitationSecretHash(of: Self.invitation())
-        let message = HMACJoinMessage(
-            [1, 2, 3], invitationID: 9, verifier: verifier, by: .joiner, joiner: Self.joiner,
+    @Test(
+        "A message is authentic only for its content, its two endpoints and its direction",
+        arguments: [true, false])
+    func messageAuthentication(isRequest: Bool) throws {
+        let verifier = InvitationVerifier(of: Self.invitation())
+        let response = AuthenticatedJoinMessage(
+            response: [1, 2, 3], invitationID: 9, verifier: verifier, joiner: Self.joiner,
             member: Self.member)
+        let request = AuthenticatedJoinMessage(
+            request: [1, 2, 3], with: Self.invitation(), joiner: Self.joiner, member: Self.member)
+        let message = isRequest ? request : response
         func isValid(
-            _ message: HMACJoinMessage, by verifier: InvitationSecretHash,
-            _ sender: HMACJoinMessage.SenderRole = .joiner,
-            joiner: Identifier128 = Self.joiner,
-            member: Identifier128 = Self.member
-        ) -> Bool { message.isAuthentic(by: verifier, sender, joiner: joiner, member: member) }
-        let read = try HMACJoinMessage(bytes: message.bytes)
-        #expect(read == message && HMACJoinMessage.hasFormatPrefix(message.bytes))
+            _ message: AuthenticatedJoinMessage, by verifier: InvitationVerifier,
+            joiner: Identifier128 = Self.joiner, member: Identifier128 = Self.member
+        ) -> Bool {
+            isRequest
+                ? message.isRequest(for: verifier, joiner: joiner, member: member)
+                : message.isResponse(for: verifier, joiner: joiner, member: member)
+        }
+        let read = try AuthenticatedJoinMessage(bytes: message.bytes)
+        #expect(read == message && AuthenticatedJoinMessage.hasFormatPrefix(message.bytes))
         // A join request without an invitation starts with its own version.
-        #expect(!(0..<0x80).contains { HMACJoinMessage.hasFormatPrefix([$0]) })
+        #expect(!(0..<0x80).contains { AuthenticatedJoinMessage.hasFormatPrefix([$0]) })
         #expect(isValid(read, by: verifier))
-        #expect(!isValid(read, by: InvitationSecretHash(of: Self.invitation(6))))
-        #expect(!isValid(read, by: verifier, .member))
+        #expect(!isValid(read, by: InvitationVerifier(of: Self.invitation(6))))
+        #expect(!isValid(isRequest ? response : request, by: verifier))
         // A man in the middle presents different keys.
         let other = Identifier128(high: 3, low: 3)
         #expect(!isValid(read, by: verifier, joiner: other))
@@ -100,12 +108,29 @@ struct TrustTests {
         for index in message.bytes.indices {
             var bytes = message.bytes
             bytes[index] ^= 1
-            guard let message = try? HMACJoinMessage(bytes: bytes) else { continue }
+            guard let message = try? AuthenticatedJoinMessage(bytes: bytes) else { continue }
             #expect(!isValid(message, by: verifier), "byte \(index)")
         }
         for count in 0..<message.bytes.count {
             #expect(throws: WireFormatError.self) {
-                try HMACJoinMessage(bytes: Array(message.bytes.prefix(count)))
+                try AuthenticatedJoinMessage(bytes: Array(message.bytes.prefix(count)))
+            }
+        }
+    }
+
+    @Test("No part of the stored data is a key that makes a valid request")
+    func storedDataIsNoCredential() {
+        let verifier = InvitationVerifier(of: Self.invitation())
+        var forged = AuthenticatedJoinMessage(
+            request: [1], with: Self.invitation(), joiner: Self.joiner, member: Self.member)
+        let statement = forged.statement(Self.joiner, Self.member)
+        for key in [verifier.memberKey, verifier.publicKey, verifier.bytes] {
+            for proof in [
+                Ed25519Key(seed: key).signature(of: statement),
+                Digest.hmacSHA256(of: statement, key: key),
+            ] {
+                forged.proof = proof
+                #expect(!forged.isRequest(for: verifier, joiner: Self.joiner, member: Self.member))
             }
         }
     }
@@ -113,10 +138,10 @@ struct TrustTests {
     @Test("An authenticated message can carry the largest join response")
     func largestMessage() throws {
         let key = Identifier128(high: 0, low: 1)
-        let message = HMACJoinMessage(
-            Array(repeating: 1, count: Limits.joinResponseBytes), invitationID: 1,
-            verifier: InvitationSecretHash(of: Self.invitation()), by: .member, joiner: key,
+        let message = AuthenticatedJoinMessage(
+            response: Array(repeating: 1, count: Limits.joinResponseBytes), invitationID: 1,
+            verifier: InvitationVerifier(of: Self.invitation()), joiner: key,
             member: key)
-        #expect(try HMACJoinMessage(bytes: message.bytes) == message)
+        #expect(try AuthenticatedJoinMessage(bytes: message.bytes) == message)
     }
 }

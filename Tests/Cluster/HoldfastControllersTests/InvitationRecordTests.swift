@@ -49,4 +49,15 @@ struct InvitationRecordTests {
         #expect(try named.admit(joiningHost(1, "h3", at: 10)))
         #expect(try InvitationRecord(bytes: named.bytes) == named)
     }
+
+    @Test("A later revocation revokes an invitation, and so does the departure of its issuer")
+    func revocation() throws {
+        let (issuer, other) = (Identifier128(high: 0, low: 1), Identifier128(high: 0, low: 2))
+        var record = InvitationRecord(verifier: [1], maxUses: 1, expiresAt: .init(milliseconds: 1))
+        (record.revocation, record.issuer) = ([7], issuer)
+        #expect(try InvitationRecord(bytes: record.bytes) == record)
+        #expect(!record.isRevoked(by: [7], members: [other, issuer]))
+        #expect(record.isRevoked(by: [8], members: [other, issuer]))
+        #expect(record.isRevoked(by: [7], members: [other]))
+    }
 }

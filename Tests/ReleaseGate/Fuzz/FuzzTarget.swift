@@ -68,7 +68,7 @@ struct FuzzTarget: Sendable {
             _ = try splitter.nextInitialFrame(limit: PeerHello.byteLimit)
             while try splitter.next(limit: Limits.peerFrameBytes) != nil {}
         },
-        FuzzTarget(name: "sealed message") { try HMACJoinMessage(bytes: $0).bytes },
+        FuzzTarget(name: "sealed message") { try AuthenticatedJoinMessage(bytes: $0).bytes },
         FuzzTarget(name: "question of a stranger") { try PeerJoinRequest(bytes: $0).bytes },
         FuzzTarget(name: "answer to a stranger") { try PeerJoinResponse(bytes: $0).bytes },
         .decodeOnly("invitation") { try Invitation(Self.text($0)) },

@@ -11,7 +11,7 @@ import HoldfastRecords
 struct InvitationControllerClient {
     /// The result of looking up an invitation.
     enum LookupResult {
-        case found(InvitationRecord)
+        case found(InvitationRecord, isRevoked: Bool)
         /// The invitation was never created, or it expired longer ago than the retention period.
         case notFound
         case failed(APIFailure)
@@ -30,18 +30,29 @@ struct InvitationControllerClient {
         _ completion: @escaping (APIFailure?) -> Void
     ) {
         let summary = "cannot create an invitation"
-        let work = ControllerOperation.createInvitation(
-            invitation.number, record, validity: duration)
-        self.node.controllers.submit(work) { result in
-            switch result {
-            case .done: completion(nil)
-            case .failed(let response):
-                completion(self.context.failure(summary, response, checkWith: "holdfast hosts"))
-            default:
-                completion(
-                    APIFailure(
-                        status: 409, summary: summary, why: "another invitation has the same ID",
-                        next: "create a new invitation", exit: .temporary))
+        self.readRevocation(summary, onFailure: completion) { revocation in
+            var record = record
+            (record.revocation, record.issuer) = (revocation, self.context.hostInfo.acceptor)
+            let work = ControllerOperation.createInvitation(
+                invitation.number, record, validity: duration)
+            self.node.controllers.submit(work) { result in
+                switch result {
+                case .done: completion(nil)
+                case .failed(let response):
+                    completion(self.context.failure(summary, response, checkWith: "holdfast hosts"))
+                case .invitationRejected(let rejection):
+                    completion(
+                        APIFailure(
+                            status: 403, summary: summary, why: Self.text(rejection),
+                            next: "generate another with 'holdfast invite --new'",
+                            exit: .notPermitted))
+                default:
+                    completion(
+                        APIFailure(
+                            status: 409, summary: summary,
+                            why: "another invitation has the same ID",
+                            next: "create a new invitation", exit: .temporary))
+                }
             }
         }
     }
@@ -52,7 +63,36 @@ struct InvitationControllerClient {
             guard case .entry(let found, _) = response else {
                 return completion(.failed(self.context.failure("cannot join", response)))
             }
-            completion(InvitationRecord(found).map { .found($0) } ?? .notFound)
+            guard let record = InvitationRecord(found) else { return completion(.notFound) }
+            self.readRevocation("cannot join", onFailure: { completion(.failed($0)) }) {
+                let members = self.node.cache.members.filter { !$0.isLeaving }.map(\.acceptor)
+                completion(.found(record, isRevoked: record.isRevoked(by: $0, members: members)))
+            }
+        }
+    }
+
+    /// Revokes all invitations that exist now.
+    func revokeAll(_ summary: String, _ completion: @escaping (APIFailure?) -> Void) {
+        // A member that is about to be removed must not be able to predict the value.
+        let put = EntryPut(
+            value: (0..<16).map { _ in .random(in: 0...255) }, condition: .any, at: WallClock.read()
+        )
+        self.node.request(.changeEntry(.revocation, .put(put), within: nil)) { response in
+            if case .entry(_, nil) = response { return completion(nil) }
+            completion(
+                self.context.failure(summary, response, checkWith: "holdfast invite --revoke"))
+        }
+    }
+
+    private func readRevocation(
+        _ summary: String, onFailure: @escaping (APIFailure) -> Void,
+        _ body: @escaping ([UInt8]) -> Void
+    ) {
+        self.node.request(.readEntry(.revocation, within: nil)) { response in
+            guard case .entry(let found, _) = response else {
+                return onFailure(self.context.failure(summary, .noQuorum))
+            }
+            body(found?.value ?? [])
         }
     }
 
@@ -82,6 +122,8 @@ struct InvitationControllerClient {
         }
     }
 
+    static var revoked: APIFailure { Self.refusal(Self.text(.revoked)) }
+
     private static func refusal(_ why: String) -> APIFailure {
         APIFailure(
             status: 403, summary: "cannot join", why: why,
@@ -94,6 +136,8 @@ struct InvitationControllerClient {
             "the invitation was already used by \(host) at \(Timestamp.format(time))"
         case .expired(let time): "the invitation expired at \(Timestamp.format(time))"
         case .wrongHost(let host): "the invitation is for a host named \(host)"
+        case .revoked:
+            "the invitation was revoked, by 'holdfast invite --revoke' or when a host left"
         }
     }
 }

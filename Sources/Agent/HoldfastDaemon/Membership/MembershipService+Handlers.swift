@@ -27,6 +27,7 @@ extension MembershipService {
                 uses: uses, validity: validity, host: host, replaces: replaces,
                 pregenerated: pregenerated, request.auditedSteps(action.joined()))
         }
+        router.handle(.revokeInvitations) { self.revokeInvitations($0.audited("invite --revoke")) }
         router.handle(.join) { request in
             let join = JoinParameters(
                 address: request[.memberAddress], invitation: request[.invitation],

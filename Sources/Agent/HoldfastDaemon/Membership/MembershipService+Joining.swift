@@ -48,7 +48,7 @@ extension MembershipService {
             let until = WallTime(
                 milliseconds: now.milliseconds + validity.wholeNanoseconds / 1_000_000)
             let record = InvitationRecord(
-                verifier: InvitationSecretHash(of: invitation).bytes, maxUses: uses,
+                verifier: InvitationVerifier(of: invitation).bytes, maxUses: uses,
                 expiresAt: until,
                 host: host, replaces: replaces)
             self.invitations.add(invitation, record, lasting: validity) { failure in
@@ -146,7 +146,17 @@ extension MembershipService {
                     }
                     self.enter(
                         grant, from: reply,
-                        replacing: request.replaces ?? self.replacedVoter(in: grant), completion)
+                        replacing: request.replaces ?? self.replacedVoter(in: grant)
+                    ) { result in
+                        guard configuration == nil, let invitation = request.invitation else {
+                            return completion(result)
+                        }
+                        // Only the invitation may have said that this host replaces another.
+                        self.invitations.find(invitation.number) {
+                            guard case .found(_, true) = $0 else { return completion(result) }
+                            completion(result.map(\.notingRevocation))
+                        }
+                    }
                 case .success((.refused(let refusal), _)):
                     self.wasReportedRemoved =
                         refusal.reason
@@ -190,10 +200,8 @@ extension MembershipService {
         let localIdentity = security.fingerprint
         OneShotPeerRequest.send(to: address, with: security, on: self.node.loop) { key in
             guard let invitation else { return request.bytes }
-            return HMACJoinMessage(
-                request.bytes, invitationID: invitation.number,
-                verifier: InvitationSecretHash(of: invitation), by: .joiner, joiner: localIdentity,
-                member: key
+            return AuthenticatedJoinMessage(
+                request: request.bytes, with: invitation, joiner: localIdentity, member: key
             ).bytes
         }.assumeIsolated().whenComplete { result in
             var checked: Result<Reply, APIFailure>
@@ -268,9 +276,9 @@ extension MembershipService {
                             + "used up", .unavailable
                     ))
             }
-            guard let authenticated = try? HMACJoinMessage(bytes: received.bytes),
-                authenticated.isAuthentic(
-                    by: InvitationSecretHash(of: invitation), .member, joiner: localIdentity,
+            guard let authenticated = try? AuthenticatedJoinMessage(bytes: received.bytes),
+                authenticated.isResponse(
+                    for: InvitationVerifier(of: invitation), joiner: localIdentity,
                     member: received.key.fingerprint)
             else {
                 return .failure(
@@ -375,7 +383,7 @@ extension MembershipService {
             guard case .refused(let refusal) = reply else { return }
             self.node.recordRejectedJoin(at: request.address, because: refusal.reason)
         }
-        guard HMACJoinMessage.hasFormatPrefix(request.bytes) else {
+        guard AuthenticatedJoinMessage.hasFormatPrefix(request.bytes) else {
             return self.handleJoinRequest(request.bytes, request.key, guestOf: nil) { reply in
                 recordOutcome(reply)
                 completion(self.withWorkingAddresses(reply).bytes)
@@ -383,28 +391,29 @@ extension MembershipService {
         }
         let key = request.key.fingerprint
         guard let localIdentity = self.hostInfo.security?.fingerprint,
-            let authenticated = try? HMACJoinMessage(bytes: request.bytes)
+            let authenticated = try? AuthenticatedJoinMessage(bytes: request.bytes)
         else { return completion(Self.unknownInvitationResponse.bytes) }
         self.invitations.find(authenticated.invitationID) { lookup in
             if case .failed = lookup { return completion(Self.noQuorumResponse.bytes) }
-            guard case .found(let record) = lookup,
-                authenticated.isAuthentic(
-                    by: InvitationSecretHash(bytes: record.verifier), .joiner, joiner: key,
+            guard case .found(let record, let isRevoked) = lookup,
+                authenticated.isRequest(
+                    for: InvitationVerifier(bytes: record.verifier), joiner: key,
                     member: localIdentity)
             else {
                 recordOutcome(Self.unknownInvitationResponse)
                 return completion(Self.unknownInvitationResponse.bytes)
             }
             self.handleJoinRequest(
-                authenticated.content, request.key, guestOf: (authenticated.invitationID, record)
+                authenticated.content, request.key,
+                guestOf: (authenticated.invitationID, record, isRevoked)
             ) { reply in
                 recordOutcome(reply)
                 completion(
-                    HMACJoinMessage(
-                        self.withWorkingAddresses(reply).bytes,
+                    AuthenticatedJoinMessage(
+                        response: self.withWorkingAddresses(reply).bytes,
                         invitationID: authenticated.invitationID,
-                        verifier: InvitationSecretHash(bytes: record.verifier),
-                        by: .member, joiner: key, member: localIdentity
+                        verifier: InvitationVerifier(bytes: record.verifier), joiner: key,
+                        member: localIdentity
                     ).bytes)
             }
         }
@@ -443,7 +452,7 @@ extension MembershipService {
     ///   - completion: Called with the response for the host.
     private func handleJoinRequest(
         _ request: [UInt8], _ key: TLSPeerPublicKey,
-        guestOf invitation: (number: UInt64, record: InvitationRecord)?,
+        guestOf invitation: (number: UInt64, record: InvitationRecord, isRevoked: Bool)?,
         _ completion: @escaping (PeerJoinResponse) -> Void
     ) {
         func refuse(_ why: String, next: String, _ exit: ExitStatusCode) {
@@ -461,7 +470,17 @@ extension MembershipService {
                     next: "run 'holdfast init NAME' on \(self.hostInfo.host), then try again",
                     .unavailable)
             }
-            let admission = request.admission
+            var admission = request.admission
+            admission.replaces = invitation?.record.replaces ?? admission.replaces
+            // The replaced host departs, which revokes the invitations.
+            func finish(_ response: PeerJoinResponse) {
+                guard case .admitted = response, admission.replaces != nil,
+                    invitation?.isRevoked == false
+                else { return completion(response) }
+                self.invitations.revokeAll("cannot join") { failure in
+                    completion(failure.map { PeerJoinResponse(incomplete: $0) } ?? response)
+                }
+            }
             // A join is idempotent. If all addresses changed at once, a repeated join also lets
             // this host find the other one again, without a quorum.
             let isMember = self.cache.members.contains {
@@ -469,11 +488,11 @@ extension MembershipService {
                     && key.authenticates($0.key ?? $0.acceptor)
             }
             if isMember {
-                return completion(
+                return finish(
                     .admitted(JoinGrant(configuration: configuration, members: self.cache.members)))
             }
             // An uninvited host learns nothing else about the cluster.
-            guard let (number, record) = invitation else {
+            guard let (number, record, isRevoked) = invitation else {
                 return refuse(
                     "joining requires an invitation",
                     next: "run 'holdfast invite' on a member to get one", .notPermitted)
@@ -499,11 +518,9 @@ extension MembershipService {
                     "this host's key does not match its data directory",
                     next: "run 'holdfast leave', then join again", .notPermitted)
             }
-            var invited = admission
-            invited.replaces = record.replaces ?? admission.replaces
             self.node.request(.syncClock) { _ in
-                self.node.refresh(.admission(invited)) {
-                    self.admit(invited, by: number, record, completion)
+                self.node.refresh(.admission(admission)) {
+                    self.admit(admission, by: number, isRevoked ? nil : record, finish)
                 }
             }
         }
@@ -511,9 +528,10 @@ extension MembershipService {
 
     /// Consumes an invitation and admits the host.
     ///
-    /// The invitation is not consumed if the admission is certain to fail.
+    /// The invitation is not consumed if the admission is certain to fail. `record` is `nil` if it
+    /// was revoked.
     private func admit(
-        _ admission: AdmissionRequest, by number: UInt64, _ record: InvitationRecord,
+        _ admission: AdmissionRequest, by number: UInt64, _ record: InvitationRecord?,
         _ completion: @escaping (PeerJoinResponse) -> Void
     ) {
         func refuse(_ refusal: MembershipRefusal) {
@@ -525,7 +543,9 @@ extension MembershipService {
         let guest = InvitationRecord.AdmittedHost(
             key: key, host: admission.host, admittedAt: self.cache.clusterTime(at: NodeDriver.now())
         )
-        var trial = record
+        guard var trial = record else {
+            return completion(PeerJoinResponse(InvitationControllerClient.revoked))
+        }
         if let refusal = self.cache.health.refusal, (try? trial.admit(guest)) != nil {
             return refuse(refusal)
         }
@@ -543,15 +563,9 @@ extension MembershipService {
         self.request(.admit(admission), "cannot join") { result in
             switch result {
             case .success(.admitted(let grant)): completion(.admitted(grant))
-            case .failure(var failure):
-                // The invitation is consumed, and a replacement may have stopped after the
-                // admission.
-                if failure.status == 503 {
-                    failure.document.hint =
-                        "the join may be incomplete. Once there is a quorum, repeat it "
-                        + "on this host with the same invitation"
-                }
-                completion(PeerJoinResponse(failure))
+            case .failure(let failure) where failure.status == 503:
+                completion(PeerJoinResponse(incomplete: failure))
+            case .failure(let failure): completion(PeerJoinResponse(failure))
             case .success:
                 let why = "the outcome of the join is unknown"
                 completion(PeerJoinResponse(Self.refusal(why, next: "try again", .temporary)))
@@ -587,6 +601,16 @@ extension MembershipService {
 }
 
 extension PeerJoinResponse {
+    /// Creates the response for a join that has consumed its invitation, and may have admitted the
+    /// host.
+    fileprivate init(incomplete failure: APIFailure) {
+        var failure = failure
+        failure.document.hint =
+            "the join may be incomplete. Once there is a quorum, repeat it on this host with the "
+            + "same invitation"
+        self.init(failure)
+    }
+
     fileprivate init(_ failure: APIFailure) {
         self = .refused(
             JoinRefusal(

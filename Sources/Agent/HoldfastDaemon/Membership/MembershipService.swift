@@ -133,12 +133,8 @@ final class MembershipService {
     func remove(_ host: HostName, _ completion: @escaping ReplyHandler<MembershipDocument>) {
         let isReachable =
             self.cache.hosts.contains(host) && self.cache.isReachable(host, at: NodeDriver.now())
-        self.request(.remove(host), "cannot remove \(host)") { result in
-            // Removing a host again succeeds.
-            if case .failure(let failure) = result, self.cache.hostRecords[host]?.isMember != false
-            {
-                return completion(.failure(failure))
-            }
+        self.removeAndRevoke(host, "cannot remove \(host)") { failure in
+            if let failure { return completion(.failure(failure)) }
             // If the host was a voter, its vote moves to another host or the voter set shrinks.
             self.waitUntil({ self.cache.configuration?.voter(host) == nil }) {
                 let warning =
@@ -150,9 +146,48 @@ final class MembershipService {
                 completion(
                     .success(
                         self.document(
-                            "\(host) was removed from \(self.clusterName)\(warning)", counts: true))
-                )
+                            "\(host) was removed from \(self.clusterName)\(warning)", counts: true
+                        ).notingRevocation))
             }
+        }
+    }
+
+    /// Removes a host, and revokes all invitations, which that host may have seen or created.
+    ///
+    /// Removing a host again succeeds.
+    private func removeAndRevoke(
+        _ host: HostName, _ summary: String, _ completion: @escaping (APIFailure?) -> Void
+    ) {
+        func remove(then body: @escaping () -> Void) {
+            self.request(.remove(host), summary) { result in
+                if case .failure(let failure) = result,
+                    self.cache.hostRecords[host]?.isMember != false
+                {
+                    return completion(failure)
+                }
+                body()
+            }
+        }
+        guard host != self.hostInfo.host else {
+            // This host cannot write after its removal.
+            return self.invitations.revokeAll(summary) { failure in
+                if let failure, !self.cache.health.isRemoved { return completion(failure) }
+                remove { completion(nil) }
+            }
+        }
+        remove {
+            self.invitations.revokeAll("removed \(host), but cannot revoke the invitations") {
+                var failure = $0
+                failure?.document.hint = "once there is a quorum, run 'holdfast invite --revoke'"
+                completion(failure)
+            }
+        }
+    }
+
+    func revokeInvitations(_ completion: @escaping ReplyHandler<MembershipDocument>) {
+        self.invitations.revokeAll("cannot revoke the invitations") { failure in
+            if let failure { return completion(.failure(failure)) }
+            completion(.success(self.document(MembershipDocument.revocationNote)))
         }
     }
 
@@ -385,9 +420,11 @@ final class MembershipService {
             self.node.stop(self.localRuns)
             self.waitUntil({ self.localRuns.isEmpty }) {
                 self.node.releaseSession {
-                    self.request(.remove(host), summary) { result in
-                        if case .failure(let failure) = result { return undo(failure) }
-                        self.finish(cluster, isCurrent: true, completion)
+                    self.removeAndRevoke(host, summary) { failure in
+                        if let failure { return undo(failure) }
+                        self.finish(cluster, isCurrent: true) {
+                            completion($0.map(\.notingRevocation))
+                        }
                     }
                 }
             }
@@ -553,5 +590,15 @@ final class MembershipService {
                 self.waitUntil(condition, since: start, then: body)
             }
         }
+    }
+}
+
+extension MembershipDocument {
+    fileprivate static let revocationNote = "All open invitations were revoked"
+
+    var notingRevocation: Self {
+        var document = self
+        document.summary += ". " + Self.revocationNote
+        return document
     }
 }

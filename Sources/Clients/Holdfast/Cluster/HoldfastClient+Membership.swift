@@ -39,6 +39,14 @@ extension HoldfastClient {
                 .with(.pregeneratedInvitation, text: invitation))
     }
 
+    /// Revokes all open invitations.
+    ///
+    /// - Throws: ``HoldfastError/Code/unavailable`` if there is no quorum.
+    @discardableResult
+    public func revokeInvitations() async throws(HoldfastError) -> MembershipDocument {
+        try await self.call(EndpointRequest(.revokeInvitations))
+    }
+
     /// Joins the local host to a cluster.
     ///
     /// `address` is the `HOST:PORT` of a member, and overrides the addresses in the invitation.

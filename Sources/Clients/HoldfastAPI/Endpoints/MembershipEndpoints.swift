@@ -4,7 +4,8 @@ package import HoldfastCore
 /// The endpoints for members, voters and job placement.
 extension AnyEndpoint {
     static let membership: [AnyEndpoint] = [
-        listHosts, removeHost, drainHost, undrainHost, createCluster, invite, join, rotateKey,
+        listHosts, removeHost, drainHost, undrainHost, createCluster, invite, revokeInvitations,
+        join, rotateKey,
         leave, listVoters, setVoterCount, setVoterReplacement, previewBalance, balance,
     ]
 
@@ -48,6 +49,11 @@ extension AnyEndpoint {
         parameters: [.uses, .validity, .invitedHost, .replacedHost, .pregeneratedInvitation],
         response: .json(InvitationDocument.self), extraTime: reconfigurationTime,
         checkWith: "holdfast hosts")
+
+    package static let revokeInvitations = Endpoint(
+        .delete, "/v1/cluster/invite", permission: .administer,
+        summary: "Revoke all open invitations.", response: .json(MembershipDocument.self),
+        checkWith: "holdfast invite --revoke")
 
     package static let join = Endpoint(
         .post, "/v1/cluster/join", permission: .administer,

@@ -19,7 +19,9 @@ struct InvitationController: EntryCompareAndSwapController {
         let results = batch.map { work -> ControllerOperationResult in
             if case .createInvitation(_, let new, let duration) = work {
                 guard invitation == nil, record?.value == nil else {
-                    return invitation?.verifier == new.verifier ? .done : .invitationExists
+                    guard invitation?.verifier == new.verifier else { return .invitationExists }
+                    return invitation?.revocation == new.revocation
+                        ? .done : .invitationRejected(.revoked)
                 }
                 (invitation, validity) = (new, duration)
                 return .done

@@ -22,13 +22,14 @@ package struct InvitationRecord: Hashable, Sendable {
         case expired(since: WallTime)
         /// The invitation is valid only for the host with the given name.
         case wrongHost(HostName)
+        case revoked
     }
 
-    private static let formatVersion: UInt8 = 1
+    private static let formatVersion: UInt8 = 2
     /// How long an admitted host may retry its join, in milliseconds.
     private static let retryWindowMilliseconds: Int64 = 600_000
 
-    /// The hash of the invitation's secret.
+    /// The data that checks a request to join, but cannot make one.
     package var verifier: [UInt8]
     /// The number of hosts that can join with the invitation.
     package var maxUses: Int
@@ -39,6 +40,10 @@ package struct InvitationRecord: Hashable, Sendable {
     /// The member that the joining host replaces, if any.
     package var replaces: HostName?
     package var admittedHosts: [AdmittedHost] = []
+    /// The value of `EntryID.revocation` when the invitation was created, or empty if it had none.
+    package var revocation: [UInt8] = []
+    /// The data directory of the member that created the invitation.
+    package var issuer = Identifier128(high: 0, low: 0)
 
     package init(
         verifier: [UInt8], maxUses: Int, expiresAt: WallTime, host: HostName? = nil,
@@ -49,6 +54,13 @@ package struct InvitationRecord: Hashable, Sendable {
         self.expiresAt = expiresAt
         self.host = host
         self.replaces = replaces
+    }
+
+    /// Returns whether the invitation was revoked, given the current value of `EntryID.revocation`.
+    ///
+    /// The check of the issuer covers the moment between a member's departure and the revocation.
+    package func isRevoked(by revocation: [UInt8], members: [Identifier128]) -> Bool {
+        self.revocation != revocation || !members.contains(self.issuer)
     }
 
     /// Admits a host, or accepts a retry from a host that was recently admitted.
@@ -89,13 +101,15 @@ package struct InvitationRecord: Hashable, Sendable {
             $0.write($1.host.text)
             $0.write($1.admittedAt)
         }
+        out.write(self.revocation)
+        out.write(self.issuer)
         return out.bytes
     }
 
     package init(bytes: [UInt8]) throws(WireFormatError) {
         var input = ByteReader(bytes)
         guard try input.byte() == Self.formatVersion else { throw .unknown }
-        let verifier = try input.blob(limit: 32)
+        let verifier = try input.blob(limit: 64)
         guard let uses = Int(exactly: try input.varint()) else { throw .tooLarge }
         self.init(
             verifier: verifier, maxUses: uses, expiresAt: try input.wallTime(),
@@ -106,6 +120,8 @@ package struct InvitationRecord: Hashable, Sendable {
             AdmittedHost(
                 key: try r.identifier(), host: try r.hostName(), admittedAt: try r.wallTime())
         }
+        self.revocation = try input.blob(limit: 32)
+        self.issuer = try input.identifier()
         try input.finish()
     }
 }
@@ -119,6 +135,15 @@ extension InvitationRecord {
 }
 
 extension EntryID {
+    /// The entry whose value every invitation copies.
+    ///
+    /// Writing a new random value revokes all invitations at once, without a list of them.
+    package static let revocation: EntryID = {
+        do { return EntryID(bucket: .invitations, key: try Key("revocation")) } catch {
+            preconditionFailure("\(error)")
+        }
+    }()
+
     /// Creates the ID of an invitation's internal entry.
     package init?(invitation id: UInt64) {
         guard let key = try? Key("\(id)") else { return nil }

@@ -15,12 +15,15 @@ struct InviteCommand: ParsableCommand {
             for one host and one hour. Run 'holdfast join' on the new host and paste the \
             invitation.
 
+            --revoke revokes all open invitations. So does every host that leaves, is removed or \
+            is replaced.
+
             For unattended provisioning, create the invitation in advance with 'holdfast invite \
             --new > FILE'. Run 'holdfast init NAME --accept FILE --uses 2' on the first host, and \
             'holdfast join --wait --via ADDRESS < FILE' on the others.
 
             EXIT STATUS:
-              0   The invitation was printed.
+              0   The invitation was printed, or all were revoked.
               69  There is no quorum, or this host is not in a cluster.
 
             EXAMPLES:
@@ -32,6 +35,9 @@ struct InviteCommand: ParsableCommand {
 
               # Invite a replacement for the failed host h3.
               holdfast invite --in-place-of h3
+
+              # Respond to a leaked invitation.
+              holdfast invite --revoke
             """)
 
     @Option(help: "The number of hosts that can use the invitation. (default: 1)")
@@ -53,6 +59,9 @@ struct InviteCommand: ParsableCommand {
     @Flag(help: "Generate an invitation offline, for 'holdfast init --accept'.")
     var new = false
 
+    @Flag(help: "Revoke all open invitations, and create none.")
+    var revoke = false
+
     @Flag(help: "Print the invitation as JSON.")
     var json = false
 
@@ -63,8 +72,12 @@ struct InviteCommand: ParsableCommand {
             throw ValidationError("--uses must be between 1 and \(Invitation.useLimit)")
         }
         if let duration, duration <= .zero { throw ValidationError("--for must be greater than 0") }
-        guard self.new else { return }
-        if self.uses != nil || self.duration != nil || self.host != nil || self.inPlaceOf != nil {
+        let hasTerms =
+            self.uses != nil || self.duration != nil || self.host != nil || self.inPlaceOf != nil
+        if self.revoke, self.new || hasTerms {
+            throw ValidationError("--revoke applies to all invitations, and takes no other options")
+        }
+        if self.new, hasTerms {
             throw ValidationError(
                 "--new cannot be used with --uses, --for, --host or --in-place-of; pass "
                     + "--uses to 'holdfast init --accept' instead")
@@ -72,6 +85,10 @@ struct InviteCommand: ParsableCommand {
     }
 
     func run() throws {
+        guard !self.revoke else {
+            let document = try self.connection.client().wait { try await $0.revokeInvitations() }
+            return self.json ? try Output.json(document) : Output.line(document.summary)
+        }
         guard !self.new else {
             var random = SystemRandomNumberGenerator()
             return Output.line(Invitation(using: &random).text)
@@ -142,8 +159,8 @@ struct JoinCommand: ParsableCommand {
               0   This host is a member of the cluster.
               69  The cluster is unreachable or has no quorum.
               75  Temporary failure. Try again.
-              77  The invitation is invalid, used up, expired, or unknown to the
-                  contacted host.
+              77  The invitation is invalid, used up, expired, revoked, or unknown
+                  to the contacted host.
               78  This host's configuration or name conflicts with the cluster,
                   or the host belongs to another cluster.
 

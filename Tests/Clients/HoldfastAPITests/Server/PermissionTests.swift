@@ -62,6 +62,7 @@ struct PermissionTests {
     /// Requests that change the membership, or export or replace all data.
     private static let administration = [
         "POST /v1/hosts/h2/remove", "POST /v1/cluster/init?name=c", "POST /v1/cluster/invite",
+        "DELETE /v1/cluster/invite",
         "POST /v1/cluster/join?address=127.0.0.1:1", "POST /v1/cluster/rekey",
         "POST /v1/cluster/leave", "POST /v1/cluster/voters?count=1",
         "POST /v1/cluster/voter-replacement?off", "POST /v1/cluster/recover?lost=h2&name=c",

@@ -140,7 +140,7 @@ extension EndToEndTests {
                 let leaveResult = try CompletedCommand.run(
                     ["leave"], socket: third.socket, cluster.scratch)
                 #expect(
-                    leaveResult.status == 0 && leaveResult.output == "h3 has left test\n")
+                    leaveResult.status == 0 && leaveResult.output.hasPrefix("h3 has left test"))
                 #expect(try third.join(first).voters == ["h1", "h2", "h3"])
             }
         }

@@ -154,6 +154,31 @@ extension EndToEndTests {
         }
 
         @Test(
+            "All invitations are revoked on request, and whenever a member departs",
+            .timeLimit(.minutes(4)))
+        func revocation() throws {
+            try Cluster.run(Cluster.Options(size: 6)) { cluster in
+                let (first, hosts) = (try cluster.startUnjoined(), cluster.hosts)
+                for host in hosts[1...3] { try host.join(first) }
+                func expectRevocation(by command: String, at host: TestHost) throws {
+                    try cluster.expectCommand("holdfast invite --uses 9 > open", at: first)
+                    try cluster.retryUntilSuccess("\(command) > said", at: host)
+                    try cluster.expectCommand("cat said", prints: "invitations were revoked")
+                    try cluster.expectCommand(
+                        "holdfast join < open", at: hosts[5], status: 77, prints: "was revoked")
+                }
+                try expectRevocation(by: "holdfast invite --revoke", at: hosts[3])
+                hosts[3].kill()
+                try cluster.expectCommand("holdfast invite --in-place-of h4 > replacement")
+                try expectRevocation(by: "holdfast join < replacement", at: hosts[4])
+                try expectRevocation(by: "holdfast leave", at: hosts[4])
+                try expectRevocation(by: "holdfast remove h3", at: first)
+                try cluster.expectCommand("holdfast invite > new", at: hosts[1])
+                try cluster.expectCommand("holdfast join < new", at: hosts[5])
+            }
+        }
+
+        @Test(
             "A man-in-the-middle is detected, and the invitation still works afterward",
             .timeLimit(.minutes(3)))
         func manInTheMiddle() throws {
