@@ -77,7 +77,7 @@ package final class Agent: Sendable {
     package func start() throws {
         do {
             try self.open()
-        } catch let failure as FatalStoreError {
+        } catch let failure as FatalStoreError where !failure.isOutOfSpace {
             throw self.startupAdvice.explain(failure)
         }
     }
@@ -150,12 +150,16 @@ package final class Agent: Sendable {
                 loop.execute { state.value?.driver.didCommit(through: tickets.upperBound) }
             },
             onFailure: { failure in
-                // No further write is confirmed, so the delay is like a stalled disk (D2).
-                if case .diskFull = failure {
-                    notifications.post(.diskFull)
-                    usleep(HostProblemReporter.exitDelayMicroseconds)
-                }
-                self.terminate(failure)
+                guard failure.isOutOfSpace else { return self.terminate(failure) }
+                // No further write is confirmed, so the wait is like a stalled disk (D2).
+                notifications.post(.diskFull)
+                _ = AgentProcess.report(failure)
+                self.logger.critical("waiting for space; jobs keep running until the lease expires")
+                repeat {
+                    sleep(1)
+                } while StoreReserve.isExhausted(
+                    in: self.configuration.dataDirectory)
+                AgentProcess.requestReexec()
             })
         CurrentThread.disableRealtimePriority()
         let sequences = self.startSequences(commands)
@@ -185,7 +189,7 @@ package final class Agent: Sendable {
                 configuration: self.configuration, hostInfo: hostInfo, node: node,
                 sequences: sequences, portListeners: self.portListeners, logger: self.logger)
             notifications.open { api.node.receive($0) }
-            self.watchDiskSpace(NIOLoopBound(node, eventLoop: apiLoop), on: apiLoop)
+            api.space.start(directory: self.configuration.dataDirectory, store: hostInfo.store)
             if let peerWarning { self.waitForPeerAddress(warning: peerWarning, on: node) }
             let client = NIOLoopBound(node, eventLoop: apiLoop)
             if self.source.hasNewGuardSocket {
@@ -326,26 +330,6 @@ package final class Agent: Sendable {
             commands.open { driver.handle($0) }
         }
         return client
-    }
-
-    /// Polls the free space of the data directory.
-    ///
-    /// It runs on the log loop, which is allowed to block on a disk.
-    private func watchDiskSpace(
-        _ node: NIOLoopBound<APILoopNodeClient>, on apiLoop: any EventLoop
-    ) {
-        let directory = self.configuration.dataDirectory
-        self.logGroup.next().scheduleRepeatedTask(initialDelay: .zero, delay: .seconds(5)) { _ in
-            var usage = statvfs()
-            guard statvfs(directory, &usage) == 0, usage.f_blocks > 0 else { return }
-            // Only root may use the reserved blocks.
-            let free = geteuid() == 0 ? usage.f_bfree : usage.f_bavail
-            let space = HostDiagnosis.DiskSpace(
-                directory: directory, freeBytes: UInt64(free * usage.f_frsize),
-                totalBytes: UInt64(usage.f_blocks * usage.f_frsize),
-                hasFreeInodes: usage.f_files == 0 || usage.f_favail > 0)
-            apiLoop.execute { node.value.diskSpace = space }
-        }
     }
 
     /// Returns freed heap memory to the system every minute.
@@ -516,6 +500,7 @@ package final class APILoopState {
     let node: APILoopNodeClient
     package let server: APIServer
     package let dashboard: Router
+    package let space: SpaceMonitor
     private let statusPage: (address: PeerAddress, content: StatusPage)?
     private let remoteAPI: HostConfiguration.RemoteAPI?
     private let ports: JobPortProxyController
@@ -541,6 +526,7 @@ package final class APILoopState {
                 // Delay the re-exec so that the API response is sent first.
                 loop.scheduleTask(in: .milliseconds(100)) { AgentProcess.requestReexec() }
             })
+        self.space = service.admission.monitor
         service.membership.startPeerDiscovery()
         service.sequences.start()
         HostSequenceNumberController(
@@ -568,6 +554,7 @@ package final class APILoopState {
             case .clearLockQueue(let key): service.locks.rejectWaiters(for: key)
             case .prerequisites(let message): prerequisites.receive(message, from: host)
             case .hostProblems(let list): problems.receive(list, from: host)
+            case .space(let message): service.admission.receive(message, from: host)
             // The lease loop passes these directly to the sequence loop.
             case .sequence: break
             }
@@ -679,7 +666,7 @@ extension APIAuthorizationPolicy {
         self.init(
             agentUserID: getuid(), adminGroupID: UserAccount.groupID(of: name),
             operatorGroupID: access.operators.flatMap(UserAccount.groupID), others: access.others)
-        self.lockNames = access.locks
+        (self.lockNames, self.quota) = (access.locks, access.quota)
         for grant in access.grants {
             if let id = grant.accountID { self.grants[id, default: []].append(grant) }
         }

@@ -5,6 +5,7 @@ import HoldfastLinux
 import HoldfastListeners
 import HoldfastProcesses
 import HoldfastSpec
+import HoldfastStorage
 import Logging
 import SystemPackage
 
@@ -58,6 +59,17 @@ package enum AgentProcess {
             let agent = Agent(source, listeners: listeners, systemd: systemd, logger: logger)
             do {
                 try agent.start()
+            } catch let failure as FatalStoreError {
+                // The disk is full. After an exit, the service manager would only repeat the start.
+                _ = Self.report(failure)
+                systemd?.notify("READY=1\nSTATUS=waiting for disk space")
+                var second = timespec(tv_sec: 1, tv_nsec: 0)
+                repeat {
+                    systemd?.feedWatchdog()
+                    let number = sigtimedwait(&signals, nil, &second)
+                    if number == SIGTERM || number == SIGINT { return failure.exitStatus.rawValue }
+                } while StoreReserve.isExhausted(in: configuration.dataDirectory)
+                throw Self.reexec(keeping: listeners)
             } catch  where startFailure == nil && source.isCausedByChange(error) {
                 _ = Self.report(error)
                 // The failed start has marked itself as running, unless the store was the cause.

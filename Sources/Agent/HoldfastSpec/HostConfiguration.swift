@@ -154,6 +154,21 @@ package struct HostConfiguration: Equatable, Sendable {
             }
         }
 
+        /// The limits on the data of each user who is not an operator.
+        package struct Quota: Hashable, Sendable {
+            /// The bytes that the user may keep in the cluster.
+            package var storedBytes = 64 << 20
+            /// The bytes that the user may write per minute through this host, if that is set.
+            package var writtenBytes: Int?
+
+            package init() {}
+
+            /// Returns the write quota, whose default is lower on a store that keeps a history.
+            package func writtenBytes(isStoreExternal: Bool) -> Int {
+                self.writtenBytes ?? (isStoreExternal ? 8 << 20 : 256 << 20)
+            }
+        }
+
         package var others: Visibility
         /// The visibility of the dashboard on the unauthenticated `http` address.
         package var http = Visibility.state
@@ -169,6 +184,7 @@ package struct HostConfiguration: Equatable, Sendable {
         /// An entry that ends in `*` is a prefix.
         package var locks: [String]?
         package var grants: [Grant] = []
+        package var quota = Quota()
 
         package static let defaultGroup = "holdfast"
 

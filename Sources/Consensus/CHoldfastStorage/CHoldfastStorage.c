@@ -17,4 +17,8 @@ int holdfast_file_identity(const char *path, uint64_t *inode, int64_t *birth) {
     return 0;
 }
 
+int holdfast_reserve_blocks(int fd, int64_t offset, int64_t count) {
+    return fallocate(fd, FALLOC_FL_KEEP_SIZE, offset, count) < 0 ? -errno : 0;
+}
+
 void holdfast_name_this_thread(const char *name) { (void)pthread_setname_np(pthread_self(), name); }

@@ -13,6 +13,9 @@ package protocol StoreClient: AnyObject {
     ///
     /// Without a cluster name, it may have to omit the check of permissions.
     func inspect(cluster: String?) -> [StoreFinding]
+
+    /// Returns the bytes that the store uses and may use, or `nil` if it does not tell.
+    func space() -> (used: Int, quota: Int)?
 }
 
 /// A failure of an external store, or a setting that endangers it.

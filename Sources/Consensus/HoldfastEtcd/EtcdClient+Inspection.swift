@@ -41,7 +41,7 @@ extension EtcdClient {
         let prefix = self.settings.prefix(of: cluster ?? "CLUSTER")
         findings += self.accessRisks(isOpen: first.client.isOpenToAll(under: prefix))
             .map(StoreFinding.warning)
-        findings += members.compactMap { $0.client.checkQuota($0.status) }.prefix(1)
+        findings += members.compactMap { $0.client.checkQuota() }.prefix(1)
         // A member that is cut off from the others reports its status, but cannot commit.
         for (client, status) in members {
             client.prefix = prefix
@@ -133,21 +133,42 @@ extension EtcdClient {
                 advice: "connect to etcd itself, and not to a proxy or a substitute"))
     }
 
-    /// Returns a warning if the database has reached 80 % of the quota in the member's metrics.
-    private func checkQuota(_ status: JSON) -> StoreFinding? {
-        guard let size = status["dbSize"]?.text.flatMap(Double.init),
-            let metrics = try? self.send("/metrics", nil, by: Self.deadline).body
+    /// The size excludes the pages that a compaction has freed, which etcd uses again.
+    package func space() -> (used: Int, quota: Int)? {
+        guard let (used, quota) = self.metrics("etcd_mvcc_db_total_size_in_use_in_bytes") else {
+            self.useNextEndpoint()
+            return nil
+        }
+        return (used, quota)
+    }
+
+    /// Returns a size from the member's metrics, and its quota.
+    private func metrics(_ sizeName: String) -> (size: Int, quota: Int)? {
+        let lines = try? self.send("/metrics", nil, by: Self.deadline).body.split(separator: 0x0A)
+        func value(_ name: String) -> Int? {
+            let line = lines?.first { $0.starts(with: (name + " ").utf8) }
+            let text = String(decoding: line?.dropFirst(name.utf8.count + 1) ?? [], as: UTF8.self)
+            return Double(text).flatMap { (1..<1e15).contains($0) ? Int($0) : nil }
+        }
+        guard let size = value(sizeName), let quota = value("etcd_server_quota_backend_bytes")
         else { return nil }
-        let name = "etcd_server_quota_backend_bytes "
-        let line = metrics.split(separator: 0x0A).first { $0.starts(with: name.utf8) }
-        guard let line,
-            let quota = Double(String(decoding: line.dropFirst(name.utf8.count), as: UTF8.self)),
-            quota > 0, size >= quota * 0.8
-        else { return nil }
+        return (size, quota)
+    }
+
+    /// Returns a warning if the database has reached 80 % of its quota, or if that is unknown.
+    private func checkQuota() -> StoreFinding? {
+        guard let (size, quota) = self.metrics("etcd_mvcc_db_total_size_in_bytes") else {
+            return .warning(
+                StoreError(
+                    "\(self.endpoint) shows no space quota in /metrics, so writes are not refused "
+                        + "before etcd is full",
+                    advice: "connect to etcd itself, and do not turn its quota off"))
+        }
+        guard size * 5 >= quota * 4 else { return nil }
         return .warning(
             StoreError(
-                "etcd at \(self.endpoint) has used \(Int(min(size / quota, 10) * 100)) % of its "
-                    + "space quota", advice: Self.quotaAdvice))
+                "etcd at \(self.endpoint) has used \(size * 100 / quota) % of its space quota",
+                advice: Self.quotaAdvice))
     }
 
     /// Reads an old revision, which fails if etcd discards its history.

@@ -48,10 +48,14 @@ package final class EtcdClient: StoreClient {
             return try self.perform(
                 call, under: self.prefix, by: .now() + TimeAmount(timeout))
         } catch {
-            self.connection = nil
-            self.index = (self.index + 1) % self.settings.endpoints.count
+            self.useNextEndpoint()
             throw error.error
         }
+    }
+
+    func useNextEndpoint() {
+        self.connection = nil
+        self.index = (self.index + 1) % self.settings.endpoints.count
     }
 
     // MARK: Transactions

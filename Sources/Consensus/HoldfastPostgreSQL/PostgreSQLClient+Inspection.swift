@@ -8,6 +8,9 @@ extension PostgreSQLClient {
     private static var deadline: DispatchTime { .now() + .seconds(3) }
     private static let oldestVersion = 120_000
 
+    /// PostgreSQL does not tell its clients the size of its disk.
+    package func space() -> (used: Int, quota: Int)? { nil }
+
     package func inspect(cluster: String?) -> [StoreFinding] {
         let servers: PrimaryLocator
         do {

@@ -48,6 +48,8 @@ package final class AcceptorStore {
     private let isNew: Bool
     /// Whether rows were deleted, so that the file may have free pages to release.
     private var needsVacuum = false
+    /// The number of calls of `shrink` since the free pages were counted.
+    private var uncountedCommits = 0
 
     /// The size of the write-ahead log that triggers a checkpoint, in pages (4 MB).
     private static let checkpointPages: CInt = 1000
@@ -276,15 +278,19 @@ package final class AcceptorStore {
     ///
     /// - Returns: Whether this function should be called again to release more.
     package func shrink() throws(FatalStoreError) -> Bool {
-        guard self.needsVacuum else { return false }
+        // A tombstone that replaces a large value frees pages too.
+        self.uncountedCommits += 1
+        guard self.needsVacuum || self.uncountedCommits >= 16 else { return false }
+        self.uncountedCommits = 0
         try self.withStickyFailure { () throws(FatalStoreError) in
             let count = try self.countFreePages.step() ? self.countFreePages.integer(0) : 0
             self.countFreePages.reset()
             guard count > Self.retainedFreePages else {
-                self.needsVacuum = false
+                guard exchange(&self.needsVacuum, with: false) else { return }
                 // The file shrinks only at a checkpoint.
                 return try self.database.checkpoint(atPages: 1)
             }
+            self.needsVacuum = true
             try self.begin.run()
             try self.vacuum.run()
             try self.commit.run()

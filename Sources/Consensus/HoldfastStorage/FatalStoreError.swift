@@ -116,7 +116,16 @@ package enum FatalStoreError: UserFacingError, Hashable {
     }
 
     private static let freeSpaceHint =
-        "free some space without deleting files in the data directory, then start the agent"
+        "free some space without deleting files in the data directory"
+
+    /// Whether free space would cure the failure.
+    package var isOutOfSpace: Bool {
+        switch self {
+        case .diskFull: true
+        case .systemCallFailed(_, _, let errorNumber): Self.isOutOfSpace(errorNumber)
+        default: false
+        }
+    }
 
     static func isOutOfSpace(_ errorNumber: Int32) -> Bool {
         [ENOSPC, EDQUOT, EFBIG].contains(errorNumber)

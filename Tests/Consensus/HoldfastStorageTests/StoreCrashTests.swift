@@ -89,8 +89,7 @@ extension StorageTests {
             }
             #expect(
                 second?.next
-                    == "free some space without deleting files in the data directory, "
-                    + "then start the agent"
+                    == "free some space without deleting files in the data directory"
             )
         }
 

@@ -19,6 +19,8 @@ package final class TestServer: Sendable {
         package var server: APIServer
         package var node: APILoopNodeClient
         var api: APILoopState
+
+        package var space: SpaceMonitor { self.api.space }
     }
 
     /// One lifetime of the agent.

@@ -229,3 +229,17 @@ final class TestHost {
         return found
     }
 }
+
+extension TestHost {
+    /// Fills the data directory's disk with the file `ballast`, including the store's reserve.
+    func exhaustDisk() throws {
+        // The agent would reserve the released blocks again.
+        let agent = self.agent?.processID ?? 0
+        if agent > 0 { Glibc.kill(agent, SIGSTOP) }
+        defer { if agent > 0 { Glibc.kill(agent, SIGCONT) } }
+        for path in ["/store.db", "/store.db-wal"].map({ self.dataPath + $0 }) {
+            truncate(path, TestFile.size(path))
+        }
+        try TestFile.fillDisk(self.dataPath + "/ballast")
+    }
+}

@@ -10,11 +10,8 @@ import NIOCore
 /// A report is written only when a problem begins or ends. A host whose disk is full or stalled
 /// sends its report to the other voters, which write it. Confined to the API loop.
 final class HostProblemReporter {
-    /// How long an agent whose write has failed on a full disk waits for its report to be sent.
-    static let exitDelayMicroseconds: UInt32 = 250_000
-
     private static let interval = TimeAmount.seconds(5)
-    /// The free space that a report needs, because the agent exits if a write fails.
+    /// The free space that a report needs, because the host stops if a write fails.
     private static let minFreeBytes: UInt64 = 1 << 20
 
     private let cluster: ClusterService
@@ -71,7 +68,7 @@ final class HostProblemReporter {
         guard !status.isDiskStalled else { return self.forward(problems) }
         guard status.quorum.isAvailable else { return }
         guard self.hasSpace else {
-            // A voter stores the report too, and may exit. That must not end the quorum.
+            // A voter stores the report too, and may fail. That must not end the quorum.
             let isNeeded =
                 self.voters.contains(self.node.host)
                 && status.quorum.reachable <= status.quorum.required

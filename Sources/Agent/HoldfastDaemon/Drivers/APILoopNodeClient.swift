@@ -56,7 +56,7 @@ package final class APILoopNodeClient {
     var onEntryChange: [(EntryID, EntryRecord?, EntryRecord) -> Void] = []
     /// Called when some changes may never be passed to `onEntryChange` (X5).
     var onMissedChanges: (() -> Void)?
-    /// Called shortly before the agent exits because its disk is full.
+    /// Called when a write has failed because the disk is full.
     var onDiskFull: (() -> Void)?
     /// Called with the request number and the result of each action that was sent by `control`.
     var onControlResult: ((UInt64, RunControl.Result) -> Void)?

@@ -57,7 +57,7 @@ package indirect enum NodeNotification: Sendable {
     case collected([RegisterID])
     /// Some changes may never be reported by `learned` (X5).
     case missedChanges
-    /// A write has failed because the disk is full, and the agent is about to exit (D2).
+    /// A write has failed because the disk is full, and the agent waits for space (D2).
     case diskFull
     case scheduled(Key, TickCalendar?)
     case health(NodeHealth)

@@ -98,6 +98,13 @@ final class StoreDriver: Sendable {
         return promise.futureResult
     }
 
+    /// Measures the bytes that the store uses and may use.
+    func space(on loop: any EventLoop) -> EventLoopFuture<(used: Int, quota: Int)?> {
+        let promise = loop.makePromise(of: (used: Int, quota: Int)?.self)
+        self.requests.run { promise.succeed($0.space()) }
+        return promise.futureResult
+    }
+
     /// Deletes the head and the rows of a cluster, and returns whether none of them is left.
     ///
     /// Nothing is deleted unless the head names this cluster, and `host` as its voter.

@@ -5,7 +5,7 @@ import HoldfastServer
 
 extension EntryService {
     /// Registers the handlers for the key-value store.
-    func register(with router: Router) {
+    func register(with router: Router, _ admission: WriteAdmission) {
         router.handle(.listBuckets) { self.buckets($0.reply) }
         router.handle(.listEntries) { request in
             request.paginate { self.list(in: request[.bucket], $0, $1) }
@@ -25,22 +25,63 @@ extension EntryService {
             request.decode {
                 (try Self.put(in: $0), try Self.bindingTargets(in: $0))
             } then: { put, targets in
-                self.put(
-                    request.arguments.entry, put, boundTo: targets, by: request.peer,
-                    within: self.requestTimeout(request.arguments), request.replyToWrite("put"))
+                let (entry, size) = (request.arguments.entry, put.value.count)
+                let isBound = targets.processID != nil || targets.host != nil || targets.key != nil
+                admission.check(
+                    .put(size, to: entry.key, isBound: isBound, over: self.cached(entry)),
+                    for: request
+                ) { obstacle in
+                    self.overcome(obstacle, to: "put", request) {
+                        obstacle?.allowsReplacement == true && size <= $0.valueSize
+                    } then: {
+                        self.put(
+                            entry, put, boundTo: targets, by: request.peer,
+                            within: self.requestTimeout(request.arguments),
+                            request.replyToWrite("put"))
+                    }
+                }
             }
         }
         router.handle(.deleteEntry, checkWith: \.entry.inspectionCommand) { request in
+            let (entry, token, fence) = (
+                request.arguments.entry, request[.ifToken], request[.fence]
+            )
             let deletion = EntryDeletion(
-                condition: request[.ifToken].map { .token($0) } ?? .present, fence: request[.fence],
-                at: WallClock.read())
-            self.delete(
-                request.arguments.entry, deletion, within: self.requestTimeout(request.arguments),
-                request.replyToWrite("delete"))
+                condition: token.map { .token($0) } ?? .present, fence: fence, at: WallClock.read())
+            admission.check(
+                .delete(entry.key, isFenced: fence != nil, over: self.cached(entry)), for: request
+            ) { obstacle in
+                // A deletion that removes a value is never refused.
+                self.overcome(obstacle, to: "delete", request) {
+                    token ?? $0.token == $0.token && fence ?? .max >= $0.fence
+                } then: {
+                    self.delete(
+                        entry, deletion, within: self.requestTimeout(request.arguments),
+                        request.replyToWrite("delete"))
+                }
+            }
         }
         router.handle(.watchBuckets) { self.watch(.all, $0) }
         router.handle(.watchBucket) { self.watch(.prefix($0[.bucket], $0[.prefix] ?? ""), $0) }
         router.handle(.watchEntry) { self.watch(.one($0.arguments.entry), $0) }
+    }
+
+    private func cached(_ entry: EntryID) -> EntryRecord? { self.node.cache.entries[entry]?.record }
+
+    /// Calls `body` if there is no obstacle, or if the entry has a value that exempts the request.
+    private func overcome<Body>(
+        _ obstacle: WriteAdmission.Obstacle?, to verb: String,
+        _ request: APIRequest<Body, EntryWriteOutcome>,
+        if isExempt: @escaping (EntryRecord) -> Bool, then body: @escaping () -> Void
+    ) {
+        guard let obstacle else { return body() }
+        let entry = request.arguments.entry
+        self.node.request(.readEntry(entry, within: nil)) { response in
+            guard case .entry(let record?, _) = response, record.hasValue, isExempt(record) else {
+                return request.fail(obstacle.failure("cannot \(verb) '\(entry)'"))
+            }
+            if request.isActive { body() }
+        }
     }
 
     private func watch(

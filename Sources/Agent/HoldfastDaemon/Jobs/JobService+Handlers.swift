@@ -8,9 +8,9 @@ extension JobService {
     /// Registers the handlers for jobs and their output.
     ///
     /// `policy` decides which users and groups an operator may choose for a job.
-    func register(with router: Router, policy: HostJobLaunchPolicy) {
+    func register(with router: Router, _ admission: WriteAdmission, policy: HostJobLaunchPolicy) {
         self.registerReads(with: router)
-        self.registerDefinitions(with: router, policy: policy)
+        self.registerDefinitions(with: router, admission, policy: policy)
         router.handle(.startJob) {
             $0.cancelOnDisconnect(
                 self.start($0[.key], wait: $0[.wait], auditor: $0.auditor, self.reply(to: $0)))
@@ -99,7 +99,9 @@ extension JobService {
         }
     }
 
-    private func registerDefinitions(with router: Router, policy: HostJobLaunchPolicy) {
+    private func registerDefinitions(
+        with router: Router, _ admission: WriteAdmission, policy: HostJobLaunchPolicy
+    ) {
         router.handle(.applyJobs) { request in
             let (role, rights) = (request.role, PrivilegeEscalationCheck(for: request, policy))
             request.decode(inBackground: true) { body in
@@ -110,8 +112,13 @@ extension JobService {
                 try rights.check(jobs)
                 return (jobs, try Self.options(in: body, for: jobs.map(\.0)))
             } then: { jobs, options in
-                request.cancelOnDisconnect(
-                    self.apply(jobs, options: options, auditor: request.auditor, request.reply))
+                admission.admit(
+                    .jobs(jobs.map(\.0), in: self.node.cache), for: request,
+                    else: "cannot apply the jobs"
+                ) {
+                    request.cancelOnDisconnect(
+                        self.apply(jobs, options: options, auditor: request.auditor, request.reply))
+                }
             }
         }
         router.handle(.runJob) { request in
@@ -136,10 +143,14 @@ extension JobService {
                 try rights.check([(key, job)], action: "run job")
                 return job
             } then: { job in
-                request.cancelOnDisconnect(
-                    self.run(
-                        key, job, wait: request[.wait], auditor: request.auditor,
-                        self.reply(to: request)))
+                admission.admit(
+                    .jobs([key], in: self.node.cache), for: request, else: "cannot run '\(key)'"
+                ) {
+                    request.cancelOnDisconnect(
+                        self.run(
+                            key, job, wait: request[.wait], auditor: request.auditor,
+                            self.reply(to: request)))
+                }
             }
         }
         router.handle(.deleteJob) {

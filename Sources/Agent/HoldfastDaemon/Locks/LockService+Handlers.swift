@@ -4,7 +4,7 @@ import HoldfastServer
 
 extension LockService {
     /// Registers the handlers for locks.
-    func register(with router: Router) {
+    func register(with router: Router, _ admission: WriteAdmission) {
         router.handle(.acquireLock) { request in
             request.decode { body in
                 let (key, peer) = (request[.key], request.peer)
@@ -13,7 +13,11 @@ extension LockService {
                 guard try body.id != nil || request.access.allowsLockName(key, for: peer) else {
                     return request.failWithoutGrant()
                 }
-                request.streamLines { self.lock(key, body, by: peer, $0) }
+                func lock() { request.streamLines { self.lock(key, body, by: peer, $0) } }
+                guard body.id == nil else { return lock() }
+                admission.admit(
+                    .lock(self.node.cache.keys[key]?.record), for: request,
+                    else: "cannot lock '\(key)'", lock)
             }
         }
         router.handle(.confirmLock) {

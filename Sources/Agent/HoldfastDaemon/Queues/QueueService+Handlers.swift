@@ -5,7 +5,7 @@ import HoldfastServer
 
 extension QueueService {
     /// Registers the handlers for queues and their tasks.
-    func register(with router: Router, policy: HostJobLaunchPolicy) {
+    func register(with router: Router, _ admission: WriteAdmission, policy: HostJobLaunchPolicy) {
         router.handle(.listQueues) { self.queues($0.reply) }
         router.handle(.listTasks) { request in
             request.withTaskScope { scope in
@@ -26,9 +26,15 @@ extension QueueService {
                 try rights.check(jobs, action: "add a task to queue")
                 return body
             } then: { body in
-                request.withTaskScope {
-                    self.add(
-                        body, to: queue, as: role, in: $0, auditor: request.auditor, request.reply)
+                admission.admit(
+                    .task(request.bytes.count, isNew: true), for: request,
+                    else: "cannot add a task to '\(queue)'"
+                ) {
+                    request.withTaskScope {
+                        self.add(
+                            body, to: queue, as: role, in: $0, auditor: request.auditor,
+                            request.reply)
+                    }
                 }
             }
         }
@@ -56,7 +62,16 @@ extension QueueService {
                     id, of: request[.queue], in: request[.taskStates], wait: request[.wait], reply)
             }
         }
-        router.handle(.retryTask) { self.change($0, .retry) }
+        router.handle(.retryTask) { request in
+            request.withTaskID { id in
+                let entry = QueuedTaskID(id, in: request[.queue])?.entry
+                let size = entry.flatMap { self.node.cache.entries[$0]?.record.valueSize }
+                admission.admit(
+                    .task(size ?? QueuedTask.byteLimit / 8, isNew: false), for: request,
+                    else: "cannot retry the task '\(id)'"
+                ) { self.change(request, .retry) }
+            }
+        }
         router.handle(.deleteTask) { self.change($0, .delete) }
     }
 

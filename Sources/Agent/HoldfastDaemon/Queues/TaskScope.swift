@@ -9,9 +9,11 @@ import HoldfastServer
 /// another user's task nor take its key.
 struct TaskScope {
     /// The scope of an operator.
-    static let all = TaskScope(prefix: "")
+    static let all = TaskScope(user: nil)
 
     let prefix: String
+
+    init(user: String?) { self.prefix = user.map { "@\($0)/" } ?? "" }
 
     private var isRestricted: Bool { !self.prefix.isEmpty }
 
@@ -69,7 +71,7 @@ extension APIRequest {
         guard !self.access.mayWrite(self.peer),
             self.access.isGranted(.queue, self[.queue].text, to: self.peer)
         else { return body(.all) }
-        self.withUserName { body(TaskScope(prefix: "@\($0)/")) }
+        self.withUserName { body(TaskScope(user: $0)) }
     }
 
     /// Calls `body` with the full ID of the task that this request names.

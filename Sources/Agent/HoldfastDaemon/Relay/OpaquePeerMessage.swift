@@ -18,11 +18,12 @@ enum OpaquePeerMessage: Equatable {
     case prerequisites(PrerequisiteMessage)
     /// Asks a voter to store the problems of the sender, which cannot write to its own disk.
     case hostProblems([HostProblem])
+    case space(SpaceMessage)
 
     private enum Kind: UInt8 {
         case log = 1
         case sequence, audit, port, deadlockProbe, clearLockQueue, control, prerequisites
-        case hostProblems
+        case hostProblems, space
     }
 
     /// The maximum size of a sequence message that is sent ahead of bulk data.
@@ -59,6 +60,9 @@ enum OpaquePeerMessage: Equatable {
                 $0.write($1.kind.rawValue)
                 $0.write($1.text)
             }
+        case .space(let message):
+            out.write(Kind.space.rawValue)
+            message.write(to: &out)
         }
         return out.bytes
     }
@@ -83,6 +87,7 @@ enum OpaquePeerMessage: Equatable {
         case .hostProblems:
             self = .hostProblems(
                 try input.list(limit: ClusterAlerts.Problem.allCases.count, Self.problem))
+        case .space: self = .space(try SpaceMessage(reading: &input))
         }
         try input.finish()
     }

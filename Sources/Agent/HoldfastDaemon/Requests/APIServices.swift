@@ -17,6 +17,7 @@ package final class APIServices {
     let membership: MembershipService
     let recovery: RecoveryService
     let queues: QueueService
+    let admission: WriteAdmission
 
     /// Creates all API services of a host.
     ///
@@ -46,6 +47,7 @@ package final class APIServices {
         self.membership = MembershipService(context, restart: restart)
         self.recovery = RecoveryService(context)
         self.queues = QueueService(context)
+        self.admission = WriteAdmission(context)
     }
 
     /// Returns a router that has a handler for every endpoint of the API.
@@ -53,17 +55,17 @@ package final class APIServices {
     /// `policy` decides which users and groups an operator may choose for a job.
     func makeRouter(policy: HostJobLaunchPolicy, prerequisites: PrerequisiteService) -> Router {
         let router = Router(AnyEndpoint.all)
-        self.jobs.register(with: router, policy: policy)
+        self.jobs.register(with: router, self.admission, policy: policy)
         self.control.register(with: router)
         self.attach.register(with: router)
-        self.locks.register(with: router)
+        self.locks.register(with: router, self.admission)
         self.schedules.register(with: router)
-        self.entries.register(with: router)
+        self.entries.register(with: router, self.admission)
         self.cluster.register(with: router, prerequisites: prerequisites)
-        self.sequences.register(with: router)
+        self.sequences.register(with: router, self.admission)
         self.membership.register(with: router)
         self.recovery.register(with: router)
-        self.queues.register(with: router, policy: policy)
+        self.queues.register(with: router, self.admission, policy: policy)
         AlertService(self.jobs).register(with: router)
         return router
     }

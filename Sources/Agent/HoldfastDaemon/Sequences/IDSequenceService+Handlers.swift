@@ -4,7 +4,7 @@ import HoldfastServer
 
 extension IDSequenceService {
     /// Registers the handlers for number sequences.
-    func register(with router: Router) {
+    func register(with router: Router, _ admission: WriteAdmission) {
         router.handle(.listSequences) { self.sequences(nil, $0.reply) }
         router.handle(.getSequence) { self.sequences($0[.sequence], $0.reply) }
         router.handle(.createSequence) { request in
@@ -20,15 +20,19 @@ extension IDSequenceService {
         }
         router.handle(.nextNumbers) { request in
             let name = request[.sequence]
-            self.next(
-                name, count: request[.numberCount] ?? 1, isAgreed: request[.agreed],
-                request.audited("seq next \(name)", category: .value))
+            self.admit(request, by: admission) {
+                self.next(
+                    name, count: request[.numberCount] ?? 1, isAgreed: request[.agreed],
+                    request.audited("seq next \(name)", category: .value))
+            }
         }
         router.handle(.hostNumber) { request in
             let name = request[.sequence]
-            self.mine(
-                name, isAgreed: request[.agreed],
-                request.audited("seq mine \(name)", category: .value))
+            self.admit(request, by: admission) {
+                self.mine(
+                    name, isAgreed: request[.agreed],
+                    request.audited("seq mine \(name)", category: .value))
+            }
         }
         router.handle(.resumeSequence) { request in
             let (name, number) = (request[.sequence], UInt64(request[.highestInUse]))
@@ -46,5 +50,17 @@ extension IDSequenceService {
                 name, reader: request[.reader] ?? "", through: request[.throughIndex],
                 request.audited("seq acknowledge \(name)", category: .value))
         }
+    }
+
+    private func admit<Response>(
+        _ request: APIRequest<Void, Response>, by admission: WriteAdmission,
+        _ body: @escaping () -> Void
+    ) {
+        // Free numbers must not depend on other hosts. The number of their sequences is limited.
+        guard request[.agreed] else { return body() }
+        let name = request[.sequence]
+        admission.admit(
+            .numbers(isNew: self.kinds.kind(of: name) == nil), for: request,
+            else: "cannot get a number from sequence '\(name)'", body)
     }
 }

@@ -18,7 +18,7 @@ final class IDSequenceService {
     private static let conflictWarningMilliseconds: Int64 = 86_400_000
 
     private let sequences: IDSequenceAllocatorClient
-    private let kinds: IDSequenceKindRegistry
+    let kinds: IDSequenceKindRegistry
     private let agreed: AgreedSequenceAllocator
     let context: APIServiceContext
     private var host: HostName { self.context.hostInfo.host }

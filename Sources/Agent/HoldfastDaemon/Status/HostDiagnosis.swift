@@ -346,7 +346,7 @@ package struct HostDiagnosis {
         else { return nil }
         return (
             "the disk is full" + (space.hasFreeInodes ? "" : " (no free inodes)")
-                + ", and the agent exits when a write fails",
+                + ", and this host stops working when a write fails",
             "free space on the file system of \(space.directory). Do not delete files in that "
                 + "directory."
         )
@@ -354,7 +354,7 @@ package struct HostDiagnosis {
 
     private var lowDiskWarning: String? {
         guard let space = self.diskSpace, self.fullDisk == nil,
-            space.freeBytes < min(Self.lowDiskBytes, space.totalBytes / 10)
+            space.freeBytes < min(Self.lowDiskBytes, space.totalBytes / 4)
         else { return nil }
         return "low disk space: \(space.freeBytes >> 20) MiB free for \(space.directory)"
     }

@@ -1,6 +1,6 @@
 package import HoldfastAPI
 package import HoldfastCore
-internal import HoldfastSpec
+package import HoldfastSpec
 
 /// The access of ordinary users to named buckets, queues, locks and sequences.
 extension APIAuthorizationPolicy {
@@ -8,13 +8,15 @@ extension APIAuthorizationPolicy {
     package func isGranted(_ access: GrantedAccess, _ name: String, to peer: APIClientIdentity)
         -> Bool
     {
-        peer.remote == nil
-            && self.grants.contains { id, grants in
-                grants.contains {
-                    ($0.isGroup ? peer.isMember(of: id) : peer.userID == id)
-                        && Self.matches($0.names[access] ?? [], name)
-                }
-            }
+        self.grants(of: peer).contains { Self.matches($0.names[access] ?? [], name) }
+    }
+
+    /// Returns the grants of a client's user and groups.
+    package func grants(of peer: APIClientIdentity) -> [HostConfiguration.AccessControl.Grant] {
+        guard peer.remote == nil else { return [] }
+        return self.grants.flatMap { id, grants in
+            grants.filter { $0.isGroup ? peer.isMember(of: id) : peer.userID == id }
+        }
     }
 
     /// Checks that a client may acquire a lock with this name.

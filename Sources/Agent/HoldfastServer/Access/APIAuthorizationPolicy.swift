@@ -20,6 +20,7 @@ package struct APIAuthorizationPolicy: Hashable, Sendable {
     package var lockNames: [String]?
     /// The grants of the host configuration, by the ID of their user or group.
     package var grants: [UInt32: [HostConfiguration.AccessControl.Grant]] = [:]
+    package var quota = HostConfiguration.AccessControl.Quota()
     /// The name of the agent's user, for messages.
     package var agentUserName: String?
     package var adminGroupName: String?

@@ -6,7 +6,8 @@ extension DiagnosticCollector {
     mutating func parseAccess(_ node: YAMLNode) -> HostConfiguration.AccessControl {
         var access = HostConfiguration.AccessControl()
         let table = YAMLFieldTable(
-            node, of: "access", known: ["others", "http", "group", "operators", "locks", "grants"],
+            node, of: "access",
+            known: ["others", "http", "group", "operators", "locks", "grants", "quota"],
             &self)
         let words = HostConfiguration.AccessControl.Visibility.allCases.map { ($0.rawValue, $0) }
         if let node = table["others"] {
@@ -22,6 +23,15 @@ extension DiagnosticCollector {
             access.grants = self.parseList(node, of: "grants", atMost: 1000).compactMap {
                 self.parseGrant($0)
             }
+        }
+        if let node = table["quota"] {
+            let quota = YAMLFieldTable(node, of: "quota", known: ["stored", "written"], &self)
+            func size(_ field: String) -> Int? {
+                quota[field].flatMap { self.parseSize($0, of: field, in: 1 << 20...1 << 40) }
+                    .map { Int($0) }
+            }
+            access.quota.storedBytes = size("stored") ?? access.quota.storedBytes
+            access.quota.writtenBytes = size("written")
         }
         return access
     }

@@ -18,6 +18,13 @@
 int holdfast_file_identity(const char *path, uint64_t *inode, int64_t *birth);
 
 /*
+ * Allocates the blocks for `count` bytes at `offset` of a file, without changing its size.
+ *
+ * Fails with an error of fallocate(2), such as -ENOSPC or -EOPNOTSUPP.
+ */
+int holdfast_reserve_blocks(int fd, int64_t offset, int64_t count);
+
+/*
  * Sets the name of the calling thread, as shown by `ps -T` and gdb. A name of more than 15 bytes is
  * ignored. See pthread_setname_np(3).
  */

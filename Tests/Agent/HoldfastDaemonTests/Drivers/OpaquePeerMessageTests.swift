@@ -17,9 +17,12 @@ struct OpaquePeerMessageTests {
             .clearLockQueue(key), .control(.request(id: 9, key, 2, .reload)),
             .control(.request(id: 9, key, 2, .control(.signal(10)))),
             .control(.response(id: 9, .failed("exited 1"))),
-            .hostProblems([HostProblem(.diskFull, "full")]),
+            .hostProblems([HostProblem(.diskFull, "full")]), .space(.shortage(nil)),
+            .space(.shortage(.init(isCritical: true, isInStore: false))),
+            .space(.query(id: 1, .init(prefixes: ["a/"], taskPrefix: "@u/", limit: 9))),
+            .space(.answer(id: 1, bytes: 9)),
         ]
-        #expect(messages.map(\.bytes.first) == [1, 2, 3, 4, 5, 6, 7, 7, 7, 9])
+        #expect(messages.map(\.bytes.first) == [1, 2, 3, 4, 5, 6, 7, 7, 7, 9, 10, 10, 10, 10])
         for message in messages {
             #expect(try OpaquePeerMessage(bytes: message.bytes) == message)
             #expect(OpaquePeerMessage.isSequence(message.bytes) == (message == messages[1]))

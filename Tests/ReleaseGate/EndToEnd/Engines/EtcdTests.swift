@@ -115,6 +115,25 @@ extension EndToEndTests {
             }
         }
 
+        @Test("Writes are refused before etcd is full, and work again after a compaction")
+        func userCannotFill() throws {
+            let options = Self.options(2, .init(flags: ["--quota-backend-bytes=16000000"]))
+            try Cluster.runFormed(options) { cluster in
+                try cluster.apply("  web: {command: [sleep, '1000']}")
+                try cluster.expectCommand(
+                    """
+                    for n in $(seq 500); do
+                        holdfast kv put k "$(printf %60000s $n)" --replace >/dev/null || exit
+                    done
+                    """, at: cluster.hosts[1], status: 75, prints: "80 % of its space quota")
+                try cluster.expectCommand("holdfast restart web && holdfast kv delete k")
+                let written = try #require(try cluster.etcd?.control("put other value -w fields"))
+                let revision = try #require(written.firstMatch(of: /"Revision" : (\d+)/)).1
+                try cluster.etcd?.control("compact --physical \(revision)")
+                try cluster.retryUntilSuccess("holdfast kv put k value", at: cluster.hosts[1])
+            }
+        }
+
         @Test("An outage freezes the jobs, every host explains it, and the same processes resume")
         func outage() throws {
             try Cluster.runFormed(Self.options(3)) { cluster in

@@ -165,15 +165,14 @@ extension EndToEndTests {
                 try cluster.start()
                 try self.defineClusterAlerts(cluster)
 
-                try TestFile.fillDisk(data + "/ballast")
+                try host.exhaustDisk()
                 if isWriting {
                     try cluster.expectCommand("holdfast kv put big \"$(seq 5000)\"")
-                    try #require(host.agent?.waitForExit(30) == .exited(74))
+                    try cluster.retryUntilSuccess("grep 'waiting for space' \(host.agentLog)")
                 }
                 try cluster.retryUntilSuccess(
                     "grep 'disk-full/h3: on h3, the disk is full' mail", within: 90)
                 unlink(data + "/ballast")
-                try host.startAgent()
                 try cluster.retryUntilSuccess("grep 'disk-full/h3: recovered' mail", within: 90)
             }
         }

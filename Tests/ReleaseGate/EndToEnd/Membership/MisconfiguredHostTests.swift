@@ -149,7 +149,7 @@ extension EndToEndTests {
         }
 
         @Test(
-            "A full disk stops the agent with an error, and jobs run until the deadline (D2, G3)",
+            "After a failed write the agent waits for space, and jobs run until the deadline (D2)",
             .enabled(if: Privileges.isRoot), .timeLimit(.minutes(3)))
         func fullDisk() throws {
             try Cluster.run(Cluster.Options(leaseSeconds: 4)) { cluster in
@@ -169,16 +169,18 @@ extension EndToEndTests {
                 try cluster.apply("  web: {command: \(command), hosts: {require: {zone: z1}}}\n")
                 let run = try cluster.waitUntilRunning("web")
 
-                try TestFile.fillDisk(data + "/ballast")
+                try host.exhaustDisk()
                 let agent = try #require(host.agent)
-                for number in 0..<400 where agent.isAlive {
+                func hasFailed() -> Bool {
+                    TestFile.read(host.agentLog).contains("waiting for space")
+                }
+                for number in 0..<400 where !hasFailed() {
                     try? cluster.apply(
                         "  other\(number): {command: [sleep, '1000'], start: on-demand, env: {A: \(String(repeating: "x", count: 3000))}}\n",
                         at: cluster.hosts[1])
                 }
-                let end = agent.waitForExit(10)
                 let ended = MonotonicClock.now()
-                try #require(end == .exited(74))
+                try #require(hasFailed())
                 try #require(ProcessTable.isAlive(run.pid ?? 0))
                 log.readNewLines()
                 try #require(ended - (log.newest?.lastSeconds ?? 0) < 1)
@@ -192,8 +194,12 @@ extension EndToEndTests {
                 #expect(last > ended && last < ended + cluster.leaseSeconds)
                 try #require(log.violations == [])
 
-                unlink(data + "/ballast")
+                // An agent that starts on the full disk waits too.
+                try #require(agent.isAlive)
+                host.killAgent()
                 try host.startAgent()
+                #expect(host.agent?.waitForExit(3) == nil)
+                unlink(data + "/ballast")
                 _ = try cluster.waitUntilRunning("web", at: cluster.hosts[1])
                 log.readNewLines()
                 try #require(log.violations == [])

@@ -1,0 +1,132 @@
+import Glibc
+import HoldfastAPI
+import HoldfastAPISupport
+import HoldfastDaemon
+import HoldfastServer
+import HoldfastSpec
+import Testing
+
+@Suite("Quotas of stored and written bytes")
+final class WriteQuotaTests {
+    private static let queue = #"{"command":["/bin/true"],"queue":{}}"#
+
+    private var server: TestServer?
+
+    deinit { self.server?.stop() }
+
+    /// Starts a server on which the user 64007 has a grant, and returns that user's socket.
+    private func start(stored: Int = 1 << 30, written: Int = 1 << 30) throws -> (TestServer, String)
+    {
+        var access = APIAuthorizationPolicy(agentUserID: geteuid())
+        let names: [GrantedAccess: [String]] = [
+            .writeBucket: ["b", "c*", "cc"], .queue: ["q"], .sequence: ["s*"],
+        ]
+        access.grants = [64007: [.init(account: "64007", names: names)]]
+        (access.quota.storedBytes, access.quota.writtenBytes) = (stored, written)
+        let server = try TestServer(access: access)
+        self.server = server
+        return (server, try server.serve(as: APIClientIdentity(userID: 64007, groupID: 1)))
+    }
+
+    /// Returns the cause of a refusal for lack of room, or `nil` for any other response.
+    private func refusal(_ request: String, _ body: String = "", on path: String?) throws -> String?
+    {
+        let failure = try self.server?.failure(of: request, body: Array(body.utf8), on: path)
+        return failure?.status == 503 && failure?.exitStatus == .temporary ? failure?.why : nil
+    }
+
+    private func put(_ name: String, _ size: Int, on path: String?) throws -> String? {
+        let text = String(repeating: "x", count: size)
+        return try self.refusal(
+            "PUT /v1/kv/\(name)", #"{"text":"\#(text)","replace":true}"#, on: path)
+    }
+
+    @Test("The stored quota covers all buckets of a user, and a deletion makes room")
+    func values() throws {
+        let (_, user) = try self.start(stored: 100_000)
+        #expect(try self.put("other/k", 60_000, on: nil) == nil)
+        for name in ["b/k", "c1/k", "cc/k"] { #expect(try self.put(name, 30_000, on: user) == nil) }
+        #expect(try self.put("c2/k", 30_000, on: user)?.contains("reached the quota") == true)
+        #expect(try self.put("b/k", 30_000, on: user) == nil)
+        #expect(try self.put("b/k", 45_000, on: user) != nil)
+        #expect(try self.put("b/root", 1, on: nil) == nil)
+        #expect(try self.refusal("DELETE /v1/kv/cc/k", on: user) == nil)
+        #expect(try self.put("c2/k", 30_000, on: user) == nil)
+    }
+
+    @Test(
+        "Tasks, sequences and fenced tombstones count as stored",
+        arguments: [
+            ("POST /v1/queues/q/tasks?", #"{"arguments":["a"],"delay":99}"#),
+            ("POST /v1/sequences/s#/next?agreed", ""), ("DELETE /v1/kv/b/k#?fence=1", ""),
+        ])
+    func otherRecords(request: String, body: String) throws {
+        let (server, user) = try self.start(stored: 2000)
+        try server.apply(["q"], Self.queue)
+        let first = try (0..<12).first {
+            try self.refusal(request.replacing("#", with: "\($0)"), body, on: user) != nil
+        }
+        #expect((3...8).contains(first ?? 0))
+    }
+
+    @Test("Rewriting a value uses up the write quota, even if the condition fails")
+    func rewrites() throws {
+        let (_, user) = try self.start(written: 100_000)
+        #expect(try self.put("b/k", 60_000, on: user) == nil)
+        for request in ["PUT /v1/kv/b/k", "DELETE /v1/kv/b/k?if_token=999999"] {
+            let body = request.hasPrefix("PUT") ? #"{"text":""}"# : ""
+            let refusals = try (0..<3).map { _ in try self.refusal(request, body, on: user) }
+            #expect(refusals.contains { $0?.contains("in a minute") == true })
+        }
+        #expect(try self.put("b/k", 1, on: nil) == nil)
+        #expect(try self.refusal("DELETE /v1/kv/b/k", on: user) == nil)
+    }
+
+    @Test("Locks use up the write quota, and many user IDs without a grant get only two")
+    func locks() throws {
+        let (server, granted) = try self.start(written: 10_000)
+        func admitted(on path: String) throws -> Int {
+            try (0..<30).count { _ in try self.refusal("POST /v1/locks/l", "{}", on: path) == nil }
+        }
+        let counts = try (64100..<64105).map {
+            try admitted(on: server.serve(as: APIClientIdentity(userID: $0, groupID: 1)))
+        }
+        #expect((10..<20).contains(counts[0]) && counts.reduce(0, +) < 45, "\(counts)")
+        #expect(try admitted(on: granted) >= 10)
+    }
+
+    @Test("Near the end of a disk, users and then everyone can add nothing, but can go on")
+    func shortage() throws {
+        let (server, user) = try self.start()
+        func leave(mebibytes: UInt64) throws {
+            _ = try server.withState {
+                $0.space.record(
+                    .init(
+                        directory: "/", freeBytes: mebibytes << 20, totalBytes: 1 << 40,
+                        hasFreeInodes: true))
+            }
+        }
+        try server.apply(["q"], Self.queue)
+        try server.run("web")
+        #expect(try self.put("b/old", 100, on: user) == nil)
+        try leave(mebibytes: 200)
+        #expect(try self.put("b/new", 1, on: user) == "the disk of h1 is nearly full")
+        #expect(try self.put("b/root", 1, on: nil) == nil)
+
+        try leave(mebibytes: 100)
+        #expect(try self.put("b/new", 1, on: nil) != nil)
+        #expect(try self.refusal("POST /v1/queues/q/tasks", #"{"arguments":[]}"#, on: nil) != nil)
+        #expect(throws: APIFailure.self) { try server.apply(["new"]) }
+        #expect(try server.call(.status).warnings.contains { $0.contains("new data is refused") })
+        try server.apply(["q"], Self.queue)
+        try server.call(.restartJob, "web")
+        #expect(try self.put("b/old", 100, on: user) == nil)
+        #expect(try self.refusal("POST /v1/locks/leader", "{}", on: user) == nil)
+        let bound = #"{"text":"me","while":{"host":"h1"}}"#
+        #expect(try self.refusal("PUT /v1/kv/b/leader", bound, on: user) == nil)
+        #expect(try self.refusal("DELETE /v1/kv/b/old?fence=3", on: user) == nil)
+
+        try leave(mebibytes: 300)
+        #expect(try self.put("b/new", 1, on: user) == nil)
+    }
+}

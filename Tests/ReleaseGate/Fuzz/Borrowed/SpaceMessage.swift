@@ -1,0 +1,1 @@
+../../../../Sources/Agent/HoldfastDaemon/Space/SpaceMessage.swift
