@@ -187,7 +187,8 @@ let package = Package(
         module(
             "Agent/HoldfastServer",
             [
-                "HoldfastAddresses", "HoldfastAPI", "HoldfastCore", "HoldfastJSON",
+                "CHoldfastLinux", "HoldfastAddresses", "HoldfastAPI", "HoldfastCore",
+                "HoldfastJSON",
                 "HoldfastListeners", "HoldfastRecords", "HoldfastSpec", "HoldfastSystem", nioCore,
                 nioHTTP, nioPosix, system,
             ]),

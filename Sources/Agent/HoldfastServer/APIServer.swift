@@ -120,7 +120,7 @@ package final class APIServer {
 
     func record(_ fault: ClientIncidentKind, by peer: APIClientIdentity) {
         self.faultCounts[fault, default: 0] += 1
-        if let report = self.faultThrottle.add(fault, by: peer.userID) { self.emit(report) }
+        if let report = self.faultThrottle.add(fault, by: peer.quotaID) { self.emit(report) }
     }
 
     private func emit(_ report: ClientIncidentReport) {
@@ -138,20 +138,22 @@ package final class APIServer {
     func reserve(
         _ count: Int, _ resource: UserQuotas.Resource, for peer: APIClientIdentity
     ) throws(APIFailure) {
-        guard let violation = self.quotas.reserve(count, resource, for: peer.userID) else { return }
-        throw self.quotas.failure(violation, of: resource, for: peer.userID)
+        guard let violation = self.quotas.reserve(count, resource, for: peer.quotaID) else {
+            return
+        }
+        throw self.quotas.failure(violation, of: resource, for: peer.quotaID)
     }
 
     /// Reserves `count` units of a resource even if that exceeds the quota, for usage that can no
     /// longer be rejected.
     func forceReserve(_ count: Int, _ resource: UserQuotas.Resource, for peer: APIClientIdentity) {
-        self.quotas.forceReserve(count, resource, for: peer.userID)
+        self.quotas.forceReserve(count, resource, for: peer.quotaID)
     }
 
     func release(_ count: Int, _ resource: UserQuotas.Resource, from peer: APIClientIdentity) {
-        self.quotas.release(count, resource, from: peer.userID)
-        if resource == .connections, self.quotas.usage(of: resource, by: peer.userID) == 0 {
-            self.idleConnections[peer.userID] = nil
+        self.quotas.release(count, resource, from: peer.quotaID)
+        if resource == .connections, self.quotas.usage(of: resource, by: peer.quotaID) == 0 {
+            self.idleConnections[peer.quotaID] = nil
         }
     }
 
@@ -160,7 +162,7 @@ package final class APIServer {
     func markIdle(_ connection: APIConnection) {
         self.lastIdleTag += 1
         connection.idleTag = self.lastIdleTag
-        self.idleConnections[connection.peer.userID, default: IdleConnections()]
+        self.idleConnections[connection.peer.quotaID, default: IdleConnections()]
             .add(connection, self.lastIdleTag)
     }
 
@@ -170,7 +172,7 @@ package final class APIServer {
     /// All clients of the status page count as one user. Rejecting the request instead would let
     /// one client that never reads lock out the others.
     func evict(toFree byteCount: Int, for connection: APIConnection) {
-        let user = connection.peer.userID
+        let user = connection.peer.quotaID
         guard self.quotas.exceededLimit(of: .bytes, for: user, byteCount) == .perUser else {
             return
         }
@@ -187,12 +189,12 @@ package final class APIServer {
     /// Reserves a slot for a new connection, and evicts an idle connection if the quota is
     /// exhausted.
     private func reserveConnectionSlot(for peer: APIClientIdentity) throws(APIFailure) {
-        guard let violation = self.quotas.exceededLimit(of: .connections, for: peer.userID) else {
+        guard let violation = self.quotas.exceededLimit(of: .connections, for: peer.quotaID) else {
             return try self.reserve(1, .connections, for: peer)
         }
         self.record(.tooManyConnections, by: peer)
-        let failure = self.quotas.failure(violation, of: .connections, for: peer.userID)
-        let user = violation == .perUser ? peer.userID : self.quotas.heaviestUser(of: .connections)
+        let failure = self.quotas.failure(violation, of: .connections, for: peer.quotaID)
+        let user = violation == .perUser ? peer.quotaID : self.quotas.heaviestUser(of: .connections)
         guard let user, let victim = self.idleConnections[user]?.removeFirst() else {
             throw failure
         }
@@ -214,8 +216,10 @@ package final class APIServer {
         try PassedDescriptorDefense.protectReads(of: channel)
         let peer = try channel.withSocketDescriptor { descriptor in
             _ = fcntl(descriptor, F_SETFD, FD_CLOEXEC)
-            let peer = APIClientIdentity.of(socket: descriptor)
-            guard let peer else { return peer }
+            guard var peer = APIClientIdentity.of(socket: descriptor) else {
+                return APIClientIdentity?.none
+            }
+            if ClientConfinement.applies(to: peer) { peer.confine() }
             do throws(APIFailure) {
                 try self.reserveConnectionSlot(for: peer)
             } catch {

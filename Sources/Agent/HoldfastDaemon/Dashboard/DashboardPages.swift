@@ -189,7 +189,7 @@ final class DashboardPages {
                 $0.events(request.visible(recent), older: older > 1 ? older : nil)
             }
         }
-        let user = request.api.peer.userID
+        let user = request.api.peer.quotaID
         guard self.archiveSearchers.insert(user).inserted else {
             throw APIFailure(
                 status: 503, summary: "cannot search the older events",

@@ -39,7 +39,7 @@ final class OutputExcerptReader {
         guard request.redaction.seesSecrets || request.api.anonymousVisibility == nil else {
             return completion(.failure(denial))
         }
-        let user = request.api.peer.userID
+        let user = request.api.peer.quotaID
         guard self.readCounts[user, default: 0] < Self.maxReadsPerUser else {
             return completion(
                 .failure(

@@ -260,7 +260,7 @@ final class EntryService {
         guard let processID = targets.processID else {
             return self.resolveBindings(targets, entry, nil, completion)
         }
-        self.node.blocking.run(in: .requests(user: client.userID)) {
+        self.node.blocking.run(in: .requests(user: client.quotaID)) {
             let translated = ProcStat.translate(processID, from: client.processID)
             return (translated != nil, translated.flatMap(ProcStat.of))
         } then: { (found: (Bool, ProcStat?)?) in
@@ -349,7 +349,7 @@ final class EntryService {
                 next: "specify a process that runs on this host; nothing was written",
                 exit: .badData)
         }
-        guard client.userID == 0 || client.userID == status.userID else {
+        guard client.isRoot || client.userID == status.userID else {
             throw Self.bindingError(
                 entry, "process \(processID) belongs to another user (uid \(status.userID))",
                 status: 403,

@@ -113,7 +113,7 @@ extension LockService {
             processID: holderID, startTicks: process.startTicks,
             owner: LockOwner(
                 userID: process.userID, name: UserAccount.name(of: process.userID),
-                isPrivileged: peer.userID == 0 || peer.userID == getuid()),
+                isPrivileged: peer.isPrivileged),
             ancestors: ProcessAncestry.ancestors(of: peer.processID), pidfds: pidfds)
     }
 
@@ -158,7 +158,7 @@ extension LockService {
                 next: "specify the PID of the process that should hold the lock, such as $$",
                 exit: .badData)
         }
-        guard processID > 1, peer.userID == 0 || peer.userID == process.userID else {
+        guard processID > 1, peer.isRoot || peer.userID == process.userID else {
             let owner = UserAccount.name(of: process.userID) ?? "\(process.userID)"
             throw APIFailure(
                 status: 403, summary: summary,

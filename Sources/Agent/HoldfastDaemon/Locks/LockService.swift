@@ -141,7 +141,7 @@ final class LockService {
         {
             return completion(.success(known.complete(request)))
         }
-        self.node.blocking.run(in: .requests(user: peer.userID)) {
+        self.node.blocking.run(in: .requests(user: peer.quotaID)) {
             Result { () throws(APIFailure) in try Self.inspect(key, input, peer) }
         } then: { result in
             let result =
@@ -198,7 +198,10 @@ final class LockService {
             return completion(.failure(self.failure(key, .notHeld)))
         }
         func check(_ owner: LockOwner) {
-            let isAllowed = caller.isOperator || caller.peer.userID == owner.userID
+            let isOwner =
+                caller.peer.userID == owner.userID
+                && !(caller.peer.isConfined && owner.isPrivileged)
+            let isAllowed = caller.isOperator || isOwner
             if isAllowed, caller.peer.userID != owner.userID {
                 let action = "\(verb) the lock of uid \(owner.userID)"
                 caller.auditor.record(AuditRecord(action, key: key, .started))

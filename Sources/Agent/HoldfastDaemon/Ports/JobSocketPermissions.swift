@@ -19,14 +19,16 @@ struct JobSocketPermissions: JobSocketAccessPolicy {
     private static let aclAttribute = "system.posix_acl_access"
 
     func admits(_ socket: CInt) -> Bool {
-        APIClientIdentity.of(socket: socket).map { self.admits(peer: $0) } ?? false
+        guard var peer = APIClientIdentity.of(socket: socket) else { return false }
+        if peer.isPrivileged, ClientConfinement.applies(to: peer) { peer.confine() }
+        return self.admits(peer: peer)
     }
 
     /// Applies the rule of unix(7): connecting requires write permission.
     ///
-    /// Root and the agent's user are always admitted, because they control the socket.
+    /// Root and the agent's user are admitted unless they are confined, because they control the socket.
     func admits(peer: APIClientIdentity) -> Bool {
-        if peer.userID == 0 || peer.userID == geteuid() { return true }
+        if peer.isPrivileged { return true }
         if peer.userID == self.userID { return self.mode & 0o200 != 0 }
         let isMember = self.groupID.map(([peer.groupID] + peer.supplementaryGroups).contains)
         return self.mode & (isMember == true ? 0o020 : 0o002) != 0

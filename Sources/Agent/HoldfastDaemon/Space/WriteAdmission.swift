@@ -111,8 +111,8 @@ final class WriteAdmission {
             obstacle.why = "the users without a grant have used up their shared write quota"
             return completion(obstacle)
         }
-        guard self.hasCredit(request.peer.userID) else { return completion(obstacle) }
-        self.charge(write.cost, to: request.peer.userID, rate: rate)
+        guard self.hasCredit(request.peer.quotaID) else { return completion(obstacle) }
+        self.charge(write.cost, to: request.peer.quotaID, rate: rate)
         if isLimited, grants.isEmpty {
             self.charge(write.cost, to: Self.sharedAccount, rate: 2 * rate)
         }

@@ -37,6 +37,7 @@ package struct APIAuthorizationPolicy: Hashable, Sendable {
 
     package func mayWrite(_ peer: APIClientIdentity) -> Bool {
         if let remote = peer.remote { return remote.role == .operate || remote.role == .administer }
+        guard !peer.isConfined else { return false }
         return self.mayAdminister(peer) || peer.isMember(of: self.operatorGroupID)
     }
 
@@ -44,6 +45,7 @@ package struct APIAuthorizationPolicy: Hashable, Sendable {
     /// cluster.
     package func mayAdminister(_ peer: APIClientIdentity) -> Bool {
         if let remote = peer.remote { return remote.role == .administer }
+        guard !peer.isConfined else { return false }
         return peer.userID == 0 || peer.userID == self.agentUserID
             || peer.isMember(of: self.adminGroupID)
     }
@@ -99,6 +101,11 @@ package struct APIAuthorizationPolicy: Hashable, Sendable {
             return
                 "give this certificate's name a sufficient role under 'api: {roles: …}' in "
                 + "the host configuration"
+        }
+        guard !peer.isConfined else {
+            return
+                "a process in a container or a sandbox has no role. Run the command outside it, or "
+                + "use 'access.grants' in the host configuration"
         }
         switch permission {
         case .read, .holdLocks:

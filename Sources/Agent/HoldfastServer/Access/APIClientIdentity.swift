@@ -24,11 +24,30 @@ package struct APIClientIdentity: Hashable, Sendable {
     package var processID: Int32
     /// The descriptor of the Unix socket, valid while the connection is open.
     package private(set) var socket: CInt?
+    /// Whether the client runs in a container or a sandbox.
+    ///
+    /// Its user and groups then select grants, but give it no role and no ownership of jobs.
+    package private(set) var isConfined = false
+    /// The account to which the client's use of resources is charged, usually `userID`.
+    package var quotaID: UInt32
+
+    /// The account of the confined clients that have the ID of root or of the agent's user.
+    static let confinedQuotaID: UInt32 = 0xEFFF_FFFE
+
+    /// Whether the client is root on this host.
+    package var isRoot: Bool { self.userID == 0 && !self.isConfined }
+    /// Whether the client is root or the agent's user on this host.
+    package var isPrivileged: Bool { [0, geteuid()].contains(self.userID) && !self.isConfined }
+
+    package mutating func confine() {
+        if self.isPrivileged { self.quotaID = Self.confinedQuotaID }
+        self.isConfined = true
+    }
 
     package init(
         userID: UInt32, groupID: UInt32, supplementaryGroups: [UInt32] = [], processID: Int32 = 0
     ) {
-        self.userID = userID
+        (self.userID, self.quotaID) = (userID, userID)
         self.groupID = groupID
         self.supplementaryGroups = supplementaryGroups
         self.processID = processID

@@ -7,7 +7,7 @@ internal import HoldfastCore
 package struct RedactionPolicy: Equatable {
     /// Whether the client may see all data without redaction.
     package var seesSecrets: Bool
-    /// The client's user ID, or `nil` for a client on another machine.
+    /// The client's user ID, or `nil` for a client that is confined or on another machine.
     var userID: UInt32?
     /// The client's user name.
     ///
@@ -41,7 +41,7 @@ extension APIRequest {
         if let visibility = self.anonymousVisibility {
             return body(RedactionPolicy(seesSecrets: visibility == .everything))
         }
-        let userID = self.peer.remote == nil ? self.peer.userID : nil
+        let userID = self.peer.remote == nil && !self.peer.isConfined ? self.peer.userID : nil
         guard !self.access.maySeeSecrets(self.peer) else {
             return body(RedactionPolicy(seesSecrets: true, userID: userID))
         }
@@ -69,7 +69,7 @@ extension APIFailure {
             status: 403, summary: summary,
             why: "\(peer.displayName) is permitted to see only the state of jobs",
             next: access.permissionHint(for: peer, needing: .readSecrets)
-                + (peer.remote == nil ? alternatives : ""),
+                + (peer.remote == nil && !peer.isConfined ? alternatives : ""),
             exit: .notPermitted)
     }
 }

@@ -322,10 +322,10 @@ final class APIConnection {
         guard !request.endpoint.isHealthCheck, self.page == nil else { return }
         // A request whose body is still charged has already passed the memory check.
         if self.chargedBodyBytes == 0,
-            let shortage = self.server.quotas.exceededLimit(of: .bytes, for: self.peer.userID)
+            let shortage = self.server.quotas.exceededLimit(of: .bytes, for: self.peer.quotaID)
         {
             self.record(.tooManyBytes)
-            throw self.server.quotas.failure(shortage, of: .bytes, for: self.peer.userID)
+            throw self.server.quotas.failure(shortage, of: .bytes, for: self.peer.quotaID)
         }
         for resource in request.arguments.quotas {
             do throws(APIFailure) {
@@ -488,7 +488,7 @@ final class APIConnection {
 
     /// Runs `work` in the user's time slice, unless the request has ended by then.
     func schedule(_ requestID: UInt64, _ work: @escaping () -> Void) {
-        self.server.scheduler.enqueue(for: self.peer.userID) {
+        self.server.scheduler.enqueue(for: self.peer.quotaID) {
             if self.isActive(requestID) { work() }
         }
     }

@@ -92,7 +92,7 @@ final class RequestPipeliningGate: ChannelDuplexHandler {
         {
             return self.parse()
         }
-        connection.server.scheduler.run(for: connection.peer.userID) { self.parse() }
+        connection.server.scheduler.run(for: connection.peer.quotaID) { self.parse() }
     }
 
     /// Schedules parsing of the buffered input, or resumes reading if there is none.
@@ -106,7 +106,7 @@ final class RequestPipeliningGate: ChannelDuplexHandler {
             if exchange(&self.isReadPending, with: false) { self.context?.read() }
         } else if self.connection.acceptsInput {
             self.isScheduled = true
-            self.connection.server.scheduler.enqueue(for: self.connection.peer.userID) {
+            self.connection.server.scheduler.enqueue(for: self.connection.peer.quotaID) {
                 self.parse()
             }
         }

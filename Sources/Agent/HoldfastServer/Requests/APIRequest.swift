@@ -41,7 +41,7 @@ package struct APIRequest<Body, Response> {
 
     /// Runs `work` and charges its time to this request's user in the request scheduler.
     package func charged(_ work: () -> Void) {
-        self.server.scheduler.charge(self.peer.userID, for: work)
+        self.server.scheduler.charge(self.peer.quotaID, for: work)
     }
 
     /// Sends a complete response.

@@ -16,7 +16,7 @@ package final class StatusPage {
     /// addresses. The user ID is below those of TLS clients, in a range that systems leave unused.
     static let client: APIClientIdentity = {
         var client = APIClientIdentity(name: "status page", address: "", role: nil)
-        client.userID = 0xEFFF_FFFF
+        (client.userID, client.quotaID) = (0xEFFF_FFFF, 0xEFFF_FFFF)
         return client
     }()
 
@@ -46,7 +46,11 @@ package final class StatusPage {
 
     /// Returns the name of a quota's owner for messages, which is either a user or the status page.
     static func displayName(ofUser user: UInt32) -> String {
-        user == Self.client.userID ? "the status page" : "user \(user)"
+        switch user {
+        case Self.client.quotaID: "the status page"
+        case APIClientIdentity.confinedQuotaID: "root in a container"
+        default: "user \(user)"
+        }
     }
 
     /// Routes a request to a resource of the status page.

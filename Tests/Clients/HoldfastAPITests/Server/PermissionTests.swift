@@ -102,6 +102,11 @@ struct PermissionTests {
         func remote(_ role: RemoteClientRole?) -> APIClientIdentity {
             APIClientIdentity(name: "client", address: "::1", role: role)
         }
+        func confined(_ user: UInt32, _ group: UInt32) -> APIClientIdentity {
+            var peer = APIClientIdentity(userID: user, groupID: group)
+            peer.confine()
+            return peer
+        }
         let clients: [(name: String, APIClientIdentity, permitted: [String])] = [
             ("root", APIClientIdentity(userID: 0, groupID: 0), Self.all),
             ("the agent's user", APIClientIdentity(userID: 5, groupID: 1), Self.all),
@@ -111,6 +116,8 @@ struct PermissionTests {
                 remoteOperator + Self.locks
             ),
             ("another local user", APIClientIdentity(userID: 7, groupID: 1), otherUsers),
+            ("root in a container", confined(0, 9), otherUsers),
+            ("an operator in a container", confined(5, 8), otherUsers),
             ("a remote administrator", remote(.administer), remoteOperator + Self.administration),
             ("a remote operator", remote(.operate), remoteOperator),
             ("a remote viewer", remote(.view), Self.state),
