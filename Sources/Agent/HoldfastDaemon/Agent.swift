@@ -667,9 +667,8 @@ extension APIAuthorizationPolicy {
             agentUserID: getuid(), adminGroupID: UserAccount.groupID(of: name),
             operatorGroupID: access.operators.flatMap(UserAccount.groupID), others: access.others)
         (self.lockNames, self.quota) = (access.locks, access.quota)
-        for grant in access.grants {
-            if let id = grant.accountID { self.grants[id, default: []].append(grant) }
-        }
+        // No client has the highest ID. The grant of an unknown account still protects its names.
+        self.grants = Dictionary(grouping: access.grants) { $0.accountID ?? .max }
         self.agentUserName = UserAccount.ownEntry?.name
         self.adminGroupName = name
     }

@@ -5,6 +5,8 @@ package struct APIFailure: UserFacingError, Hashable {
     /// The HTTP status code, from 400 to 599.
     package var status: Int
     package var document: ErrorDocument
+    /// The document for a client that sees only the names in its grants, if `document` has others.
+    package var restrictedDocument: ErrorDocument?
     /// The value of the `Allow` header for status 405, which lists the methods that the path
     /// supports.
     package var allow: String?

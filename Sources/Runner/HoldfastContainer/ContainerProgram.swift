@@ -18,7 +18,7 @@ package struct ContainerProgram {
 
     /// Runs a container and exits if the command line asks for that, and returns otherwise.
     package static func runIfRequested() {
-        // The guard passes a key, which can also be `container`, and at most one option.
+        // The guard passes a token and at most one option.
         guard CommandLine.argc > 3, CommandLine.arguments[1] == "container" else { return }
         exit(Self.run(Array(CommandLine.arguments.dropFirst(2))))
     }

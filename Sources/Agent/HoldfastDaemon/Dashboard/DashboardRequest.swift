@@ -59,7 +59,8 @@ struct DashboardRequest {
     func eventQuery(_ key: Key?, count: Int) -> EventQuery {
         var query = EventQuery(key: key, count: count)
         query.includesAudit = !self.hidesUsers
-        query.includesData = self.redaction.seesSecrets
+        // The records of values name their keys, which the `http` address never shows.
+        query.includesData = self.redaction.seesSecrets && self.api.anonymousVisibility == nil
         return query
     }
 

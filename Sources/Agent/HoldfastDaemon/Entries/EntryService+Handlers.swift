@@ -8,18 +8,25 @@ extension EntryService {
     func register(with router: Router, _ admission: WriteAdmission) {
         router.handle(.listBuckets) { self.buckets($0.reply) }
         router.handle(.listEntries) { request in
-            request.paginate { self.list(in: request[.bucket], $0, $1) }
+            request.paginate { range, reply in
+                self.list(in: request[.bucket], range) { page in
+                    guard case .success(var list) = page else { return reply(page) }
+                    list.entries = list.entries.map(request.visible)
+                    reply(.success(list))
+                }
+            }
         }
-        router.handle(.getEntry) {
+        router.handle(.getEntry) { request in
             self.readEntry(
-                $0.arguments.entry, stale: $0[.stale], within: self.requestTimeout($0.arguments),
-                $0.reply)
+                request.arguments.entry, stale: request[.stale],
+                within: self.requestTimeout(request.arguments)
+            ) { request.reply($0.map(request.visible)) }
         }
         router.handle(.describeEntry) { request in
             self.readEntry(
                 request.arguments.entry, stale: request[.stale],
                 within: self.requestTimeout(request.arguments)
-            ) { request.reply($0.map(\.withoutValue)) }
+            ) { request.reply($0.map(\.withoutValue).map(request.visible)) }
         }
         router.handle(.putEntry, checkWith: \.entry.inspectionCommand) { request in
             request.decode {
@@ -34,10 +41,12 @@ extension EntryService {
                     self.overcome(obstacle, to: "put", request) {
                         obstacle?.allowsReplacement == true && size <= $0.valueSize
                     } then: {
-                        self.put(
-                            entry, put, boundTo: targets, by: request.peer,
-                            within: self.requestTimeout(request.arguments),
-                            request.replyToWrite("put"))
+                        request.restricting(targets) { targets in
+                            self.put(
+                                entry, put, boundTo: targets, by: request.peer,
+                                within: self.requestTimeout(request.arguments),
+                                request.replyToWrite("put"))
+                        }
                     }
                 }
             }
@@ -154,6 +163,33 @@ extension Arguments {
     fileprivate var entry: EntryID { EntryID(bucket: self[.bucket], key: self[.key]) }
 }
 
+extension APIRequest {
+    /// Removes the name of the job or lock that a value is bound to, if the client may not see it.
+    fileprivate func visible(_ document: EntryDocument) -> EntryDocument {
+        guard let key = document.bindings?.key?.key, !self.access.maySee(key: key, self.peer) else {
+            return document
+        }
+        var document = document
+        document.bindings?.key = nil
+        return document
+    }
+
+    /// Limits a binding to the client's own jobs, if the client may not see the job or lock.
+    fileprivate func restricting(
+        _ targets: EntryService.BindingTargets,
+        _ body: @escaping (EntryService.BindingTargets) -> Void
+    ) {
+        guard let key = targets.key, !self.access.maySee(key: key.text, self.peer) else {
+            return body(targets)
+        }
+        self.withRedactionPolicy {
+            var targets = targets
+            targets.jobOwner = $0
+            body(targets)
+        }
+    }
+}
+
 extension APIRequest where Response == EntryWriteOutcome {
     /// Returns a reply handler that audits a write and sends its result.
     ///
@@ -165,10 +201,10 @@ extension APIRequest where Response == EntryWriteOutcome {
         ) {
             $0.won
         } completion: { result in
-            guard case .success(let outcome) = result, !outcome.won else {
-                return self.reply(result)
-            }
-            self.reply(result, status: APIFailure.preconditionFailedStatus)
+            guard case .success(var outcome) = result else { return self.reply(result) }
+            outcome.entry = outcome.entry.map(self.visible)
+            self.reply(
+                .success(outcome), status: outcome.won ? 200 : APIFailure.preconditionFailedStatus)
         }
     }
 }

@@ -248,6 +248,8 @@ final class EntryService {
         var host: HostName?
         var key: Key?
         var ttl: Duration?
+        /// If it is set, any `key` other than a job of this client counts as not running.
+        var jobOwner: RedactionPolicy?
     }
 
     /// Resolves the process, host session and key that a write binds its value to.
@@ -300,7 +302,8 @@ final class EntryService {
                             next: "restore the quorum and try again; nothing was written")))
                 return
             }
-            let holdings = record?.holderTokens ?? []
+            let isHidden = targets.jobOwner?.owns(jobOf: record?.job?.spec.user) == false
+            let holdings = isHidden ? [] : record?.holderTokens ?? []
             guard let token = holdings.first else {
                 completion(
                     .failure(

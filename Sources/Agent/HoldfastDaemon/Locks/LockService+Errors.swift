@@ -100,12 +100,18 @@ extension LockService {
             let steps = zip(keys, keys.dropFirst()).map {
                 "the holder of '\($0)' waits for '\($1)'"
             }
-            return fail(
+            var failure = fail(
                 409,
                 "deadlock detected: \(steps.joined(separator: ", ")), and this request "
                     + "comes from the holder of '\(keys.last ?? key)'",
                 "release '\(keys.last ?? key)' first, and always acquire locks in the "
                     + "same order", .temporary)
+            failure.restrictedDocument =
+                fail(
+                    409, "deadlock detected: its holder waits for a lock that this client holds",
+                    "always acquire locks in the same order", .temporary
+                ).document
+            return failure
         case .noQuorum:
             return .noQuorum(summary, self.node.cache.health.status)
         case .guardUnavailable:

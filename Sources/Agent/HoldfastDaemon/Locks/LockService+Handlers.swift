@@ -13,7 +13,12 @@ extension LockService {
                 guard try body.id != nil || request.access.allowsLockName(key, for: peer) else {
                     return request.failWithoutGrant()
                 }
-                func lock() { request.streamLines { self.lock(key, body, by: peer, $0) } }
+                func lock() {
+                    request.streamLines {
+                        self.lock(
+                            key, body, by: peer, seesAllNames: request.access.mayRead(peer), $0)
+                    }
+                }
                 guard body.id == nil else { return lock() }
                 admission.admit(
                     .lock(self.node.cache.keys[key]?.record), for: request,

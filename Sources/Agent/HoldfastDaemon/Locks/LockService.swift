@@ -19,6 +19,8 @@ final class LockService {
         let processID: Int32
         /// The PIDs of the requesting client and its ancestors.
         let ancestors: [Int32]
+        /// Whether the client may learn the names of other locks.
+        var seesAllNames = true
         /// When the request arrived, in microseconds since 1970.
         ///
         /// The last three digits are random to break ties.
@@ -70,6 +72,7 @@ final class LockService {
     /// releases the lock.
     func lock(
         _ key: Key, _ input: AcquireLockRequest, by peer: APIClientIdentity,
+        seesAllNames: Bool = true,
         _ subscriber: @escaping Subscriber<LockDocument>
     ) -> Cancellation {
         self.lastLockID += 1
@@ -86,6 +89,7 @@ final class LockService {
                 self.subscriptions[id] = Subscription(
                     key: key, hold: request.hold, owner: request.owner,
                     processID: request.processID, ancestors: request.ancestors,
+                    seesAllNames: seesAllNames,
                     subscriber: subscriber,
                     registration: self.node.lockClients?.register(
                         peer.socket, key: key, processID: request.processID))
@@ -502,8 +506,9 @@ final class LockService {
         guard let subscription = self.remove(id) else { return }
         // Once the stream has started, an error can only be sent as its last line.
         guard subscription.isOpen else { return subscription.subscriber(.ended(failure)) }
+        let restricted = subscription.seesAllNames ? nil : failure.restrictedDocument
         let last = LockDocument(
-            key: subscription.key.text, state: .refused, error: failure.document)
+            key: subscription.key.text, state: .refused, error: restricted ?? failure.document)
         subscription.subscriber(.element(last))
         subscription.subscriber(.ended(nil))
     }

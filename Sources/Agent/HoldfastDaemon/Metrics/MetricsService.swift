@@ -43,7 +43,10 @@ final class MetricsService {
         DashboardPages(self.services, prerequisites).register(with: router)
         router.handle(Self.metrics) { request in
             self.withSnapshot(for: request) {
-                request.respond($0.metrics, type: "text/plain; version=0.0.4; charset=utf-8")
+                let hidesNames = request.anonymousVisibility == .nothing
+                request.respond(
+                    hidesNames ? $0.metricsWithoutJobs : $0.metrics,
+                    type: "text/plain; version=0.0.4; charset=utf-8")
             }
         }
         router.handle(.health) { $0.reply(text: "ok\n") }
@@ -117,6 +120,11 @@ final class MetricsService {
 private final class RenderedSnapshot {
     let status: StatusDocument
     private(set) lazy var metrics = Array(self.snapshot.prometheusText.utf8)
+    private(set) lazy var metricsWithoutJobs = {
+        var snapshot = self.snapshot
+        snapshot.jobMetrics = JobMetrics()
+        return Array(snapshot.prometheusText.utf8)
+    }()
     private let snapshot: MetricsSnapshot
 
     init(of snapshot: MetricsSnapshot) {

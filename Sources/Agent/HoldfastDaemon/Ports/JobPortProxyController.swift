@@ -74,7 +74,8 @@ final class JobPortProxyController {
     /// The node client and the event loops retain this object.
     func start(with listeners: Listeners) {
         guard let security = self.context.hostInfo.security else { return }
-        if mkdir(self.socketDirectory.path, 0o755) == 0 { chmod(self.socketDirectory.path, 0o755) }
+        // Other users cannot list the sockets, whose names would reveal jobs.
+        if mkdir(self.socketDirectory.path, 0o711) == 0 { chmod(self.socketDirectory.path, 0o711) }
         let (this, box) = (NIOLoopBound(self, eventLoop: self.node.loop), self.portListeners)
         let logLoop = self.node.logs.loop
         box.eventLoop.execute {

@@ -21,15 +21,20 @@ extension QueueService {
         let names = self.node.cache.queueKeys.sorted().prefix(Self.maxSuggestionCandidates)
         let nearest = SpellingSuggestion.nearest(to: queue.text, among: names.map(\.text))
         let isTaken = self.node.cache.keys[queue]?.record.isInUse == true
-        let advice =
-            isAdding && !isTaken
-            ? "define the queue in a jobs file, or pass --create; nothing was added"
-            : "run 'holdfast queue list' to list the queues"
-        return APIFailure(
-            status: 404, summary: "cannot find queue '\(queue)'",
-            why: isTaken ? "the name belongs to a job or a lock" : "no queue has this name",
-            next: nearest.map { "did you mean '\($0)'? Otherwise, \(advice)" } ?? advice,
-            exit: .unknownKey)
+        func failure(isTaken: Bool, nearest: String?) -> APIFailure {
+            let advice =
+                isAdding && !isTaken
+                ? "define the queue in a jobs file, or pass --create; nothing was added"
+                : "run 'holdfast queue list' to list the queues"
+            return APIFailure(
+                status: 404, summary: "cannot find queue '\(queue)'",
+                why: isTaken ? "the name belongs to a job or a lock" : "no queue has this name",
+                next: nearest.map { "did you mean '\($0)'? Otherwise, \(advice)" } ?? advice,
+                exit: .unknownKey)
+        }
+        var result = failure(isTaken: isTaken, nearest: nearest)
+        result.restrictedDocument = failure(isTaken: false, nearest: nil).document
+        return result
     }
 
     // MARK: Waiting

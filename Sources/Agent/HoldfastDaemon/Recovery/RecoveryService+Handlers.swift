@@ -5,8 +5,14 @@ import HoldfastServer
 extension RecoveryService {
     /// Registers the handlers for recovery, backup and restore.
     func register(with router: Router) {
-        router.handle(.previewRecovery) {
-            self.previewRecovery(without: $0[.lostHosts] ?? [], above: $0.highestToken, $0.reply)
+        router.handle(.previewRecovery) { request in
+            self.previewRecovery(without: request[.lostHosts] ?? [], above: request.highestToken) {
+                guard case .success(var preview) = $0, !request.access.maySeeSecrets(request.peer)
+                else { return request.reply($0) }
+                // The holds name the keys of values.
+                for index in preview.holds.indices { preview.holds[index].names = [] }
+                request.reply(.success(preview))
+            }
         }
         router.handle(.recover) { request in
             let hosts = request[.lostHosts] ?? []

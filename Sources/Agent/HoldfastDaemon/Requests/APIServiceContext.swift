@@ -65,6 +65,7 @@ struct APIServiceContext {
         }
         var failure = APIFailure.unknownKey(key)
         if let suggestion = SpellingSuggestion.nearest(to: key.text, among: neighbors.map(\.text)) {
+            failure.restrictedDocument = failure.document
             failure.document.hint = "did you mean '\(suggestion)'?"
         }
         return failure

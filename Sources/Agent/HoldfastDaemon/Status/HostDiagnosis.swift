@@ -75,8 +75,8 @@ package struct HostDiagnosis {
     /// Jobs and locks whose processes on this host were killed but have not exited (G11).
     package var stuckKeys: [Key] = []
     var rejectedConfiguration: RejectedConfiguration?
-    /// Whether the texts may include the error in the host configuration, which can quote the file.
-    var showsSecrets = false
+    /// Whether the texts may include the reason for a crash, and the error in the host configuration.
+    package var showsSecrets = false
     package var diskSpace: DiskSpace?
     package var slowCommit: SlowCommit?
     /// The reasons for the agent's crashes within `reportingPeriod`, oldest first.
@@ -106,7 +106,7 @@ package struct HostDiagnosis {
             warnings.append(
                 "a disk write took \(Self.text(commit.duration)), \(Self.text(commit.age)) ago")
         }
-        if let reason = self.crashes.last, self.crashLoop == nil {
+        if let reason = self.lastCrash, self.crashLoop == nil {
             warnings.append("the agent exited unexpectedly in the last 10 minutes: \(reason)")
         }
         return warnings
@@ -379,8 +379,13 @@ package struct HostDiagnosis {
         )
     }
 
+    /// The reason for the last crash, which can name the key of a value.
+    private var lastCrash: String? {
+        self.crashes.last.map { self.showsSecrets ? $0 : "see the agent's log" }
+    }
+
     private var crashLoop: Description? {
-        guard let reason = self.crashes.last, self.crashes.count >= Self.crashLoopCount else {
+        guard let reason = self.lastCrash, self.crashes.count >= Self.crashLoopCount else {
             return nil
         }
         return (

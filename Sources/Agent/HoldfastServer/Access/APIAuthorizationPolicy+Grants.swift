@@ -21,7 +21,7 @@ extension APIAuthorizationPolicy {
 
     /// Checks that a client may acquire a lock with this name.
     ///
-    /// Operators may use any name.
+    /// Operators may use any name. A name that some grant covers is closed to all other users.
     ///
     /// - Returns: `false` if the client needs a grant for the name.
     /// - Throws: ``APIFailure`` with status 403 if no grant can allow the name.
@@ -41,8 +41,18 @@ extension APIAuthorizationPolicy {
         guard key.text.utf8.first != UInt8(ascii: "-") else {
             throw refusal("the name begins with '-'")
         }
-        return self.lockNames.map { Self.matches($0, key.text) } != false
-            || self.isGranted(.lock, key.text, to: peer)
+        guard !self.isGranted(.lock, key.text, to: peer) else { return true }
+        // A lock would also keep a queue with the same name from being defined.
+        let isProtected = self.grants.values.joined().contains {
+            Self.matches($0.names[.lock] ?? [], key.text)
+                || Self.matches($0.names[.queue] ?? [], key.text)
+        }
+        return !isProtected && self.lockNames.map { Self.matches($0, key.text) } != false
+    }
+
+    /// Returns whether a client may learn the name of a job or lock.
+    package func maySee(key name: String, _ peer: APIClientIdentity) -> Bool {
+        self.mayRead(peer) || self.isGranted(.lock, name, to: peer)
     }
 
     private static func matches(_ patterns: [String], _ name: String) -> Bool {

@@ -4,7 +4,7 @@ internal import HoldfastCore
 /// Hides job secrets and the commands of lock holders from unprivileged clients.
 ///
 /// Users can always see their own jobs and processes in full.
-package struct RedactionPolicy: Equatable {
+package struct RedactionPolicy: Equatable, Sendable {
     /// Whether the client may see all data without redaction.
     package var seesSecrets: Bool
     /// The client's user ID, or `nil` for a client that is confined or on another machine.

@@ -52,7 +52,8 @@ package struct APIRequest<Body, Response> {
     /// Sends an error response.
     package func fail(_ failure: APIFailure) {
         // An error document contains only strings and integers, so encoding it cannot fail.
-        let bytes = (try? JSON.encode(failure.document)) ?? []
+        let restricted = self.access.mayRead(self.peer) ? nil : failure.restrictedDocument
+        let bytes = (try? JSON.encode(restricted ?? failure.document)) ?? []
         self.respond(status: failure.status, bytes, type: MediaType.json)
     }
 }

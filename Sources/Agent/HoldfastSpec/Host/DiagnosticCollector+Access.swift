@@ -13,6 +13,7 @@ extension DiagnosticCollector {
         if let node = table["others"] {
             access.others = self.parseChoice(node, of: "others", among: words) ?? access.others
         }
+        if access.others == .nothing { access.http = .nothing }
         if let node = table["http"] {
             access.http = self.parseChoice(node, of: "http", among: words) ?? access.http
         }

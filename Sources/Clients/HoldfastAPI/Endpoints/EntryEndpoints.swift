@@ -13,7 +13,7 @@ extension AnyEndpoint {
         response: .events(EntryEventDocument.self))
 
     package static let listBuckets = Endpoint(
-        .get, "/v1/kv", permission: .read, summary: "List buckets.",
+        .get, "/v1/kv", permission: .readSecrets, summary: "List buckets.",
         response: .json(BucketList.self))
 
     package static let watchBucket = Endpoint(
@@ -22,7 +22,7 @@ extension AnyEndpoint {
         parameters: [.bucket, .prefix, .sinceID], response: .events(EntryEventDocument.self))
 
     package static let listEntries = Endpoint(
-        .get, "/v1/kv/{bucket}", permission: .read, grant: .readBucket,
+        .get, "/v1/kv/{bucket}", permission: .readSecrets, grant: .readBucket,
         summary: "List the keys of a bucket, without their values.",
         parameters: [.bucket, .prefix, .after, .limit], response: .pages(EntryList.self))
 
@@ -33,7 +33,7 @@ extension AnyEndpoint {
         response: .events(EntryEventDocument.self))
 
     package static let describeEntry = Endpoint(
-        .get, "/v1/kv/{bucket}/{key}", selectedBy: .omitValue, permission: .read,
+        .get, "/v1/kv/{bucket}/{key}", selectedBy: .omitValue, permission: .readSecrets,
         grant: .readBucket,
         summary: "Read the metadata of a value.",
         parameters: [.bucket, .key, .stale, .quorumWait, .timeout],

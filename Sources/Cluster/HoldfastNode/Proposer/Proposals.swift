@@ -120,7 +120,8 @@ struct Proposals: Sendable {
         // P5: peers must be able to decode this ballot and the next, which it also prepares (P6).
         guard highest < Limits.counter - 1 else {
             outbox.warnOnce(
-                "cannot change '\(register.key)': its ballot counter has reached the limit of 2^62")
+                "cannot change \(register.publicName): its ballot counter has reached the limit of 2^62"
+            )
             self.setRetryTimer(index, after: Self.maximumBackoff, &outbox)
             return []
         }
@@ -406,7 +407,8 @@ struct Proposals: Sendable {
             case .applied, .alreadyApplied: results.append(.init(id: pending.id, refusal: nil))
             case .refused(let refusal):
                 if refusal == .tooLarge {
-                    outbox.warnOnce("cannot write '\(register)': the record exceeds a size limit")
+                    outbox.warnOnce(
+                        "cannot write \(register.publicName): the record exceeds a size limit")
                 }
                 results.append(.init(id: pending.id, refusal: refusal))
             }
@@ -679,4 +681,9 @@ struct Proposals: Sendable {
         self.enqueue(forward.change, to: forward.register)
         return self.start(forward.register, view, &outbox)
     }
+}
+
+extension RegisterID {
+    /// The register's name for an event, which every user can read.
+    fileprivate var publicName: String { self.isEntry ? "a value" : "'\(self.key)'" }
 }

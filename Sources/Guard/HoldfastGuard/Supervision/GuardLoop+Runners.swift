@@ -29,7 +29,8 @@ extension GuardLoop {
             let (channel, runnerEnd) = try RunnerChannel.make()
             let runner = ChildLauncher.Runner(
                 path: self.setup.path(ofSibling: "holdfast-run"),
-                arguments: ["holdfast-run", spec.name.key] + options, channel: runnerEnd,
+                // Every user can read the arguments, so they do not name the job.
+                arguments: ["holdfast-run", "\(spec.name.token)"] + options, channel: runnerEnd,
                 launch: try SealedMemfd.make("launch", frame), cgroup: cgroup.group)
             return (runner, channel)
         } catch {

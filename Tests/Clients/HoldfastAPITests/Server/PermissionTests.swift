@@ -17,7 +17,7 @@ struct PermissionTests {
         "GET /v1/events", "GET /v1/events?since=1", "GET /v1/events?follow", "GET /v1/keys",
         "GET /v1/keys/k", "GET /v1/keys/k/runs", "GET /v1/keys/k/logs", "GET /v1/keys/k/logs?parts",
         "GET /v1/timers", "GET /v1/audit", "GET /v1/keys/k/next", "GET /v1/keys/k/why?at=02:30",
-        "GET /v1/keys/k/history", "GET /v1/kv", "GET /v1/kv/b", "GET /v1/kv/b/k?brief",
+        "GET /v1/keys/k/history",
         "GET /v1/sequences", "GET /v1/sequences/s", "GET /v1/sequences/s/map?number=1",
         "GET /v1/queues", "GET /v1/cluster/voters", "GET /v1/cluster/balance",
         "GET /v1/cluster/recover?lost=h2", "GET /v1/alerts", "GET /v1/keys/k/silence",
@@ -34,7 +34,7 @@ struct PermissionTests {
     private static let secrets = [
         "GET /v1/keys/k/revisions", "GET /v1/kv/b/k", "GET /v1/kv/b/k?brief=0", "GET /v1/kv?watch",
         "GET /v1/kv/b?watch", "GET /v1/kv/b/k?watch", "GET /v1/queues/q/tasks",
-        "GET /v1/queues/q/tasks/t",
+        "GET /v1/queues/q/tasks/t", "GET /v1/kv", "GET /v1/kv/b", "GET /v1/kv/b/k?brief",
     ]
 
     /// Requests that change jobs, values or placement.

@@ -66,13 +66,14 @@ struct RedactionPolicyTests {
                 "GET /v1/keys/theirs", "GET /v1/keys", "GET /v1/keys/own", "GET /v1/keys/number",
                 "GET /v1/kv/default", "GET /v1/kv/default/v?brief=1",
             ])
-        #expect(responses.allSatisfy { $0.hasPrefix("HTTP/1.1 200") })
+        #expect(responses[..<4].allSatisfy { $0.hasPrefix("HTTP/1.1 200") })
         #expect(responses[0].contains(#""pid":4121"#) && !responses[0].contains("hidden"))
         #expect(responses[0].contains(#""withheld":["job.command","job.env"]"#), "\(responses[0])")
         #expect(responses[1].split(separator: "withheld").count == 2)
         #expect(responses[2].contains("hidden") && !responses[2].contains("withheld"))
         #expect(responses[3].contains("hidden"))
-        #expect(!responses[4].contains("hidden") && !responses[5].contains("hidden"))
+        // The name of a key can be a secret too, such as a session ID.
+        #expect(responses[4...].allSatisfy { $0.hasPrefix("HTTP/1.1 403") })
     }
 
     @Test(
