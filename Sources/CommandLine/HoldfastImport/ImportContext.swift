@@ -1,6 +1,7 @@
 internal import HoldfastCore
 internal import HoldfastSpec
 internal import HoldfastSystem
+internal import SystemPackage
 
 /// The state of one import: its input files, the jobs so far, and the comments about whole files.
 final class ImportContext {
@@ -20,6 +21,9 @@ final class ImportContext {
     /// The template names that would capture a job such as `db@main` as their instance.
     private var instantiatedTemplates: Set<String> = []
     private var openedPaths: Set<String> = []
+    /// The users other than root who control each open file: its owners, and those of the file that
+    /// refers to it.
+    private var authors: [String: [String]] = [:]
     private var inputBytes = 0
     private var outputBytes = 0
     /// Whether the import has reached a size limit, so that further jobs are ignored.
@@ -35,14 +39,28 @@ final class ImportContext {
         self.comments.append(ImportComment(line: line, advice: advice, isWarning: false))
     }
 
+    /// Returns the users other than root who control the file of a line.
+    func authors(of line: InputLine) -> [String] { self.authors[line.file] ?? [] }
+
     /// Decodes an input, or returns `nil` if it is too large, is not text, or was opened before.
-    func open(_ input: JobImporter.Input) -> InputText? {
+    ///
+    /// `referrer` is a line of the file that led to this one, if the user did not name it.
+    func open(_ input: JobImporter.Input, from referrer: InputLine? = nil) -> InputText? {
         let whole = InputLine(file: input.path ?? InputText.standardInputName)
         if let path = input.path, !self.openedPaths.insert(self.host.absolute(path)).inserted {
             return nil
         }
-        self.inputBytes += input.bytes.count
-        guard input.bytes.count <= JobImporter.fileBytes, self.inputBytes <= JobImporter.totalBytes
+        guard self.isReadable(input.file, by: []) else {
+            self.warn(
+                whole,
+                "The file was not imported, because a user's link leads to a file that this user "
+                    + "cannot read. If you trust it, pass --user root.")
+            return nil
+        }
+        self.authors[whole.file] = input.file.owners + (referrer.map(self.authors(of:)) ?? [])
+        self.inputBytes += input.file.bytes.count
+        guard input.file.bytes.count <= JobImporter.fileBytes,
+            self.inputBytes <= JobImporter.totalBytes
         else {
             self.warn(
                 whole,
@@ -50,18 +68,33 @@ final class ImportContext {
                     + "Import it in parts.")
             return nil
         }
-        guard !input.bytes.contains(where: { $0 <= 1 }) else {
+        guard !input.file.bytes.contains(where: { $0 <= 1 }) else {
             self.warn(whole, "The file was not imported, because it is not text. Check its path.")
             return nil
         }
         return InputText(input)
     }
 
-    /// Reads a file that another file refers to, and warns if that fails.
-    func open(path: String) -> InputText? {
+    /// Reads a file that `referrer` leads to, with the rights of the authors of that line.
+    func read(_ path: String, from referrer: InputLine) throws(Errno) -> ImportedFile {
+        let file = try self.host.read(path)
+        let users = self.authors(of: referrer) + (self.options.user.map { [$0] } ?? [])
+        guard self.isReadable(file, by: users) else { throw .permissionDenied }
+        return file
+    }
+
+    /// Returns whether `users` and the file's own owners could all read it themselves.
+    private func isReadable(_ file: ImportedFile, by users: [String]) -> Bool {
+        self.options.user.map { self.host.account($0)?.user == 0 || $0 == "root" } == true
+            || (users + file.owners).allSatisfy { file.isReadable(by: self.host.account($0)) }
+    }
+
+    /// Opens a file that `referrer` leads to, and warns if that fails.
+    func open(path: String, from referrer: InputLine) -> InputText? {
         guard self.inputBytes <= JobImporter.totalBytes else { return nil }
         do {
-            return self.open(JobImporter.Input(path: path, bytes: try self.host.read(path)))
+            let file = try self.read(path, from: referrer)
+            return self.open(JobImporter.Input(path: path, file: file), from: referrer)
         } catch {
             self.warn(
                 InputLine(file: path),
@@ -94,7 +127,7 @@ final class ImportContext {
                     + "large. Import them separately.")
             return
         }
-        ImportRightsLimit.apply(to: &job, self.options)
+        ImportRightsLimit.apply(to: &job, self)
         job.key = self.uniqueKey(for: &job)
         job.noteSecrets()
         var single = [job]

@@ -11,11 +11,15 @@ package struct JobImporter: Sendable {
     package struct Input: Sendable {
         /// The path as the user wrote it, or `nil` for standard input.
         package var path: String?
-        package var bytes: [UInt8]
+        package var file: ImportedFile
+
+        package init(path: String?, file: ImportedFile) {
+            self.path = path
+            self.file = file
+        }
 
         package init(path: String?, bytes: [UInt8]) {
-            self.path = path
-            self.bytes = bytes
+            self.init(path: path, file: ImportedFile(bytes: bytes))
         }
     }
 

@@ -2,6 +2,7 @@ import Foundation
 import HoldfastCore
 import HoldfastRecords
 import HoldfastSpec
+import SystemPackage
 import Testing
 
 @testable import HoldfastImport
@@ -34,11 +35,22 @@ struct ImportFixture {
                 atPath: path.directoryName, withIntermediateDirectories: true)
             try Data(bytes).write(to: URL(fileURLWithPath: path))
             guard others[name] == nil else { continue }
-            inputs.append(JobImporter.Input(path: name == "-" ? nil : path, bytes: bytes))
+            var file = ImportedFile(bytes: bytes)
+            if name != "-", owner != "root" { file.owners = [owner] }
+            inputs.append(JobImporter.Input(path: name == "-" ? nil : path, file: file))
         }
         var host = ImportHostFacts.current
         (host.userName, host.timeZone) = ("alice", "Europe/Berlin")
-        host.owner = { $0.hasPrefix(root) ? owner : nil }
+        // The other files count as root's, whoever runs the test.
+        host.read = { path throws(Errno) in
+            if path.hasSuffix("private") { chmod(path, 0o600) }
+            var file = try ImportedFile(reading: path, isNamed: false)
+            file.owners = []
+            for index in file.steps.indices {
+                (file.steps[index].user, file.steps[index].group) = (0, 0)
+            }
+            return file
+        }
         host.account = { ["alice": (1000, [1000]), "root": (0, [0])][$0] }
         host.home = { ["alice": "/usr", "root": "/", "nobody": "/nonexistent"][$0] }
         var importer = JobImporter(format, host: host)

@@ -1,3 +1,4 @@
+import Glibc
 import HoldfastCore
 import HoldfastRecords
 import Testing
@@ -26,6 +27,35 @@ struct ImportRightsTests {
         #expect(job.plan.directories == [] && job.plan.environmentFiles == [])
         #expect(job.plan.ulimits == [])
         #expect(fixture.result.warningCount > 0 || usesOption && setting.isEmpty)
+    }
+
+    @Test("An included file has the rights of the file that includes it")
+    func include() throws {
+        let program = "[program:report]\ncommand=/opt/report\nuser=root\nenvironment=A=secret"
+        let limited = try ImportFixture(
+            .supervisord, ["file": "[include]\nfiles=other"], others: ["other": program],
+            owner: "alice")
+        #expect(try limited.job("report").user == "alice")
+        let refused = try ImportFixture(
+            .supervisord, ["file": "[include]\nfiles=private"], others: ["private": program],
+            owner: "alice")
+        #expect(refused.text.contains("permission denied") && !refused.text.contains("secret"))
+        let unit = "[Service]\nEnvironmentFile=$DIR/private\nExecStart=${A} ${A}"
+        let expanded = try ImportFixture(
+            .systemd, ["a.service": unit], others: ["private": "A=/secret"], owner: "alice")
+        #expect(!expanded.text.contains("secret"))
+    }
+
+    @Test("A link anywhere in a path makes its owner an author", .enabled(if: geteuid() == 0))
+    func links() throws {
+        var template = Array("/tmp/hf-import-XXXXXX".utf8CString)
+        let directory = String(cString: try #require(mkdtemp(&template)))
+        defer { _ = (unlink(directory + "/link"), rmdir(directory)) }
+        try #require(symlink("../../etc", directory + "/link") == 0)
+        let path = directory + "/link/passwd"
+        #expect(try ImportedFile(reading: path, isNamed: true).owners == [])
+        try #require(lchown(directory + "/link", 64007, 0) == 0)
+        #expect(try ImportedFile(reading: path, isNamed: true).owners == ["64007"])
     }
 
     @Test("The other formats are limited too, unless --user root is given")

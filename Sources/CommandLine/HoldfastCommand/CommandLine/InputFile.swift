@@ -20,9 +20,13 @@ enum InputFile {
             guard path != "-" else { return try FileDescriptor.standardInput.read(upTo: limit) }
             return try FileDescriptor.withFile(path) { try $0.read(upTo: limit) }
         } catch {
-            throw .system(
-                "cannot read \(Self.displayName(path))", cause: error,
-                next: "check the path and its permissions", exitStatus: .badData)
+            throw Self.failure(path, error)
         }
+    }
+
+    static func failure(_ path: String, _ error: Errno) -> CommandFailure {
+        .system(
+            "cannot read \(Self.displayName(path))", cause: error,
+            next: "check the path and its permissions", exitStatus: .badData)
     }
 }

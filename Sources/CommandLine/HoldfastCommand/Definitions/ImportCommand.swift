@@ -2,6 +2,7 @@ internal import ArgumentParser
 internal import HoldfastCore
 internal import HoldfastImport
 internal import HoldfastSpec
+internal import SystemPackage
 
 /// `holdfast import`: converts the files of cron or another supervisor to a jobs file.
 struct ImportCommand: ParsableCommand {
@@ -88,10 +89,12 @@ struct ImportCommand: ParsableCommand {
         importer.isSystemCrontab = self.system
         if let timezone { importer.timeZone = timezone }
         let inputs = try self.files.map { name in
-            let path = importer.path(for: name)
-            return JobImporter.Input(
-                path: name == "-" ? nil : name,
-                bytes: try InputFile.read(path, limit: JobImporter.fileBytes))
+            do throws(Errno) {
+                let file = try ImportedFile(reading: importer.path(for: name), isNamed: true)
+                return JobImporter.Input(path: name == "-" ? nil : name, file: file)
+            } catch {
+                throw InputFile.failure(name, error)
+            }
         }
         let result = importer.convert(inputs)
         Output.text(result.text)

@@ -95,7 +95,9 @@ struct CrontabConverter {
                     + "--system if it has one, or --user NAME if it has none.")
             return nil
         }
-        let user = file.path.flatMap(host.owner) ?? host.userName
+        let user =
+            self.context.authors(of: file.whole).first
+            ?? (file.path == nil ? host.userName : "root")
         self.context.note(
             file.whole,
             "The crontab is read as that of the user \(user). Pass --user NAME for "

@@ -8,9 +8,11 @@ enum ProcfileConverter {
         let directory = context.host.absolute(file.path?.directoryName ?? ".")
         let environmentPath = context.host.absolute(".env", in: directory)
         let environment = context.host.exists(environmentPath) ? environmentPath : nil
-        if let environment { Self.checkEnvironment(at: environment, context) }
+        if let environment { Self.checkEnvironment(at: environment, of: file, context) }
 
-        let owner = file.path.flatMap(context.host.owner) ?? context.host.userName
+        let owner =
+            context.authors(of: file.whole).first
+            ?? (file.path == nil ? context.host.userName : "root")
         if owner == "root", context.options.user == nil {
             context.note(
                 file.whole, "The jobs run as the host's default user. For another, pass --user.")
@@ -68,8 +70,10 @@ enum ProcfileConverter {
     }
 
     /// Warns of each line of a `.env` file that `env_file` reads differently, without its value.
-    private static func checkEnvironment(at path: String, _ context: ImportContext) {
-        for var line in context.open(path: path)?.contentLines ?? [] {
+    private static func checkEnvironment(
+        at path: String, of file: InputText, _ context: ImportContext
+    ) {
+        for var line in context.open(path: path, from: file.whole)?.contentLines ?? [] {
             guard let (name, value) = line.text.trimmed.cut(at: "=") else { continue }
             let isQuoted = value.trimmed.unquoted != value.trimmed
             line.text = name.words.allSatisfy(\.isVariableName) ? name + "=..." : ""

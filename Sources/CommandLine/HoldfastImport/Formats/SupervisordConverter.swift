@@ -88,7 +88,7 @@ enum SupervisordConverter {
                     "A pattern matches no file on this machine. Pass the included files as "
                         + "arguments.")
             }
-            return paths.compactMap(context.open(path:)).flatMap {
+            return paths.compactMap { context.open(path: $0, from: files.line) }.flatMap {
                 SupervisordSection.parse($0, context)
             }
         }

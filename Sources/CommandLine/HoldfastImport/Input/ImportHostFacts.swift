@@ -9,8 +9,8 @@ package struct ImportHostFacts: Sendable {
     var workingDirectory = "/"
     /// The name of the machine's time zone, or `nil` if it cannot be determined.
     var timeZone: String? = "UTC"
-    /// Reads a regular file, up to one byte more than `JobImporter.fileBytes`.
-    var read: @Sendable (String) throws(Errno) -> [UInt8] = { _ throws(Errno) in
+    /// Reads a file that another file refers to.
+    var read: @Sendable (String) throws(Errno) -> ImportedFile = { _ throws(Errno) in
         throw .noSuchFileOrDirectory
     }
     /// Returns the existing paths that match a glob(7) pattern, in sorted order.
@@ -20,8 +20,6 @@ package struct ImportHostFacts: Sendable {
     /// Returns the home directory of a user, or `nil` if the user does not exist.
     var home: @Sendable (String) -> String? = { _ in nil }
 
-    /// Returns the name of the user who owns a regular file, or the link to it if that is not root's.
-    var owner: @Sendable (String) -> String? = { _ in nil }
     /// Returns the IDs of a user and of all groups of that user, or `nil` if the user is unknown.
     var account: @Sendable (String) -> (user: UInt32, groups: [UInt32])? = { _ in nil }
     /// Returns the ID for a group's name or number.
@@ -38,13 +36,6 @@ package struct ImportHostFacts: Sendable {
     package static var current: Self {
         var host = Self()
         host.userName = Self.name(of: geteuid())
-        host.owner = { path in
-            var status = stat()
-            guard stat(path, &status) == 0, status.st_mode & S_IFMT == S_IFREG else { return nil }
-            var link = stat()
-            let isForeignLink = lstat(path, &link) == 0 && link.st_uid != 0
-            return Self.name(of: isForeignLink ? link.st_uid : status.st_uid)
-        }
         host.account = { name in
             guard let entry = (getpwnam(name) ?? UInt32(name).flatMap { getpwuid($0) })?.pointee
             else { return nil }
@@ -66,15 +57,7 @@ package struct ImportHostFacts: Sendable {
             getrlimit(__rlimit_resource_t(resource.rawValue), &limit)
             host.hardLimits[name] = UInt64(limit.rlim_max)
         }
-        host.read = { path throws(Errno) in
-            // A FIFO or a device could block the import.
-            var status = stat()
-            try Errno.check(stat(path, &status))
-            guard status.st_mode & S_IFMT == S_IFREG else { return [] }
-            return try FileDescriptor.withFile(path, .readOnly, .nonBlocking) {
-                try $0.read(upTo: JobImporter.fileBytes + 1)
-            }
-        }
+        host.read = { path throws(Errno) in try ImportedFile(reading: path, isNamed: false) }
         host.glob = { pattern in
             var matches = glob_t()
             defer { globfree(&matches) }
@@ -83,11 +66,7 @@ package struct ImportHostFacts: Sendable {
                 matches.gl_pathv[$0].map { String(cString: $0) }
             }
         }
-        host.resolve = { path in
-            guard let resolved = realpath(path, nil) else { return nil }
-            defer { free(resolved) }
-            return String(cString: resolved)
-        }
+        host.resolve = { Self.resolve($0) }
         host.home = { name in
             (UInt32(name).map { getpwuid($0) } ?? getpwnam(name)).map {
                 String(cString: $0.pointee.pw_dir)
@@ -105,7 +84,13 @@ package struct ImportHostFacts: Sendable {
         return host
     }
 
-    private static func name(of user: uid_t) -> String {
+    static func resolve(_ path: String) -> String? {
+        guard let resolved = realpath(path, nil) else { return nil }
+        defer { free(resolved) }
+        return String(cString: resolved)
+    }
+
+    static func name(of user: uid_t) -> String {
         getpwuid(user).map { String(cString: $0.pointee.pw_name) } ?? "\(user)"
     }
 
@@ -113,17 +98,7 @@ package struct ImportHostFacts: Sendable {
 
     /// Returns whether a file exists and is the user's own, or its modes let the user read it.
     func isReadable(_ path: String, by user: String) -> Bool {
-        guard let path = self.resolve(path), let file = self.permissions(path) else { return false }
-        let account = self.account(user)
-        if file.user == account?.user { return true }
-        func permits(_ path: String, _ bit: UInt32) -> Bool {
-            guard let (owner, group, mode) = self.permissions(path) else { return false }
-            let shift = owner == account?.user ? 6 : account?.groups.contains(group) == true ? 3 : 0
-            return mode >> shift & bit != 0
-        }
-        let names = path.parts(separatedBy: "/")
-        return permits(path, 4)
-            && names.indices.allSatisfy { permits("/" + names[..<$0].joined(separator: "/"), 1) }
+        (try? self.read(path))?.isReadable(by: self.account(user)) == true
     }
 
     /// Returns an absolute path without `.` and `..`, and does not resolve symbolic links.
@@ -139,6 +114,6 @@ package struct ImportHostFacts: Sendable {
     }
 
     private func firstLine(of path: String) -> String? {
-        (try? self.read(path)).flatMap { String(decoding: $0, as: UTF8.self).words.first }
+        (try? self.read(path)).flatMap { String(decoding: $0.bytes, as: UTF8.self).words.first }
     }
 }

@@ -13,9 +13,9 @@ struct InputText {
     ///
     /// Invalid UTF-8 becomes U+FFFD, and `ImportValidator` rejects fields with that character.
     init(_ input: JobImporter.Input) {
-        let hasByteOrderMark = input.bytes.starts(with: [0xEF, 0xBB, 0xBF])
+        let hasByteOrderMark = input.file.bytes.starts(with: [0xEF, 0xBB, 0xBF])
         self.path = input.path
-        self.lines = input.bytes.dropFirst(hasByteOrderMark ? 3 : 0)
+        self.lines = input.file.bytes.dropFirst(hasByteOrderMark ? 3 : 0)
             .split(separator: 0x0A, omittingEmptySubsequences: false).enumerated()
             .map { index, bytes in
                 InputLine(

@@ -8,11 +8,10 @@ struct ImportRightsLimit {
     private let host: ImportHostFacts
     private let advice: String
 
-    /// Limits a job to the rights of `--user`, or else of the owner of its files.
-    static func apply(to job: inout ImportedJob, _ options: JobImporter) {
-        let files = Set([job.origin.file] + job.fields.values.map(\.line.file))
-            .map { $0 == InputText.standardInputName ? "/dev/stdin" : $0 }
-        let owners = Set(files.compactMap(options.host.owner)).subtracting(["root"]).sorted()
+    /// Limits a job to the rights of `--user`, or else of the user who controls its files.
+    static func apply(to job: inout ImportedJob, _ context: ImportContext) {
+        let (options, lines) = (context.options, [job.origin] + job.fields.values.map(\.line))
+        let owners = Set(lines.flatMap(context.authors(of:))).sorted()
         guard let user = options.user ?? owners.first ?? job.serviceManagerUser, user != "root",
             options.host.account(user)?.user != 0
         else { return }
@@ -21,11 +20,7 @@ struct ImportRightsLimit {
             user: user, host: options.host,
             advice: "The job has only the rights of the user \(user). If you trust the file with "
                 + "more, import it with \(option).")
-        // A link or an include can lead to a file that only the importing user can read.
-        let hasPrivateFile = files.contains {
-            options.host.owner($0) != nil && !options.host.isReadable($0, by: user)
-        }
-        if options.user == nil && owners.count > 1 || !owners.isEmpty && hasPrivateFile {
+        if options.user == nil, owners.count > 1 {
             job.disable(
                 job.origin, "Its settings come from files of several users. " + limit.advice)
         }

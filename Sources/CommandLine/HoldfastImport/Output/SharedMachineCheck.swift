@@ -77,7 +77,7 @@ enum SharedMachineCheck {
     }
 
     private static func values(in path: String, _ host: ImportHostFacts) -> [String] {
-        (try? EnvironmentFileContents(host.read(path)))?.variables.map(\.value) ?? []
+        (try? EnvironmentFileContents(host.read(path).bytes))?.variables.map(\.value) ?? []
     }
 
     // MARK: Addresses, files and processes

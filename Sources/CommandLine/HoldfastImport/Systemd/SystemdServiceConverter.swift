@@ -260,7 +260,7 @@ final class SystemdServiceConverter {
             }
             paths.append(value)
             self.job.set("env_file", paths.count == 1 ? .text(value) : .list(paths), directive.line)
-            guard let bytes = try? self.context.host.read(path) else {
+            guard let bytes = try? self.context.read(path, from: directive.line).bytes else {
                 self.hasUnknownVariables = true
                 guard self.context.host.exists(path), self.unit.peek("Service.Environment") != nil
                 else { return }

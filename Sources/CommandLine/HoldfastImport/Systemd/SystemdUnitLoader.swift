@@ -152,7 +152,9 @@ final class SystemdUnitLoader {
         let paths = names.flatMap { name in self.directories(of: file).map { $0 + "/" + name } }
         let template = self.units.first { $0.name == names.last }?.file
         guard
-            let found = paths.first(where: self.context.host.exists).flatMap(self.read) ?? template
+            let found = paths.first(where: self.context.host.exists).flatMap({
+                self.read($0, for: file)
+            }) ?? template
         else { return }
         self.units.append((name, found))
     }
@@ -164,9 +166,11 @@ final class SystemdUnitLoader {
         return isInstalled ? Self.systemDirectories : [directory]
     }
 
-    private func read(_ path: String) -> InputText? {
+    private func read(_ path: String, for unit: InputText) -> InputText? {
         let key = self.context.host.absolute(path)
-        if self.files[key] == nil { self.files[key] = self.context.open(path: path) }
+        if self.files[key] == nil {
+            self.files[key] = self.context.open(path: path, from: unit.whole)
+        }
         return self.files[key]
     }
 
@@ -183,7 +187,7 @@ final class SystemdUnitLoader {
         for directory in self.directories(of: file) {
             for owner in owners {
                 dropIns += self.context.host.files("*.conf", in: "\(directory)/\(owner).d")
-                    .compactMap(self.read)
+                    .compactMap { self.read($0, for: file) }
             }
         }
         // Among files of the same name, the first one hides the others.
