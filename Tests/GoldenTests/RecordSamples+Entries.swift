@@ -83,7 +83,7 @@ extension RecordSamples {
             kind: 1, token: 5, host: "h1", reason: "exited 3", at: self.time(0).milliseconds,
             count: 2, isOver: true, unsent: "timeout", relapses: 3,
             tasks: .init(slot: 2, count: 3, others: ["task 'b' failed"]), reportedTasks: reported,
-            cause: "failed")
+            launchFailure: .directory, failedToStart: true, isDeleted: true)
         // The setters of this type are private.
         let numbers = try JSON.decode(
             AgreedSequenceRecord.self,

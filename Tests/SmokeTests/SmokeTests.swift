@@ -70,7 +70,7 @@ struct SmokeTests {
     @Test("Setup commands can be repeated, and no hint advises leaving the cluster")
     func repeatedSetup() throws {
         try Cluster.runFormed(Self.options) { cluster in
-            try cluster.expectCommand("holdfast init test", prints: "nothing was changed")
+            try cluster.expectCommand("holdfast init test", prints: "already in cluster test")
             try cluster.expectCommand("holdfast init other 2>&1 | grep Keep | grep -v leave")
             try cluster.expectCommand("holdfast events --audit | grep -c 'init test' | grep -x 1")
             let last = cluster.hosts[2]

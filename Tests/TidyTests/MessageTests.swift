@@ -10,6 +10,38 @@ struct MessageTests {
             of: #"(?m)^ *//.*$|"\s+\+ ""#, with: "", options: .regularExpression)
     }
 
+    /// The files that must interpret the messages of etcd, libpq or OpenSSL.
+    private static let foreignMessageReaders = [
+        "/HoldfastEtcd/", "/PostgreSQLConnection.swift", "/ClientTLSSetup.swift",
+    ]
+
+    @Test("No code searches for the wording of one of Holdfast's own messages")
+    func noSearchForWording() throws {
+        let search = #"\.(?:utf8\.)?(?:hasPrefix|hasSuffix|contains|replacing|firstRange|starts)\("#
+        let fields = "reason|why|message|summary|next|advice|hint|cause|note|warning|failure"
+        let patterns = [
+            // A search in a message, unless it only avoids repeating another one.
+            #"\b(?:\#(fields))\??\#(search)(?!failure\b)"#,
+            // A search for a phrase.
+            #"\#(search)(?:of: |with: )?"[^"]*[a-z] [a-z]"#,
+        ]
+        for file in try SourceFile.all(in: "Sources")
+        where !Self.foreignMessageReaders.contains(where: file.path.contains) {
+            let calls = [
+                "hasPrefix(", "hasSuffix(", "contains(", "replacing(", "firstRange(", "starts(",
+            ]
+            for (number, line) in calls.flatMap(file.code)
+            where patterns.contains(where: {
+                line.range(of: $0, options: .regularExpression) != nil
+            })
+                && !(file.path.hasSuffix("/StrictCommandLineParser.swift")
+                    && line.contains(/"unexpected argument"|message\.hasSuffix\("\."\)/))
+            {
+                Issue.record("\(file.path):\(number): decide by a typed cause, not by the text")
+            }
+        }
+    }
+
     @Test("Every value in a command that a message recommends is inserted with \\(shell:)")
     func commandsQuoteTheirArguments() throws {
         let unquoted =

@@ -267,8 +267,8 @@ package struct Node: Sendable {
         case .guardReported(let report): self.receive(report)
         case .guardLost(let isDead): self.handleGuardLoss(isDead: isDead)
         case .deadGuardProcessesExited: self.releaseOrphanedSession()
-        case .launchPreparationFailed(let name, let reason, let isTransient):
-            self.abandonLaunch(name, reason: reason, isTransient: isTransient)
+        case .launchPreparationFailed(let name, let reason, let cause, let isTransient):
+            self.abandonLaunch(name, reason: reason, cause: cause, isTransient: isTransient)
         // mutant m4CloneIsSilent: ()
         case .machineCloned: self.stopAsClone()
         case .processExited(let process): self.boundProcessDidExit(process)

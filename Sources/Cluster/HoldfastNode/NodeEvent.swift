@@ -36,7 +36,8 @@ package enum NodeEvent: Equatable, Sendable {
     /// The agent could not prepare a launch, so the guard never received it.
     ///
     /// A transient failure does not finish a job with `restart: never`.
-    case launchPreparationFailed(RunID, reason: String, isTransient: Bool = false)
+    case launchPreparationFailed(
+        RunID, reason: String, cause: LaunchFailureCause? = nil, isTransient: Bool = false)
     /// A process that entries are bound to has exited (`NodeEffect.watchProcess`).
     case processExited(ProcessIdentity)
     case requested(RequestID, NodeRequest)

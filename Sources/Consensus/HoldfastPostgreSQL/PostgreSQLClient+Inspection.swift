@@ -18,16 +18,16 @@ extension PostgreSQLClient {
         } catch {
             return [.failure(error)]
         }
-        var (writable, errors) = ([PostgreSQLConnection](), [StoreError]())
+        var (writable, failures) = ([PostgreSQLConnection](), [Failure]())
         for outcome in servers.attempt(by: Self.deadline, waitsForAll: true) {
             switch outcome {
             case .success(let connection): writable.append(connection)
-            case .failure(let failure): errors.append(failure.error)
+            case .failure(let failure): failures.append(failure)
             }
         }
-        let unexpected = errors.filter { $0.advice != PostgreSQLConnection.primaryAdvice }
+        let unexpected = failures.filter { !$0.isStandby }.map(\.error)
         guard let primary = writable.first else {
-            return (unexpected.isEmpty ? errors : unexpected).map { .failure($0) }
+            return (unexpected.isEmpty ? failures.map(\.error) : unexpected).map { .failure($0) }
         }
         let findings =
             [.passed("PostgreSQL at \(primary.name) responds, and is writable")]

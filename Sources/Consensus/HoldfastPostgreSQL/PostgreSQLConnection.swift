@@ -12,6 +12,9 @@ final class PostgreSQLConnection: @unchecked Sendable {
         var error: StoreError
         /// The SQLSTATE, or an empty string if the server sent none.
         var code = ""
+
+        /// Whether the server refused because it is a standby, which is read-only.
+        var isStandby: Bool { self.code == PostgreSQLConnection.readOnlyCode }
     }
 
     enum Parameter {
@@ -175,16 +178,20 @@ final class PostgreSQLConnection: @unchecked Sendable {
             ("certificate", "check the server's certificate, and 'sslrootcert' in 'url'"),
             ("SSL", "turn on 'ssl' in the server, or correct 'sslmode' in 'url'"),
             ("does not exist", "create it, or correct 'engine.postgresql.url'"),
-            ("read-only", Self.primaryAdvice), ("hot standby", Self.primaryAdvice),
         ]
+        let isStandby = ["read-only", "hot standby"].contains(where: message.contains)
         return Failure(
             error: StoreError(
                 "cannot reach PostgreSQL at \(self.name): \(message)",
-                advice: causes.first { message.contains($0.0) }?.1
-                    ?? "check that the server runs, and that this host can connect to it"))
+                advice: isStandby
+                    ? Self.primaryAdvice
+                    : causes.first { message.contains($0.0) }?.1
+                        ?? "check that the server runs, and that this host can connect to it"),
+            code: isStandby ? Self.readOnlyCode : "")
     }
 
-    static let primaryAdvice = "list the writable primary in 'engine.postgresql.url'"
+    private static let readOnlyCode = "25006"
+    private static let primaryAdvice = "list the writable primary in 'engine.postgresql.url'"
 
     private func failure(of result: LibPQ.Handle) -> Failure {
         let code = LibPQ.line(self.library.errorField(result, CInt(UInt8(ascii: "C"))))
@@ -198,7 +205,7 @@ final class PostgreSQLConnection: @unchecked Sendable {
                     + "and write the tables holdfast_heads and holdfast_rows"
             case "42703", "42883", "42804", "42P10":
                 "other tables are named holdfast_heads or holdfast_rows; use another schema"
-            case "25006": Self.primaryAdvice
+            case Self.readOnlyCode: Self.primaryAdvice
             case "53100": "free space on the server's disk"
             case "55P03": "check the server's disk and its synchronous standbys"
             default: "check the log of PostgreSQL"

@@ -89,7 +89,7 @@ final class PrimaryLocator: Sendable {
         }
         // A standby's refusal is expected, so the advice is for another server if there is one.
         let errors = failures.map(\.error)
-        let advice = errors.first { $0.advice != PostgreSQLConnection.primaryAdvice } ?? errors[0]
+        let advice = failures.first { !$0.isStandby }?.error ?? errors[0]
         throw Failure(
             error: StoreError(errors.map(\.reason).joined(separator: "; "), advice: advice.advice))
     }

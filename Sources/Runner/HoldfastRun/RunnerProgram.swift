@@ -22,8 +22,7 @@ package enum RunnerProgram {
             try Runner(run).supervise()
         } catch {
             JobLogPipeWriter.write("cannot start the job: \(error.fullText)")
-            let details = RunDetails(message: error.message, lastLine: error.lastLine)
-            Self.send(.failed(.setupFailed, details))
+            Self.send(.failed(.setupFailed, error.details))
             _exit(127)
         }
     }

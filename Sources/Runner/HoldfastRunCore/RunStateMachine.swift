@@ -283,8 +283,9 @@ package struct RunStateMachine: Sendable {
             case .clientLost: "client lost"
             default: "cannot start the job"
             }
-        let details = RunDetails(message: failure.message, lastLine: failure.lastLine)
-        self.effects += [.log("\(title): \(failure.fullText)"), .report(.failed(cause, details))]
+        self.effects += [
+            .log("\(title): \(failure.fullText)"), .report(.failed(cause, failure.details)),
+        ]
     }
 
     /// Reports the job's exit status, and exits as soon as no stop command is running.

@@ -1,3 +1,4 @@
+package import HoldfastCore
 package import HoldfastGuardCore
 
 /// The reason that a step of a run has failed.
@@ -10,16 +11,27 @@ package struct RunStepFailure: Error, Hashable, Sendable {
     package var lastLine: String?
     /// The exit status of the command that failed, if there was one.
     package var status: RunExit.Status?
+    package var cause: LaunchFailureCause?
 
-    package init(_ message: String, lastLine: String? = nil, status: RunExit.Status? = nil) {
+    package init(
+        _ message: String, lastLine: String? = nil, status: RunExit.Status? = nil,
+        cause: LaunchFailureCause? = nil
+    ) {
         self.message = message
         self.lastLine = lastLine
         self.status = status
+        self.cause = cause
     }
 
     /// Returns the failure with a text before its message.
     package func prefixed(_ prefix: String) -> Self {
-        Self(prefix + self.message, lastLine: self.lastLine, status: self.status)
+        var failure = self
+        failure.message = prefix + self.message
+        return failure
+    }
+
+    package var details: RunDetails {
+        RunDetails(message: self.message, lastLine: self.lastLine, launchFailure: self.cause)
     }
 
     /// The message and the last line, for those who may read the job's logs.

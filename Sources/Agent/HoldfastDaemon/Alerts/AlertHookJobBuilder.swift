@@ -1,7 +1,6 @@
 import HoldfastAPI
 import HoldfastControllers
 import HoldfastCore
-import HoldfastGuardCore
 import HoldfastRecords
 import NIOCore
 
@@ -110,24 +109,17 @@ struct AlertHookJobBuilder {
             alertVariables.append(EnvironmentVariable(name: "HOLDFAST_ALERT_TEST", value: "1"))
         }
         let spec = first.spec
-        // The name of a task or the text of a cluster problem must not change how the hook runs.
-        let cause = first.state.cause ?? (spec.hasOwnProcess ? first.state.reason : "")
+        let cause = first.state.launchFailure
         // `Limits.alertCommandBytes` leaves room for the added variables.
         var environment =
             spec.environment.filter { !$0.name.hasPrefix("HOLDFAST_ALERT") } + alertVariables
         // The job's user, directory or environment may itself be the cause of the failure.
-        let accountProblems =
-            ["unknown user '", "unknown group '", HostJobLaunchPolicy.accountRefusalPrefix]
-            + (spec.role == .operator ? [HostJobLaunchPolicy.operatorRefusalPrefix] : [])
-        let hasAccount = !accountProblems.contains(where: cause.contains)
-        if cause.contains(HostJobLaunchPolicy.environmentRefusalPrefix) {
-            environment = alertVariables
-        }
+        let hasAccount = ![.unknownAccount, .accountNotAllowed, .operatorNotAllowed].contains(cause)
+        if cause == .environmentNotAllowed { environment = alertVariables }
         var job = JobSpec(
             command: first.command,
             environment: environment.sorted { ByteEqualString($0.name) < ByteEqualString($1.name) },
-            directory: cause.contains(LaunchStep.directory.description)
-                ? nil : spec.directory,
+            directory: cause == .directory ? nil : spec.directory,
             user: hasAccount ? spec.user : nil, group: hasAccount ? spec.group : nil,
             // The job's user and programs most likely exist on the hosts where the job may run.
             placement: Placement(prefer: spec.placement.require),
@@ -137,7 +129,7 @@ struct AlertHookJobBuilder {
         (job.role, job.plan.hasContainerVariables) = (spec.role, spec.container != nil)
         if message.isTest { job.restart = RestartPolicy(condition: .never) }
         // An environment file may be the reason why the job failed to start.
-        if hasAccount, !cause.contains("env_file") {
+        if hasAccount, cause != .environmentFile {
             job.plan.environmentFiles = spec.plan.environmentFiles.map {
                 RunPlan.EnvironmentFile(path: $0.path, isOptional: true)
             }
@@ -190,12 +182,12 @@ struct AlertHookJobBuilder {
             return text + "\nFor details, run:\n    holdfast status\n    holdfast alert list\n"
         }
         let (key, state) = (updates[0].key, updates[0].state)
-        if state.reason == AlertPolicy.JobStatus.deletedReason { return text }
+        if state.isDeleted == true { return text }
         if updates[0].spec.queue != nil {
             return text + "\nFor details, run:\n    holdfast queue list \(shell: key) --failed\n"
         }
         text += "\nFor details, run:\n    holdfast show \(shell: key)\n"
-        if state.host != nil, !state.reason.hasPrefix("failed to start") {
+        if state.host != nil, state.failedToStart != true {
             text += "    holdfast logs \(shell: key) --run \(shell: state.token)\n"
         }
         return text + (updates.count > 1 ? "    holdfast ps --failed\n" : "")

@@ -270,7 +270,8 @@ package final class NodeDriver {
         case .launch(let launch, .failure(let failure)):
             self.step(
                 .launchPreparationFailed(
-                    launch.name, reason: failure.reason, isTransient: failure.isTransient))
+                    launch.name, reason: failure.reason, cause: failure.cause,
+                    isTransient: failure.isTransient))
         case .resumeLaunch(let launch): self.resume(with: launch)
         case .reply(let number, let bytes):
             self.joinReplies.removeValue(forKey: number)?(bytes)
@@ -561,7 +562,9 @@ package final class NodeDriver {
                 // The node must not be called from within the step that requested the launch.
                 let bound = NIOLoopBound(self, eventLoop: self.loop)
                 self.loop.execute {
-                    bound.value.step(.launchPreparationFailed(name, reason: failure.reason))
+                    bound.value.step(
+                        .launchPreparationFailed(name, reason: failure.reason, cause: failure.cause)
+                    )
                 }
             }
         }

@@ -49,6 +49,7 @@ struct KeyDocumentBuilder {
             desiredState: record.job.map { $0.isWanted ? .running : .stopped } ?? .absent,
             restarts: UInt64(record.restarts),
             last: record.lastOutcome.map { RunDocument($0, includesOutput: false) })
+        document.waitCause = self.waitCause(key, record)
         if case .launchFailed(let step, let number)? = record.lastOutcome?.termination {
             document.last?.message = Self.reason(step, number, of: record)
         }
@@ -77,8 +78,10 @@ struct KeyDocumentBuilder {
         if let problem = (isNewToReader ? document.failure?.message : nil) ?? document.warning {
             let isRedundant =
                 reason == problem
-                || reason?.hasSuffix(KeyDocument.noMatchingHostReason) == true
-                    && problem.hasSuffix(KeyDocument.noMatchingHostReason)
+                || document.waitCause == .noMatchingHost
+                    && problem
+                        == self.cache.derivedAlert(
+                            of: key, record, self.allCandidates, at: self.now)?.text
             document.reason = problem + (isRedundant ? "" : reason.map { "; " + $0 } ?? "")
         }
         if record.job?.spec.dependencies.isEmpty == false,
@@ -291,59 +294,76 @@ struct KeyDocumentBuilder {
         return "\(self.cache.explain(alert, of: key, record).text); \(text)"
     }
 
+    /// Returns what an enabled job without a run is waiting for.
+    private func waitCause(_ key: Key, _ record: KeyRecord) -> KeyDocument.WaitCause? {
+        guard let job = record.job, record.lock == nil else { return nil }
+        if let holder = record.holder {
+            return self.cache.isClosed(holder.session) ? .placement : nil
+        }
+        switch record.idleReason {
+        case .finished: return nil
+        case .held: return .held
+        case .gaveUp: return .restartLimit
+        case .none: guard job.isWanted else { return nil }
+        }
+        let isPaused = record.isPaused(at: self.cache.clusterTime(at: self.now))
+        guard job.spec.hasOwnProcess else { return isPaused ? .paused : nil }
+        if let left = self.remainingBackoff(key, record), left > .zero { return .backoff }
+        let hasDependency = self.cache.unmetDependency(of: key, record) != nil
+        guard self.waitsForTick(record) else {
+            guard !hasDependency else { return .dependency }
+            let fits = self.candidates.contains {
+                PlacementOrder.isEligible($0, job.spec.placement)
+            }
+            return fits ? .placement : .noMatchingHost
+        }
+        if hasDependency, self.cache.hasWaitingTick(key, record, at: self.now) {
+            return .dependency
+        }
+        if record.schedule?.held != nil { return .held }
+        if isPaused { return .paused }
+        return self.cache.fitsNowhere(job.spec, self.allCandidates) ? .noMatchingHost : .nextTick
+    }
+
     private func unheldState(
         _ key: Key, _ record: KeyRecord, _ timer: ScheduleTickDocumentBuilder?, _ nextTick: Double?
     ) -> (KeyDocument.State, String?) {
         guard let job = record.job else { return (.unknown, nil) }
-        switch record.idleReason {
-        case .finished: return (.finished, nil)
-        case .held: return (.failed, JobIdleReason.heldText)
-        case .gaveUp:
+        let cause = self.waitCause(key, record)
+        let waiting: KeyDocument.State = self.waitsForTick(record) ? .scheduled : .pending
+        switch cause {
+        case .held where record.idleReason == .held: return (.failed, JobIdleReason.heldText)
+        case .restartLimit:
             return (.failed, self.prefixingFailure(key, record, KeyDocument.restartLimitReason))
-        case .none: break
+        case .backoff:
+            return (.backoff, self.prefixingFailure(key, record, KeyDocument.backoffReason))
+        case .dependency: return (waiting, self.cache.unmetDependency(of: key, record)?.text)
+        case .placement: return (.pending, "waiting for a host to start the job")
+        case .nextTick, .noMatchingHost:
+            let next = nextTick.map {
+                "next tick in \(DurationFormat.format(.seconds(Int64(max(0, $0).rounded(.up)))))"
+            }
+            let parts =
+                (waiting == .scheduled ? [timer?.statusNote, next] : [])
+                + [cause == .noMatchingHost ? ClusterCache.noMatchingHostReason : nil]
+            let text = parts.compactMap(\.self).joined(separator: "; ")
+            return (waiting, text.isEmpty ? "the schedule has no more ticks" : text)
+        case .held where job.spec.hasOwnProcess, .paused where job.spec.hasOwnProcess:
+            return (.scheduled, timer?.statusNote)
+        case .held, .paused, .unknown, nil: break
         }
+        guard record.idleReason != .finished else { return (.finished, nil) }
         guard job.isWanted else {
             return (.stopped, job.canStartOnDemand ? "starts on demand" : nil)
         }
         if job.spec.isClusterAlerts { return (.scheduled, "reports cluster problems") }
-        if job.spec.queue != nil {
-            let tasks = self.queue(key, record)
-            // A non-voter does not know all tasks.
-            guard self.cache.configuration?.voter(self.host) != nil else {
-                return (.scheduled, tasks.paused == true ? tasks.note : "queue")
-            }
-            let counts = "queue: \(tasks.running) running, \(tasks.pending) pending"
-            return (
-                .scheduled, tasks.note ?? counts + (tasks.rateLimitText.map { ", \($0)" } ?? "")
-            )
+        let tasks = self.queue(key, record)
+        // A non-voter does not know all tasks.
+        guard self.cache.configuration?.voter(self.host) != nil else {
+            return (.scheduled, tasks.paused == true ? tasks.note : "queue")
         }
-        if let left = self.remainingBackoff(key, record), left > .zero {
-            return (.backoff, self.prefixingFailure(key, record, KeyDocument.backoffReason))
-        }
-        if self.waitsForTick(record) {
-            if let dependency = self.cache.unmetDependency(of: key, record),
-                self.cache.hasWaitingTick(key, record, at: self.now)
-            {
-                return (.scheduled, dependency.text)
-            }
-            let next = nextTick.map {
-                "next tick in \(DurationFormat.format(.seconds(Int64(max(0, $0).rounded(.up)))))"
-            }
-            let fitsNoHost = self.cache.fitsNowhere(job.spec, self.allCandidates)
-            let reason = next.map {
-                $0 + (fitsNoHost ? "; \(KeyDocument.noMatchingHostReason)" : "")
-            }
-            return (.scheduled, timer?.statusNote ?? reason ?? "the schedule has no more ticks")
-        }
-        if let dependency = self.cache.unmetDependency(of: key, record) {
-            return (.pending, dependency.text)
-        }
-        let placement = job.spec.placement
-        return (
-            .pending,
-            self.candidates.contains { PlacementOrder.isEligible($0, placement) }
-                ? "waiting for a host to start the job" : KeyDocument.noMatchingHostReason
-        )
+        let counts = "queue: \(tasks.running) running, \(tasks.pending) pending"
+        return (.scheduled, tasks.note ?? counts + (tasks.rateLimitText.map { ", \($0)" } ?? ""))
     }
 
     /// Returns the state of a holder whose host has lost, or may have lost, its quorum.

@@ -31,6 +31,7 @@ extension RunDocument {
                 self.message = "the guard already has a newer or still active run of this job"
             }
         }
+        self.launchFailure = run.details.launchFailure.map(LaunchFailure.init)
         self.cause = Cause(run.cause, run.termination, run.details)
         if run.cause != .stopped {
             self.message = run.explanation ?? self.message
@@ -66,6 +67,21 @@ extension RunDocument.Cause {
         case .preStartFailed: self = .preStartFailed
         case .daemonExited: self = .daemonDied
         case .clientLost: self = .clientLost
+        }
+    }
+}
+
+extension RunDocument.LaunchFailure {
+    fileprivate init(_ cause: LaunchFailureCause) {
+        switch cause {
+        case .unknownAccount: self = .unknownAccount
+        case .accountLookup: self = .accountLookup
+        case .accountNotAllowed: self = .accountNotAllowed
+        case .operatorNotAllowed: self = .operatorNotAllowed
+        case .environmentNotAllowed: self = .environmentNotAllowed
+        case .environmentFile: self = .environmentFile
+        case .directory: self = .directory
+        case .program: self = .program
         }
     }
 }

@@ -20,13 +20,6 @@ package struct HostJobLaunchPolicy: Sendable {
     /// The path of the agent's socket, or `nil` if it is the one that clients use by default.
     let customSocket: String?
 
-    /// The prefix of every error message about a rejected user or group.
-    static let accountRefusalPrefix = "user or group not allowed"
-    /// The prefix of the error message about a job that needs more rights than an operator has.
-    static let operatorRefusalPrefix = "not allowed for an operator"
-    /// The prefix of the error message about a rejected environment.
-    static let environmentRefusalPrefix = "environment not allowed"
-
     package init(_ configuration: HostConfiguration, agentUserID: UInt32) {
         self.users = configuration.users
         self.allow = configuration.allow
@@ -147,7 +140,7 @@ package struct HostJobLaunchPolicy: Sendable {
     }
 
     private static func refusal(_ why: String) -> LaunchPreparationError {
-        LaunchPreparationError(reason: "\(Self.accountRefusalPrefix): \(why)")
+        LaunchPreparationError(reason: why, cause: .accountNotAllowed)
     }
 
     private static func agentUserText(_ account: UserAccount) -> String {
@@ -182,7 +175,7 @@ package struct HostJobLaunchPolicy: Sendable {
                     return true
                 }
             } catch {
-                if error.reason.hasPrefix(UserAccount.lookupFailurePrefix) { failure = error }
+                if error.cause == .accountLookup { failure = error }
             }
         }
         if let failure { throw failure }

@@ -11,12 +11,28 @@ package import NIOPosix
 
 /// The error for a job launch that cannot be prepared on this host.
 package struct LaunchPreparationError: Error, Hashable {
-    /// The error message.
+    /// The details of the failure.
     ///
-    /// Every user can read it, so it never quotes the job's command or environment.
-    package var reason: String
+    /// Every user can read them, so they never quote the job's command or environment.
+    package var detail: String
+    package var cause: LaunchFailureCause?
     /// Whether a later attempt may succeed without any change.
     package var isTransient = false
+
+    init(reason: String, cause: LaunchFailureCause? = nil, isTransient: Bool = false) {
+        (self.detail, self.cause, self.isTransient) = (reason, cause, isTransient)
+    }
+
+    /// The error message.
+    package var reason: String {
+        switch self.cause {
+        case .accountLookup: "cannot look up users and groups: \(self.detail)"
+        case .accountNotAllowed: "user or group not allowed: \(self.detail)"
+        case .operatorNotAllowed: "not allowed for an operator: \(self.detail)"
+        case .environmentNotAllowed: "environment not allowed: \(self.detail)"
+        case .unknownAccount, .environmentFile, .directory, .program, nil: self.detail
+        }
+    }
 }
 
 /// Converts a job definition into a fully resolved launch spec, so that the guard performs no
@@ -138,8 +154,9 @@ package final class LaunchSpecBuilder {
             {
                 let action = spec.task == nil ? "apply the job" : "apply the queue and add the task"
                 throw LaunchPreparationError(
-                    reason: "\(HostJobLaunchPolicy.operatorRefusalPrefix): \(refusal.why); "
-                        + "\(refusal.remedy), or have an administrator \(action)")
+                    reason: "\(refusal.why); "
+                        + "\(refusal.remedy), or have an administrator \(action)",
+                    cause: .operatorNotAllowed)
             }
             guard !spec.command.starts(with: QueuePolicy.placeholderCommand) else {
                 throw LaunchPreparationError(
@@ -178,10 +195,10 @@ package final class LaunchSpecBuilder {
             guard order.environment.allSatisfy(order.programRules.permits) else {
                 throw LaunchPreparationError(
                     reason:
-                        "\(HostJobLaunchPolicy.environmentRefusalPrefix): 'allow' in the host configuration "
+                        "'allow' in the host configuration "
                         + "permits only the variables in 'allow.env', the account's own HOME, "
                         + "and a PATH in 'allow.directories'; 'holdfast check --cluster' names "
-                        + "the variable")
+                        + "the variable", cause: .environmentNotAllowed)
             }
             try Self.check(order)
             return .success(order)
@@ -270,7 +287,8 @@ package final class LaunchSpecBuilder {
         }
         let lookup = ProgramPathResolver(spec)
         guard let executable = lookup.find(spec.command[0]) else {
-            throw LaunchPreparationError(reason: "its program \(lookup.notFoundReason)")
+            throw LaunchPreparationError(
+                reason: "its program \(lookup.notFoundReason)", cause: .program)
         }
         return executable
     }

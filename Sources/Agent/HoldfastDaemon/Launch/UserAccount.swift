@@ -31,9 +31,6 @@ struct UserAccount: Sendable {
         self.groups = groups
     }
 
-    /// The prefix of the error message for a failed user database lookup.
-    static let lookupFailurePrefix = "cannot look up users and groups"
-
     /// The entry of this process's user without its groups, or `nil` if the first lookup found none.
     ///
     /// The first access may block, so the agent makes it before it starts the lease loop.
@@ -95,7 +92,8 @@ struct UserAccount: Sendable {
             return try found.withGroups()
         }
         guard let number = UInt32(digits: text) else {
-            throw LaunchPreparationError(reason: "unknown user '\(text)' on this host")
+            throw LaunchPreparationError(
+                reason: "unknown user '\(text)' on this host", cause: .unknownAccount)
         }
         return try Self.resolve(userID: number)
     }
@@ -131,7 +129,7 @@ struct UserAccount: Sendable {
         let number = find(&entry, buffer, Self.bufferBytes, &result)
         guard [0, ENOENT, ESRCH].contains(number) else {
             throw LaunchPreparationError(
-                reason: "\(Self.lookupFailurePrefix): \(Errno(rawValue: number))")
+                reason: "\(Errno(rawValue: number))", cause: .accountLookup)
         }
         return result == nil ? nil : convert(entry)
     }
@@ -168,7 +166,8 @@ struct UserAccount: Sendable {
 
     private static func groupID(_ text: String) throws(LaunchPreparationError) -> UInt32 {
         guard let found = try Self.findGroup(text) else {
-            throw LaunchPreparationError(reason: "unknown group '\(text)' on this host")
+            throw LaunchPreparationError(
+                reason: "unknown group '\(text)' on this host", cause: .unknownAccount)
         }
         return found
     }

@@ -158,9 +158,7 @@ extension MembershipService {
                         }
                     }
                 case .success((.refused(let refusal), _)):
-                    self.wasReportedRemoved =
-                        refusal.reason
-                        == self.failure(.wasRemoved(self.hostInfo.host), "cannot join").why
+                    self.wasReportedRemoved = refusal.wasRemoved
                     fail(
                         refusal.reason, next: refusal.hint,
                         ExitStatusCode(rawValue: refusal.exitStatus) ?? .temporary)
@@ -205,6 +203,7 @@ extension MembershipService {
             ).bytes
         }.assumeIsolated().whenComplete { result in
             var checked: Result<Reply, APIFailure>
+            var hasResponded = true
             switch result {
             case .success(let response):
                 checked = self.verify(response, from: address, as: localIdentity, by: invitation)
@@ -217,12 +216,14 @@ extension MembershipService {
                 if response.key.fingerprint == localIdentity,
                     invitation == nil || (try? checked.get()) == nil
                 {
+                    hasResponded = false
                     checked = .failure(
                         Self.refusal(
                             "\(address) is this host's own address", next: Self.otherAddressHint,
                             .unavailable))
                 }
             case .failure(OneShotPeerRequest.Failure.unreachable(let why)):
+                hasResponded = false
                 checked = .failure(
                     Self.refusal(
                         "cannot connect to \(address): \(why)",
@@ -245,7 +246,7 @@ extension MembershipService {
                 completion(
                     $0.mapError { last in
                         // A host that responded gives better advice than an unreachable one.
-                        var failure = first.next.hasSuffix(Self.otherAddressHint) ? last : first
+                        var failure = hasResponded ? first : last
                         failure.document.cause = "\(first.why); \(last.why)"
                         return failure
                     })
@@ -535,7 +536,10 @@ extension MembershipService {
         _ completion: @escaping (PeerJoinResponse) -> Void
     ) {
         func refuse(_ refusal: MembershipRefusal) {
-            completion(PeerJoinResponse(self.failure(refusal, "cannot join")))
+            var wasRemoved = false
+            if case .wasRemoved = refusal { wasRemoved = true }
+            completion(
+                PeerJoinResponse(self.failure(refusal, "cannot join"), wasRemoved: wasRemoved))
         }
         let key = admission.acceptor
         let wasRemoved = self.cache.hostRecords.values.contains { $0.hasRetired(key) }
@@ -611,9 +615,10 @@ extension PeerJoinResponse {
         self.init(failure)
     }
 
-    fileprivate init(_ failure: APIFailure) {
+    fileprivate init(_ failure: APIFailure, wasRemoved: Bool = false) {
         self = .refused(
             JoinRefusal(
-                reason: failure.why, hint: failure.next, exitStatus: failure.exitStatus.rawValue))
+                reason: failure.why, hint: failure.next, exitStatus: failure.exitStatus.rawValue,
+                wasRemoved: wasRemoved))
     }
 }

@@ -74,7 +74,7 @@ final class MembershipService {
                 return self.waitUntil({ self.isServing }) {
                     let warnings = self.node.addresses?.warningsForJoining ?? []
                     let text =
-                        "This host is already in cluster \(name), so nothing was changed"
+                        "This host is already in cluster \(name)"
                         + warnings.map { ". Warning: \($0)" }.joined()
                     completion(.success(self.document(text, counts: true)))
                 }

@@ -21,11 +21,13 @@ struct PrerequisiteInspector: Sendable {
         let view = JobFileSystemView(guardProcessID: self.guardProcessID)
         let rules = self.policy.programRules(home: "")
         return prerequisites.map { prerequisite in
-            var problem =
-                HostPrerequisiteCheck.problem(with: prerequisite, isVisible: view.isVisible)
-                .map { Problem(text: $0) } ?? self.agentProblem(with: prerequisite, rules, view)
             // The same problem on several hosts becomes one finding, which names the hosts.
-            let text = problem?.text.replacing(" on this host", with: "") ?? ""
+            var problem =
+                HostPrerequisiteCheck.problem(
+                    with: prerequisite, location: "", isVisible: view.isVisible
+                )
+                .map { Problem(text: $0) } ?? self.agentProblem(with: prerequisite, rules, view)
+            let text = problem?.text ?? ""
             problem?.text = String(
                 decoding: text.utf8.prefix(PrerequisiteMessage.problemBytes - 3), as: UTF8.self)
             return problem
@@ -78,14 +80,12 @@ struct PrerequisiteInspector: Sendable {
                 UserAccount.resolve(user: user ?? self.policy.defaultUser, group: group))
             return nil
         } catch {
-            let prefix = HostJobLaunchPolicy.accountRefusalPrefix + ": "
-            if error.reason.hasPrefix(prefix) {
-                return Problem(
-                    text: String(error.reason.dropFirst(prefix.count)), isForbidden: true)
+            if error.cause == .accountNotAllowed {
+                return Problem(text: error.detail, isForbidden: true)
             }
             // A user or group that the job names is a prerequisite of its own.
             guard user == nil, let name = self.policy.defaultUser else { return nil }
-            return HostPrerequisiteCheck.problem(with: .user(name)).map {
+            return HostPrerequisiteCheck.problem(with: .user(name), location: "").map {
                 Problem(text: "the default \($0)")
             }
         }

@@ -40,7 +40,7 @@ struct PrintPolicyCommand {
             account = try UserAccount.resolve(userID: userID)
             try policy.check(account)
         } catch {
-            let isDenied = error.reason.hasPrefix(HostJobLaunchPolicy.accountRefusalPrefix)
+            let isDenied = error.cause == .accountNotAllowed
             let output = isDenied ? "deny \(userID)\n" : ""
             // A host needs no default user if all of its jobs specify a user.
             if isDenied, self.userID == nil { return Array(output.utf8) }

@@ -320,9 +320,7 @@ final class ClusterService {
             )
         }
         if let containment = status.containment, containment != .cgroup {
-            warnings.append(
-                "containment is '\(containment)' because no cgroup is writable, so a "
-                    + "process that detaches from its parent may outlive its job")
+            warnings.append(StatusDocument.warning(containment: "\(containment)"))
         }
         return warnings
     }

@@ -134,7 +134,8 @@ extension DashboardPage {
         if job.reason == pause { withoutPause.reason = nil }
         // The facts already show the next tick of a healthy schedule.
         guard let text = self.explanation(withoutPause),
-            job.hasFailed || !text.hasPrefix("next tick in")
+            job.hasFailed || job.waitCause != .nextTick || job.warning != nil
+                || details.timer?.note != nil
         else { return messages }
         var link: DashboardURL?
         if case .text = details.output, job.hasFailed, let run = job.last, run.failed,
@@ -274,8 +275,7 @@ extension DashboardPage {
     }
 
     static func badge(_ job: KeyDocument, timer: ScheduledJobDocument? = nil) -> TemplateFields {
-        // Without its timer, only the reason shows that a schedule is paused.
-        let isPaused = timer?.state == .paused || job.reason?.hasPrefix("paused until ") == true
+        let isPaused = timer?.state == .paused || job.waitCause == .paused
         return job.state == .scheduled && isPaused
             ? StateTone.warn.badge("paused") : StateTone(job.state).badge(job.state.rawValue)
     }

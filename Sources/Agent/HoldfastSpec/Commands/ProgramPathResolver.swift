@@ -56,7 +56,7 @@ package struct ProgramPathResolver {
     /// The text is to be appended to the program's name. There is no problem if it depends on an
     /// absolute path for which `isVisible` returns `false`.
     package func problem(
-        with program: String, isVisible: (String) -> Bool = { _ in true }
+        with program: String, location: String, isVisible: (String) -> Bool = { _ in true }
     ) -> String? {
         guard let found = self.find(program) else {
             let paths = self.path.split(separator: ":").map { self.absolute("\($0)/\(program)") }
@@ -65,8 +65,10 @@ package struct ProgramPathResolver {
         let state = self.state(of: found)
         guard state == .executable || isVisible(self.absolute(found)) else { return nil }
         switch state {
-        case .executable: return self.interpreterProblem(inScript: found, isVisible: isVisible)
-        case .missing: return "does not exist on this host"
+        case .executable:
+            return self.interpreterProblem(
+                inScript: found, location: location, isVisible: isVisible)
+        case .missing: return "does not exist" + location
         case .notExecutable: return "is not executable"
         case .notAFile: return "is not a file"
         case .unreadable(let number):
@@ -79,7 +81,8 @@ package struct ProgramPathResolver {
     ///
     /// The kernel would report only that a file is missing.
     package func interpreterProblem(
-        inScript path: String, isVisible: (String) -> Bool = { _ in true }
+        inScript path: String, location: String = " on this host",
+        isVisible: (String) -> Bool = { _ in true }
     ) -> String? {
         let path = self.absolute(path)
         let bytes = try? FileDescriptor.withFile(path, .readOnly, .nonBlocking) {
@@ -96,7 +99,7 @@ package struct ProgramPathResolver {
         let name = String(
             decoding: line.split { $0 == 0x20 || $0 == 0x09 }.first ?? [], as: UTF8.self)
         return self.state(of: name) == .missing && isVisible(self.absolute(name))
-            ? "needs the interpreter \(quoted(name)), which does not exist on this host" : nil
+            ? "needs the interpreter \(quoted(name)), which does not exist\(location)" : nil
     }
 
     /// Resolves a relative path against the job's working directory.

@@ -19,7 +19,9 @@ package enum HostPrerequisiteCheck {
         for job in file.jobs {
             diagnostics.file = job.file
             for use in job.spec.prerequisites {
-                let problem = problems[use.prerequisite] ?? Self.problem(with: use.prerequisite)
+                let problem =
+                    problems[use.prerequisite]
+                    ?? Self.problem(with: use.prerequisite, location: " on this host")
                 problems[use.prerequisite] = .some(problem)
                 if let problem { diagnostics.report(job.sourcePosition(of: use.field), problem) }
             }
@@ -33,39 +35,49 @@ package enum HostPrerequisiteCheck {
     ///
     /// - Parameters:
     ///   - prerequisite: The prerequisite to look up.
+    ///   - location: The words that follow "does not exist".
     ///   - isVisible: Returns whether this process sees an absolute path as a job would see it.
     /// - Returns: A sentence that names the prerequisite.
     package static func problem(
-        with prerequisite: Prerequisite, isVisible: (String) -> Bool = { _ in true }
+        with prerequisite: Prerequisite, location: String,
+        isVisible: (String) -> Bool = { _ in true }
     ) -> String? {
+        let absent = "does not exist" + location
         func describe(_ noun: String, _ name: String, _ problem: String?) -> String? {
             problem.map { "\(noun) \(quoted(name, atMost: 300)) \($0)" }
         }
         switch prerequisite {
         case .user(let name):
             let isUnknown = Self.isUnknown(name, passwd()) { getpwnam_r(name, $0, $1, $2, $3) }
-            return describe("user", name, isUnknown ? Self.absent : nil)
+            return describe("user", name, isUnknown ? absent : nil)
         case .group(let name):
             let isUnknown = Self.isUnknown(name, group()) { getgrnam_r(name, $0, $1, $2, $3) }
-            return describe("group", name, isUnknown ? Self.absent : nil)
+            return describe("group", name, isUnknown ? absent : nil)
         case .directory(let path):
-            let problem = Self.problem(withPath: path, isDirectory: true)
+            var status = stat()
+            let problem =
+                stat(path, &status) == 0
+                ? status.st_mode & S_IFMT == S_IFDIR ? nil : "is not a directory"
+                : Self.isAbsence(errno) ? absent : "is not accessible: \(Errno.last)"
             return describe("directory", path, problem != nil && isVisible(path) ? problem : nil)
         case .file(let path):
             // The files of a job are often secret, so only their absence is a problem.
-            let isAbsent = Self.problem(withPath: path, isDirectory: false) == Self.absent
-            return describe("file", path, isAbsent && isVisible(path) ? Self.absent : nil)
+            let isAbsent = access(path, F_OK) != 0 && Self.isAbsence(errno)
+            return describe("file", path, isAbsent && isVisible(path) ? absent : nil)
         case .program(let name, let searchPath, let directory):
             let lookup = ProgramPathResolver(searchPath: searchPath, directory: directory)
-            return describe("command", name, lookup.problem(with: name, isVisible: isVisible))
+            return describe(
+                "command", name,
+                lookup.problem(with: name, location: location, isVisible: isVisible))
         case .scriptProgram(let path):
             return Self.problem(
-                with: .program(path, searchPath: nil, directory: nil), isVisible: isVisible)
+                with: .program(path, searchPath: nil, directory: nil), location: location,
+                isVisible: isVisible)
         case .account, .variable, .controller: return nil
         }
     }
 
-    private static let absent = "does not exist on this host"
+    private static func isAbsence(_ number: Int32) -> Bool { number == ENOENT || number == ENOTDIR }
 
     /// Returns whether a lookup such as getpwnam_r(3) succeeds and finds no entry for a name.
     ///
@@ -85,15 +97,6 @@ package enum HostPrerequisiteCheck {
             let result = find(&entry, start, buffer.count, &found)
             return found == nil && [0, ENOENT, ESRCH].contains(result)
         }
-    }
-
-    private static func problem(withPath path: String, isDirectory: Bool) -> String? {
-        var status = stat()
-        guard stat(path, &status) == 0 else {
-            return errno == ENOENT || errno == ENOTDIR
-                ? Self.absent : "is not accessible: \(Errno.last)"
-        }
-        return !isDirectory || status.st_mode & S_IFMT == S_IFDIR ? nil : "is not a directory"
     }
 }
 

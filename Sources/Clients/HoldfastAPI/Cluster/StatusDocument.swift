@@ -269,3 +269,11 @@ public struct StatusDocument: Codable, Hashable, Sendable {
         case guardPrivileges = "guard"
     }
 }
+
+extension StatusDocument {
+    /// Returns the warning for a guard that has to contain processes without cgroups.
+    package static func warning(containment: String) -> String {
+        "containment is '\(containment)' because no cgroup is writable, so a process that detaches "
+            + "from its parent may outlive its job"
+    }
+}

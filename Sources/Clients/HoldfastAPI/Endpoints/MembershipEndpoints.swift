@@ -163,7 +163,7 @@ extension AnyParameter {
         } catch {
             throw .badRequest(
                 "invalid \(noun) name '\(text)'",
-                why: "a \(noun)" + error.reason.dropFirst("a host".count),
+                why: (noun == "host" ? "" : "the rules for hosts apply, and ") + error.reason,
                 next: "choose another name")
         }
     }

@@ -58,7 +58,7 @@ extension AnyParameter {
         .required(
             orThrow: .badRequest(
                 "cannot look up the tick", why: "the parameter 'at' is missing",
-                next: "pass the time of the tick, such as 2026-07-01T12:00:00Z"))
+                next: "pass the time of the tick, such as '2026-07-01T12:00:00Z'"))
     package static let pauseDuration = duration(
         "for", upTo: .seconds(366 * 86_400), "Duration of the pause. Default: until `resume`.")
     package static let note = text("note", "The reason, shown to other users.")

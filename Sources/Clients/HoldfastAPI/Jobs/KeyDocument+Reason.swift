@@ -1,17 +1,16 @@
 extension KeyDocument {
-    /// The suffix of `reason` for a job in backoff.
+    /// The end of `reason` for a job in backoff.
     package static let backoffReason = "waiting to restart"
-    /// The suffix of `reason` for a job that has reached its restart limit.
+    /// The end of `reason` for a job that has reached its restart limit.
     package static let restartLimitReason = "restart limit reached; use 'holdfast start' to retry"
 
-    /// The part of `reason` that follows the description of the last run's failure, or `nil` if
-    /// `reason` has another form.
+    /// What a job whose last run has failed is waiting for, without a description of that failure.
     ///
     /// Output that already describes the last run uses this property, so that the failure appears
     /// only once.
     package var reasonAfterFailure: String? {
-        [Self.backoffReason, Self.restartLimitReason].first {
-            self.reason?.hasSuffix("; " + $0) == true
-        }
+        guard self.last?.failed == true else { return nil }
+        return [.backoff: Self.backoffReason, .restartLimit: Self.restartLimitReason][
+            self.waitCause]
     }
 }

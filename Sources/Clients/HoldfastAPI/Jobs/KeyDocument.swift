@@ -92,8 +92,27 @@ public struct KeyDocument: Codable, Sendable {
         case cached
     }
 
-    /// The suffix of `reason` for a job that no available host can run.
-    package static let noMatchingHostReason = "no available host matches"
+    /// What a job without a process is waiting for.
+    public enum WaitCause: String, Codable, Hashable, Sendable, CaseIterable {
+        /// The next tick of its schedule.
+        case nextTick = "next-tick"
+        /// The end of a pause of the schedule or queue.
+        case paused
+        /// An operator, who must release the held job or tick.
+        case held
+        /// An operator, because the job has reached its restart limit.
+        case restartLimit = "restart-limit"
+        /// The end of its restart delay.
+        case backoff
+        /// A job in `depends_on`.
+        case dependency
+        /// A host that matches its `hosts`, of which none is available.
+        case noMatchingHost = "no-matching-host"
+        /// A host to claim it, which is about to happen.
+        case placement
+        /// A cause that a later version added.
+        case unknown
+    }
 
     /// The name of the job, lock or queue.
     public var key: String
@@ -111,6 +130,8 @@ public struct KeyDocument: Codable, Sendable {
     }
     /// A human-readable explanation of the state.
     public var reason: String?
+    /// What the job is waiting for, if it is enabled and has no run.
+    public var waitCause: WaitCause?
     /// The host that runs the job or holds the lock.
     public var host: String?
     /// The ID of the main process on `host`.
@@ -236,6 +257,7 @@ public struct KeyDocument: Codable, Sendable {
 
     enum CodingKeys: String, CodingKey {
         case key, state, phase, failure, reason, host, pid, token
+        case waitCause = "wait_cause"
         case session
         case since
         case leaseRemainingSeconds = "lease_remaining_seconds"
@@ -307,4 +329,11 @@ extension KeyDocument.Basis {
     ///
     /// - Throws: `DecodingError` if the value is not a string.
     public init(from decoder: any Decoder) throws { self = try decoder.decodeCase(or: .cached) }
+}
+
+extension KeyDocument.WaitCause {
+    /// Decodes a cause, and maps one that a later version added to ``unknown``.
+    ///
+    /// - Throws: `DecodingError` if the value is not a string.
+    public init(from decoder: any Decoder) throws { self = try decoder.decodeCase(or: .unknown) }
 }

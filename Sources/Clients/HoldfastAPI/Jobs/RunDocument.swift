@@ -54,6 +54,28 @@ public struct RunDocument: Codable, Hashable, Sendable {
         case unknown
     }
 
+    /// The part of a job's definition that kept one of its commands from being executed.
+    public enum LaunchFailure: String, Codable, Hashable, Sendable, CaseIterable {
+        /// The user or the group does not exist on the host.
+        case unknownAccount = "unknown-account"
+        /// The host's user database did not answer.
+        case accountLookup = "account-lookup"
+        /// The host configuration forbids the user or the group.
+        case accountNotAllowed = "account-not-allowed"
+        /// The job needs more rights than the operator who declared it has.
+        case operatorNotAllowed = "operator-not-allowed"
+        /// The host configuration forbids a variable.
+        case environmentNotAllowed = "environment-not-allowed"
+        /// An `env_file` cannot be used.
+        case environmentFile = "environment-file"
+        /// The working directory is missing, inaccessible or forbidden.
+        case directory
+        /// The job's program is missing, or cannot be executed.
+        case program
+        /// The agent reported a failure that this version of the client does not know.
+        case unknown
+    }
+
     /// The fencing token of the run.
     public var token: UInt64
     /// The host that ran the job.
@@ -64,6 +86,10 @@ public struct RunDocument: Codable, Hashable, Sendable {
     ///
     /// It is absent if the main process ended by itself or failed to start.
     public var cause: Cause?
+    /// What kept the job's command, or one of its hooks or probes, from being executed.
+    ///
+    /// It is absent if the cause is not in the job's definition.
+    public var launchFailure: LaunchFailure?
     /// The exit status of the main process.
     public var code: Int32?
     /// The number of the signal that killed the main process.
@@ -117,6 +143,7 @@ public struct RunDocument: Codable, Hashable, Sendable {
         case token, host
         case exitReason = "reason"
         case cause, code, signal
+        case launchFailure = "launch_failure"
         case message = "message"
         case failed, interrupted, at
         case afterSignal = "after_signal"
@@ -138,6 +165,13 @@ extension RunDocument.Reason {
 
 extension RunDocument.Cause {
     /// Decodes a cause, and maps one that a later version added to ``unknown``.
+    ///
+    /// - Throws: `DecodingError` if the value is not a string.
+    public init(from decoder: any Decoder) throws { self = try decoder.decodeCase(or: .unknown) }
+}
+
+extension RunDocument.LaunchFailure {
+    /// Decodes a failure, and maps one that a later version added to ``unknown``.
     ///
     /// - Throws: `DecodingError` if the value is not a string.
     public init(from decoder: any Decoder) throws { self = try decoder.decodeCase(or: .unknown) }

@@ -97,8 +97,6 @@ package struct RelativeTimeFormatter: Sendable {
     {
         // Every timestamp has a hyphen, and splitting a sentence into words is slow.
         guard sentence.utf8.contains(UInt8(ascii: "-")) else { return sentence }
-        // Keep timestamps that are examples of a format.
-        guard !sentence.contains("such as") else { return sentence }
         return sentence.split(separator: " ", omittingEmptySubsequences: false).map { word in
             let punctuationCount = word.reversed().prefix { ".,:;)".contains($0) }.count
             guard word.count - punctuationCount >= 20, word.first?.isNumber == true,

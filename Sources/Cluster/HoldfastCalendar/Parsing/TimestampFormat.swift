@@ -65,7 +65,7 @@ package enum TimestampFormat {
     }
 
     private static let syntaxErrorReason =
-        "not a time such as 2026-07-01T12:00:00Z, 2026-07-01T12:00:00+02:00 or 2026-07-01"
+        "not a time such as '2026-07-01T12:00:00Z', '2026-07-01T12:00:00+02:00' or '2026-07-01'"
 
     private static func format(offsetSeconds: Int) -> String {
         guard offsetSeconds != 0 else { return "Z" }

@@ -149,8 +149,7 @@ struct AlertController: Controller {
         var jobs: [AlertPolicy.JobStatus] = []
         for (key, retired) in self.retiredKeys.sorted(by: { $0.key < $1.key }) {
             let isRedefined = self.keysWithHooks.contains(key)
-            let reason = AlertPolicy.JobStatus.deletedReason
-            let open = cache.closingStatuses(of: key, retired.spec, reason).filter {
+            let open = cache.closingStatuses(of: key, retired.spec, isDeleted: true).filter {
                 guard let state = $0.state, !state.isOver || state.unsent != nil else {
                     return false
                 }

@@ -10,9 +10,6 @@ package import HoldfastRecords
 package struct AlertPolicy: Sendable {
     /// The current health and stored alert state of a job, queue or cluster problem.
     package struct JobStatus {
-        /// The `recoveryReason` of a key that no longer exists.
-        package static let deletedReason = "deleted"
-
         package var key: Key
         package var spec: JobSpec
         package var alert: KeyAlert?
@@ -26,6 +23,8 @@ package struct AlertPolicy: Sendable {
         package var taskFailures: [TaskFailure] = []
         /// The text with which an alert is resolved.
         package var recoveryReason = "recovered"
+        /// Whether the key no longer exists.
+        package var isDeleted = false
 
         package init(
             key: Key, spec: JobSpec, alert: KeyAlert?, isHealthy: Bool, isWanted: Bool = true,
@@ -250,16 +249,17 @@ package struct AlertPolicy: Sendable {
         -> AlertState?
     {
         let state = job.state.flatMap { $0.isOver ? nil : $0 }
-        let taskCause = job.spec.queue == nil ? nil : job.state?.cause
+        let taskCause = job.spec.queue == nil ? nil : job.state?.launchFailure
         guard let alert else {
             // mutant c14RecoveryIsReported: if job.isWanted { return nil }
             guard job.isHealthy || !job.isWanted, let state else { return nil }
             // Without a successful run, the job's user or directory may still be unusable.
-            let cause = job.spec.hasOwnProcess && !job.isWanted ? state.reason : taskCause
+            let cause = job.spec.hasOwnProcess && !job.isWanted ? state.launchFailure : taskCause
             return AlertState(
                 kind: state.kind, token: state.token, reason: job.recoveryReason, at: now,
                 count: state.count, isOver: true, relapses: job.isWanted ? state.relapses : nil,
-                reportedTasks: state.reportedTasks, cause: cause)
+                reportedTasks: state.reportedTasks, launchFailure: cause,
+                isDeleted: job.isDeleted ? true : nil)
         }
         let isWorse =
             [.gaveUp, .held].contains(alert.kind) && state?.kind != alert.kind.rawValue
@@ -279,7 +279,9 @@ package struct AlertPolicy: Sendable {
             kind: alert.kind.rawValue, token: alert.token, host: alert.host?.text,
             reason: alert.text, at: now, count: hasNewTasks ? 1 : (state?.count ?? 0) + 1,
             relapses: isRelapse ? (job.state?.relapses ?? 0) + 1 : state?.relapses,
-            reportedTasks: job.state?.reportedTasks, cause: taskCause)
+            reportedTasks: job.state?.reportedTasks,
+            launchFailure: job.spec.queue == nil ? alert.launchFailure : taskCause,
+            failedToStart: alert.failedToStart ? true : nil)
     }
 
     /// Returns the messages that the hosts agreed on but have not marked as sent.

@@ -1,4 +1,4 @@
-import HoldfastCore
+package import HoldfastCore
 import HoldfastRecords
 
 /// The replicated alert state of one job, queue or cluster problem: the most recent failure or
@@ -23,11 +23,15 @@ package struct AlertState: Codable, Hashable, Sendable {
     package var tasks: TaskBatch?
     /// The task failures that this and earlier notifications about a queue have reported.
     package var reportedTasks: ReportedTaskFailures?
-    /// Why the run failed, where `reason` does not say exactly that.
+    /// What kept the failed run from starting, and may therefore keep the alert's command too.
     ///
-    /// For a queue, it is the cause of the latest batch without the name of the task. For a job that
-    /// was stopped or deleted, it is the reason of the resolved failure.
-    package var cause: String?
+    /// For a queue, it is that of the latest batch. For a job that was stopped or deleted, it is that
+    /// of the resolved failure.
+    package var launchFailure: LaunchFailureCause?
+    /// Set if the failed run had no process, and therefore has no log.
+    package var failedToStart: Bool?
+    /// Set if the failure was resolved by deleting the job.
+    package var isDeleted: Bool?
 }
 
 extension AlertState {
@@ -56,8 +60,7 @@ extension AlertState {
         }
         var reported = self.reportedTasks ?? ReportedTaskFailures()
         reported.add(failures.map(\.id))
-        let cause = first.alert.text.utf8.dropFirst("task '\(first.task)' ".utf8.count)
         (self.tasks, self.reportedTasks) = (batch, reported)
-        self.cause = first.alert.kind == .failed ? String(decoding: cause, as: UTF8.self) : nil
+        self.launchFailure = first.alert.launchFailure
     }
 }

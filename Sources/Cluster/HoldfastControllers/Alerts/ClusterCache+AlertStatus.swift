@@ -14,7 +14,9 @@ extension ClusterCache {
         guard let job = record.job else { return [] }
         let time = self.clusterTime(at: now)
         guard !job.spec.isClusterAlerts else {
-            guard job.isWanted else { return self.closingStatuses(of: key, job.spec, "stopped") }
+            guard job.isWanted else {
+                return self.closingStatuses(of: key, job.spec, isDeleted: false)
+            }
             return self.clusterStatuses(job.spec, at: time)
         }
         let alert = self.currentAlert(of: key, record, candidates, at: now).map {
@@ -28,11 +30,11 @@ extension ClusterCache {
     }
 
     /// Returns the statuses that resolve the alerts of a key that was stopped or deleted.
-    func closingStatuses(of key: Key, _ spec: JobSpec, _ reason: String) -> [AlertPolicy.JobStatus]
-    {
+    func closingStatuses(of key: Key, _ spec: JobSpec, isDeleted: Bool) -> [AlertPolicy.JobStatus] {
         (spec.isClusterAlerts ? self.alerts.clusterKeys.sorted() : [key]).map {
             var status = self.status(of: $0, spec, nil, isHealthy: false)
-            (status.isWanted, status.recoveryReason) = (false, reason)
+            (status.isWanted, status.isDeleted) = (false, isDeleted)
+            status.recoveryReason = isDeleted ? "deleted" : "stopped"
             return status
         }
     }

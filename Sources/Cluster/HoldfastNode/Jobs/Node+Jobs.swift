@@ -320,7 +320,9 @@ extension Node {
     }
 
     /// Handles a launch that the agent could not prepare.
-    mutating func abandonLaunch(_ name: RunID, reason: String, isTransient: Bool) {
+    mutating func abandonLaunch(
+        _ name: RunID, reason: String, cause: LaunchFailureCause?, isTransient: Bool
+    ) {
         // A record with a longer reason could not be decoded, and would block the key.
         var truncated = String(decoding: reason.utf8.prefix(Self.maximumReasonBytes), as: UTF8.self)
         if reason.utf8.count > Self.maximumReasonBytes { truncated += "…" }
@@ -333,7 +335,7 @@ extension Node {
                 "failed to start: \(truncated)")
             how = .neverStarted
         }
-        let outputs = self.runs.abandonLaunch(name, how, &self.outbox)
+        let outputs = self.runs.abandonLaunch(name, how, cause, &self.outbox)
         self.route(outputs)
     }
 

@@ -63,4 +63,5 @@ struct PendingTokenRevocation: Hashable, Sendable {
     let nonce: Nonce
     let how: RunOutcome.Termination
     let cause: RunOutcome.Cause
+    var launchFailure: LaunchFailureCause?
 }

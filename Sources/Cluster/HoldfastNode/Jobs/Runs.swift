@@ -244,7 +244,8 @@ package struct Runs: Hashable, Sendable {
             let key = try? Key(name.key), self.runs[key] == nil
         else { return [] }
         let runExit = KeyRecordChange.ExitReport(
-            termination: revocation.how, cause: revocation.cause, endedAt: wall, duration: .zero)
+            termination: revocation.how, cause: revocation.cause, endedAt: wall, duration: .zero,
+            details: RunDetails(launchFailure: revocation.launchFailure))
         self.runs[key] = Run(token: name.token, nonce: revocation.nonce, phase: .ended(runExit))
         return self.free(key)
     }
@@ -253,13 +254,15 @@ package struct Runs: Hashable, Sendable {
     ///
     /// The guard must reject it even though it never received the launch.
     mutating func abandonLaunch(
-        _ name: RunID, _ how: RunOutcome.Termination, _ outbox: inout Outbox
+        _ name: RunID, _ how: RunOutcome.Termination, _ failure: LaunchFailureCause?,
+        _ outbox: inout Outbox
     ) -> [Output] {
         guard let key = try? Key(name.key), let run = self.runs[key], run.token == name.token,
             run.phase == .launching, let nonce = run.nonce
         else { return [] }
         self.runs[key] = nil
-        let revocation = PendingTokenRevocation(nonce: nonce, how: how, cause: .spontaneous)
+        let revocation = PendingTokenRevocation(
+            nonce: nonce, how: how, cause: .spontaneous, launchFailure: failure)
         return self.revoke(key, name.token, revocation, &outbox)
     }
 

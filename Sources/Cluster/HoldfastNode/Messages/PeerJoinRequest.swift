@@ -71,6 +71,7 @@ package enum PeerJoinResponse: Hashable, Sendable {
             out.write(refusal.reason)
             out.write(refusal.hint)
             out.write(refusal.exitStatus)
+            out.write(refusal.wasRemoved)
         }
         return out.bytes
     }
@@ -94,7 +95,8 @@ package enum PeerJoinResponse: Hashable, Sendable {
             self = .refused(
                 JoinRefusal(
                     reason: try input.text(limit: Limits.textBytes),
-                    hint: try input.text(limit: Limits.textBytes), exitStatus: try input.integer()))
+                    hint: try input.text(limit: Limits.textBytes), exitStatus: try input.integer(),
+                    wasRemoved: try input.bool()))
         default: throw .unknown
         }
         try input.finish()
@@ -107,8 +109,11 @@ package struct JoinRefusal: Hashable, Sendable {
     package var hint: String
     /// The exit status for the `holdfast join` command.
     package var exitStatus: Int32
+    /// Whether the cause is that the cluster has removed the joining host.
+    package var wasRemoved: Bool
 
-    package init(reason: String, hint: String, exitStatus: Int32) {
+    package init(reason: String, hint: String, exitStatus: Int32, wasRemoved: Bool = false) {
+        self.wasRemoved = wasRemoved
         self.reason = reason
         self.hint = hint
         self.exitStatus = exitStatus

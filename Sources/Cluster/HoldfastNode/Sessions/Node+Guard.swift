@@ -26,7 +26,7 @@ extension Node {
                 KeyRecordChange.ExitReport(
                     termination: .launchFailed(step: step.rawValue, errorNumber: errorNumber),
                     cause: .spontaneous, endedAt: self.wall, duration: .zero,
-                    details: RunDetails(message: user)))
+                    details: RunDetails(message: user, launchFailure: step.failureCause)))
         case .exited(let name, let end):
             self.runDidEnd(name, Self.runExit(of: end, at: self.wall))
         case .revoked(let name): self.didRevoke(name)
@@ -131,8 +131,8 @@ extension Node {
             case .guardShutdown: .hostShutdown
             }
         if end.cause == .setupFailed {
-            var details = RunDetails()
-            details.lastLine = end.details.lastLine
+            let details = RunDetails(
+                lastLine: end.details.lastLine, launchFailure: end.details.launchFailure)
             return KeyRecordChange.ExitReport(
                 termination: .refused(end.details.message ?? "cannot prepare its process"),
                 cause: cause, endedAt: now, duration: .zero, details: details)

@@ -55,6 +55,21 @@ package struct KeyAlert: Hashable, Sendable {
     package var host: HostName?
     /// A human-readable description of the problem.
     package var text: String
+    /// What kept a command of the affected run from being executed.
+    package var launchFailure: LaunchFailureCause?
+    /// Whether the affected run ended before it had a process, and therefore has no log.
+    package var failedToStart = false
+
+    /// Returns this alert with the facts about the end of its run.
+    fileprivate func about(_ termination: RunOutcome.Termination, _ details: RunDetails) -> Self {
+        var alert = self
+        alert.launchFailure = details.launchFailure
+        switch termination {
+        case .launchFailed, .refused, .neverStarted: alert.failedToStart = true
+        case .exited, .signalled, .lost: break
+        }
+        return alert
+    }
 
     package init(_ kind: Kind, token: Token, host: HostName?, _ text: String) {
         self.kind = kind
@@ -95,7 +110,8 @@ extension KeyRecord {
         {
             return KeyAlert(
                 result.status == .failed ? .failed : .lost, token: result.token, host: result.host,
-                result.termination.text(result.cause, result.details))
+                result.termination.text(result.cause, result.details)
+            ).about(result.termination, result.details)
         }
         return self.overdueAlert(at: now) ?? self.waitingAlert(at: now)
     }
@@ -121,7 +137,8 @@ extension KeyRecord {
     private func alert(_ kind: KeyAlert.Kind, _ last: RunOutcome) -> KeyAlert {
         KeyAlert(
             kind, token: last.token, host: last.session.host,
-            last.termination.text(last.cause, last.details))
+            last.termination.text(last.cause, last.details)
+        ).about(last.termination, last.details)
     }
 
     /// The result of the latest tick that ran and finished.
@@ -219,7 +236,8 @@ extension QueuedTask {
         if isHeld, self.lossCount > 1 { text += " (\(self.lossCount) runs were lost)" }
         if others > 0 { text += " (and \(others) more failed or held)" }
         return KeyAlert(
-            isHeld ? .held : .failed, token: last.token, host: last.session.host, text)
+            isHeld ? .held : .failed, token: last.token, host: last.session.host, text
+        ).about(last.termination, last.details)
     }
 }
 

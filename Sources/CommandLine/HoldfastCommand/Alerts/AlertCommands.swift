@@ -159,7 +159,8 @@ struct AlertTestCommand: ParsableCommand {
         guard last.hasSucceeded else {
             throw CommandFailure(
                 summary: "'\(field)' of '\(self.key)' failed",
-                why: Formatting.explainExecFailure(Formatting.outcome(last), document.job),
+                why: Formatting.explainExecFailure(
+                    Formatting.outcome(last), last.launchFailure, document.job),
                 next: "fix the command. It needs its programs and the job's user and directory "
                     + "on every host",
                 exitStatus: .negative)

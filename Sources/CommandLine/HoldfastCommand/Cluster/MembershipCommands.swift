@@ -127,8 +127,7 @@ struct InitCommand: ParsableCommand {
                 try await $0.invite(
                     uses: self.uses, for: .seconds(86_400), accepting: invitation.text)
             }
-            document.summary = document.summary.replacing(
-                "so nothing was changed", with: "and accepts the invitation for 24 hours")
+            document.summary += "\nIt accepts the invitation for 24 hours."
         } else if invitation != nil {
             document.warning =
                 "--accept has no effect once other hosts have joined; to add more hosts, run "

@@ -36,11 +36,7 @@ struct StrictCommandLineParser {
         let typed = Self.separatingCounts(in: words)
         var words = Self.renamingWait(in: typed)
         // An error must not name an option that the user did not type.
-        if words != typed,
-            Self(words).findUsageError()?.why.hasSuffix("no option '--timeout'") == true
-        {
-            words = typed
-        }
+        if words != typed, Self(words).command?.option("--timeout") == nil { words = typed }
         let parser = Self(words)
         if parser.needsStrictCheck, let failure = parser.findUsageError() { throw failure }
         do {
@@ -137,6 +133,12 @@ struct StrictCommandLineParser {
     private static func optionName(_ word: String) -> String {
         word.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
             .first.map(String.init) ?? word
+    }
+
+    /// The innermost command that the words name.
+    private var command: CommandHelpDump? {
+        let root = try? CommandHelpDump.load(only: self.words.first)
+        return self.words.prefix { $0 != "--" }.reduce(root) { $0?.subcommand($1) ?? $0 }
     }
 
     // MARK: - Usage errors

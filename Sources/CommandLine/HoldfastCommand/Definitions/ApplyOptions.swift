@@ -209,7 +209,7 @@ struct ApplyOptions: ParsableArguments {
                 hints[outcome.key] = outcome.hint
                 let job = jobs.dropFirst(index).first?.job
                 result.results[index].note =
-                    Formatting.explainExecFailure(outcome.text, job)
+                    Formatting.explainExecFailure(outcome.text, outcome.launchFailure, job)
                 let row = result.results[index]
                 let advisesUndo =
                     action == .adviseUndo && !self.json && row.runs == false

@@ -13,6 +13,8 @@ package struct RolloutTracker {
         package var text: String
         /// The next step after a failure, if the cause suggests one.
         package var hint: String?
+        /// What kept the failed run from starting.
+        var launchFailure: RunDocument.LaunchFailure?
 
         package init(key: String, isSuccess: Bool, text: String, hint: String? = nil) {
             self.key = key
@@ -112,7 +114,9 @@ package struct RolloutTracker {
             run.failedBeforeReady
             ? "failed to start on \(run.host)\(RunFormat.details(run))"
             : "did not stay running: \(Formatting.outcome(run))"
-        return Outcome(key: key, isSuccess: false, text: text, hint: run.hint(for: key))
+        var outcome = Outcome(key: key, isSuccess: false, text: text, hint: run.hint(for: key))
+        outcome.launchFailure = run.launchFailure
+        return outcome
     }
 
     /// Returns the outcome of a job's rollout, or `nil` if it is not known yet.
@@ -149,12 +153,10 @@ package struct RolloutTracker {
                 key: key, isSuccess: note == nil || document.tasks?.paused == true,
                 text: Formatting.localizingTimes(note ?? "accepts tasks"))
         case .scheduled where document.nextTickSeconds != nil:
-            guard document.reason?.hasSuffix(KeyDocument.noMatchingHostReason) != true else {
-                return nil
-            }
+            guard document.waitCause != .noMatchingHost else { return nil }
             return success(
                 "scheduled, next run in \(Formatting.duration(document.nextTickSeconds ?? 0))")
-        case .scheduled where document.reason?.hasPrefix("paused") == true:
+        case .scheduled where document.waitCause == .paused:
             return success(Formatting.localizingTimes(document.reason ?? "paused"))
         case .finished:
             // The change did not start the job again, so its earlier failure stands.

@@ -78,7 +78,9 @@ struct DoctorCommand: ParsableCommand {
             probe.containment = status.containment
             probe.problems = status.problems
             probe.address = status.address
-            probe.warnings = status.warnings.filter { !$0.hasPrefix("containment is") }
+            // The containment has a finding of its own.
+            let repeated = StatusDocument.warning(containment: status.containment)
+            probe.warnings = status.warnings.filter { $0 != repeated }
         }
         probe.configuration = file.flatMap(HostConfigurationCheck.run)
         let findings = probe.findings

@@ -370,7 +370,7 @@ final class Drill {
             : "see 'holdfast logs \(shell: self.plan.key) --run \(shell: run.token)'"
         step.host = run.host
         step.fail(
-            Formatting.explainExecFailure(RunFormat.outcome(run), self.plan.job),
+            Formatting.explainExecFailure(RunFormat.outcome(run), run.launchFailure, self.plan.job),
             hint: hint)
     }
 

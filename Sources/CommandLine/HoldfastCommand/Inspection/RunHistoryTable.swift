@@ -132,7 +132,8 @@ extension RunHistoryTable.Row {
             case .ran: result
             case .failed: "failed: \(result)"
             case .failedToStart: "failed to start: \(result)"
-            case .lost: result == "lost" ? "lost with its host" : "lost: \(result)"
+            case .lost:
+                tick.code == nil && tick.signal == nil ? "lost with its host" : "lost: \(result)"
             case .held: "lost with its host, held until acknowledged"
             case .running: "running"
             case .skipped, .missed, .pending, .queued, .rescheduled, .undecided, .expired,

@@ -198,7 +198,8 @@ struct ShowCommand: ParsableCommand {
             Output.line(
                 "last run: "
                     + Formatting.explainExecFailure(
-                        Self.lastRunLine(last, clock, .standardOutput), document.job))
+                        Self.lastRunLine(last, clock, .standardOutput), last.launchFailure,
+                        document.job))
         }
         if let hint = last.hint(for: document.key) { Output.wrappedLine("hint: \(hint)") }
     }
@@ -224,7 +225,10 @@ struct ShowCommand: ParsableCommand {
         if let delay = document.nextAttemptSeconds {
             text += "; next attempt in \(Formatting.duration(delay))"
         }
-        if let delay = document.nextTickSeconds, document.reason?.contains("next tick") != true {
+        // The reason already has the next tick in these cases.
+        if let delay = document.nextTickSeconds,
+            ![.nextTick, .noMatchingHost].contains(document.waitCause)
+        {
             text += "; next tick in \(Formatting.duration(delay))"
         }
         return text

@@ -94,7 +94,7 @@ extension HoldfastClient {
         let key = TerminalSanitizer.shellQuote(document.key)
         if document.phase.isWaiting, let last = document.last, last.failedBeforeReady {
             return "\(key) \(Formatting.outcome(last)); retrying"
-                + (last.message?.contains("cannot change to") == true
+                + (last.launchFailure == .directory
                     ? " ('run' uses the current directory unless you pass --directory)" : "")
         }
         guard elapsed >= Self.progressDelay, let reason = document.reason else { return nil }

@@ -196,7 +196,7 @@ struct KVPutCommand: ParsableCommand {
             guard let time = Timestamp.parse(text) else {
                 if text.count >= 19, text.contains("T") {
                     throw ValidationError(
-                        "--until \(text) is not a valid time such as 2026-07-01T12:00:00Z")
+                        "--until \(text) is not a valid time such as '2026-07-01T12:00:00Z'")
                 }
                 throw ValidationError(
                     "--until must be a duration of up to ten years, such as 30s, or a time such "

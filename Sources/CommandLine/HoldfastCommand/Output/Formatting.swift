@@ -85,8 +85,10 @@ package enum Formatting {
     /// with it on this machine.
     ///
     /// Other messages are returned unchanged.
-    static func explainExecFailure(_ text: String, _ job: JobDocument?) -> String {
-        guard text.contains("cannot execute its command") || text.contains("its program"),
+    static func explainExecFailure(
+        _ text: String, _ failure: RunDocument.LaunchFailure?, _ job: JobDocument?
+    ) -> String {
+        guard failure == .program,
             let spec = try? job?.spec()
         else {
             return text

@@ -22,8 +22,14 @@ package struct RunDetails: Hashable, Sendable {
     package var isExitCodeOverridden = false
     /// Whether the run ended within its grace period after a signal that an operator requested.
     package var followsSignal = false
+    /// What kept the job's command, or one of its hooks or probes, from being executed.
+    package var launchFailure: LaunchFailureCause?
 
-    package init(orphanCount: UInt32 = 0, message: String? = nil, lastLine: String? = nil) {
+    package init(
+        orphanCount: UInt32 = 0, message: String? = nil, lastLine: String? = nil,
+        launchFailure: LaunchFailureCause? = nil
+    ) {
+        self.launchFailure = launchFailure
         self.orphanCount = orphanCount
         self.message = message
         self.lastLine = lastLine
@@ -44,19 +50,20 @@ extension Limits {
 }
 
 extension ByteWriter {
-    /// Writes a byte of flags, followed by the values that are present.
+    /// Writes a varint of flags, followed by the values that are present.
     package mutating func write(_ details: RunDetails) {
         let flags = [
             details.cpuMilliseconds != nil, details.peakMemoryBytes != nil, details.message != nil,
             details.lastLine != nil, details.orphanCount > 0, details.wasKilledAfterGrace,
-            details.isExitCodeOverridden, details.followsSignal,
+            details.isExitCodeOverridden, details.followsSignal, details.launchFailure != nil,
         ]
-        self.write(flags.reversed().reduce(UInt8(0)) { $0 << 1 | ($1 ? 1 : 0) })
+        self.writeVarint(flags.reversed().reduce(UInt64(0)) { $0 << 1 | ($1 ? 1 : 0) })
         if let time = details.cpuMilliseconds { self.writeVarint(time) }
         if let size = details.peakMemoryBytes { self.writeVarint(size) }
         if let text = details.message { self.write(RunDetails.truncated(text)) }
         if let text = details.lastLine { self.write(RunDetails.truncated(text)) }
         if details.orphanCount > 0 { self.writeVarint(UInt64(details.orphanCount)) }
+        if let cause = details.launchFailure { self.write(cause.rawValue) }
     }
 }
 
@@ -65,7 +72,8 @@ extension ByteReader {
     ///
     /// - Throws: `WireFormatError` if they are malformed or too large.
     package mutating func runDetails() throws(WireFormatError) -> RunDetails {
-        let flags = try self.byte()
+        let flags = try self.varint()
+        guard flags < 1 << 9 else { throw .unknown }
         func has(_ bit: UInt8) -> Bool { flags >> bit & 1 == 1 }
         var details = RunDetails()
         if has(0) { details.cpuMilliseconds = try self.varint() }
@@ -79,6 +87,7 @@ extension ByteReader {
         details.wasKilledAfterGrace = has(5)
         details.isExitCodeOverridden = has(6)
         details.followsSignal = has(7)
+        if has(8) { details.launchFailure = try self.tag(LaunchFailureCause.self) }
         return details
     }
 

@@ -1,4 +1,4 @@
-import HoldfastCore
+package import HoldfastCore
 
 /// A step in starting a job's process.
 ///
@@ -36,6 +36,15 @@ package struct LaunchStep: RawRepresentable, Hashable, Sendable {
     // Returns the step that sets the `ProcessAttribute` with the given number, which is at most
     // 127.
     package static func attribute(_ number: UInt8) -> Self { Self(Self.attributeBase + number) }
+
+    /// The part of the job's definition that a failure of this step points to, if any.
+    package var failureCause: LaunchFailureCause? {
+        switch self {
+        case .directory, .directoryRule: .directory
+        case .execute: .program
+        default: nil
+        }
+    }
 
     private static let attributeBase: UInt8 = 128
 

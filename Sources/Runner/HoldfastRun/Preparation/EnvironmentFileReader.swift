@@ -45,7 +45,7 @@ struct EnvironmentFileReader {
             }
             throw RunStepFailure(
                 "an env_file does not exist; create it, or make it optional with '-' before its path",
-                lastLine: path
+                lastLine: path, cause: .environmentFile
             )
         case .failed(let number):
             let rule =
@@ -54,7 +54,8 @@ struct EnvironmentFileReader {
             throw RunStepFailure(
                 "cannot read an env_file as user \(self.identity.userName): "
                     + System.text(number)
-                    + (number == EACCES ? "; let that user read it\(rule)" : ""), lastLine: path)
+                    + (number == EACCES ? "; let that user read it\(rule)" : ""), lastLine: path,
+                cause: .environmentFile)
         }
     }
 
@@ -79,7 +80,7 @@ struct EnvironmentFileReader {
             close(fd)
             throw RunStepFailure(
                 "the path of a container's env_file has a symbolic link or '..'; use the real path",
-                lastLine: self.file.path)
+                lastLine: self.file.path, cause: .environmentFile)
         }
         return opening
     }
@@ -102,7 +103,8 @@ struct EnvironmentFileReader {
     {
         defer { close(fd) }
         func failure(_ predicate: String) -> RunStepFailure {
-            RunStepFailure("an env_file " + predicate, lastLine: self.file.path)
+            RunStepFailure(
+                "an env_file " + predicate, lastLine: self.file.path, cause: .environmentFile)
         }
         let limit = EnvironmentFileContents.byteLimit
         let nullDevice: dev_t = 0x103

@@ -102,7 +102,9 @@ struct RunnableCommand {
         let step = LaunchStep(rawValue: UInt8(truncatingIfNeeded: launch.failed_step)) ?? .execute
         let reason = step == .execute || step == .directory ? ": " + System.text(launch.error) : ""
         let action = step == .execute && !self.isMain ? "execute the command" : step.description
-        return RunStepFailure("cannot " + action + detail + reason)
+        return RunStepFailure(
+            "cannot " + action + detail + reason,
+            cause: step == .execute && !self.isMain ? nil : step.failureCause)
     }
 
     private func findProgram() throws(RunStepFailure) -> String {
@@ -118,7 +120,7 @@ struct RunnableCommand {
         }
         throw RunStepFailure(
             "\(self.isMain ? "its" : "the") program was not found in PATH",
-            lastLine: self.displayName)
+            lastLine: self.displayName, cause: self.isMain ? .program : nil)
     }
 
     /// Returns a null-terminated array of C strings, which lives until the exec or the exit.

@@ -1,6 +1,7 @@
 import CHoldfastLinux
 import CHoldfastRun
 import Glibc
+import HoldfastCore
 import HoldfastRunCore
 
 /// A process that the runner has started, in a process group of its own.
@@ -51,8 +52,9 @@ final class RunnerChild {
             }
             for (number, fd) in streams.enumerated() { dup2(fd, Int32(number)) }
             let failure = command.execute(in: run, parent: parent)
-            let text = failure.message + "\0" + (failure.lastLine ?? "")
-            _ = write(start[1], text, text.utf8.count)
+            var report = ByteWriter()
+            report.write(failure.details)
+            _ = write(start[1], report.bytes, report.count)
             _exit(127)
         }
         for fd in [start[1], output[1]] + (result < 0 ? [start[0], output[0]] + killSwitch : [])
@@ -73,11 +75,12 @@ final class RunnerChild {
     /// Closes `startPipe`, and returns why the command was not executed, or `nil` if it was.
     func takeStartFailure() -> RunStepFailure? {
         guard let pipe = self.startPipe else { return nil }
-        let text = String(decoding: System.read(pipe, upTo: 4096) ?? [], as: UTF8.self)
+        var report = ByteReader(System.read(pipe, upTo: 4096) ?? [])
         close(pipe)
         self.startPipe = nil
-        let parts = text.fields(separatedBy: "\0")
-        return parts.first.map { RunStepFailure($0, lastLine: parts.count > 1 ? parts[1] : nil) }
+        return (try? report.runDetails()).map {
+            RunStepFailure($0.message ?? "", lastLine: $0.lastLine, cause: $0.launchFailure)
+        }
     }
 
     /// Signals the child's process group.

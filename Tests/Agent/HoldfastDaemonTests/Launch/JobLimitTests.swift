@@ -254,27 +254,36 @@ struct JobLimitTests {
         try host.shutDown()
     }
 
-    @Test("The command line recognizes the reason that the controllers give for an unplaced job")
-    func noMatchingHostReason() {
-        #expect(ClusterCache.noMatchingHostReason == KeyDocument.noMatchingHostReason)
-    }
-
-    @Test("The name of a failed task cannot change the user of the alert command")
-    func taskNameInAlert() throws {
-        var spec = JobSpec(command: QueuePolicy.placeholderCommand, user: "ops")
-        (spec.queue, spec.alertHooks.onFailure) = (QueuePolicy(), ["/page"])
-        func user(task: String, cause: String) throws -> String? {
-            let alert = KeyAlert(.failed, token: 1, host: nil, "task '\(task)' failed: \(cause)")
-            var state = AlertState(kind: 2, token: 1, reason: alert.text, at: 0, count: 1)
-            let id = TaskFailure.ID(slot: 1, turn: 1)
-            state.report([
-                .init(id: id, task: try Key(task), alert: alert, seenAt: .init(milliseconds: 0))
-            ])
-            let update = AlertPolicy.Update(key: try Key("q"), spec: spec, state: state)
-            return AlertHookJobBuilder.job(.init(id: "", updates: [update]), id: "", [:]).user
+    @Test(
+        "Only the typed cause of a failure changes how its alert command runs",
+        arguments: [false, true])
+    func wordingInAlert(isQueue: Bool) throws {
+        var spec = JobSpec(command: ["/a"], directory: "/srv", user: "ops")
+        (spec.queue, spec.alertHooks.onFailure) = (isQueue ? QueuePolicy() : nil, ["/page"])
+        spec.plan.environmentFiles = [.init(path: "/env", isOptional: false)]
+        func hook(_ cause: LaunchFailureCause?) throws -> JobSpec {
+            let text = "failed to start: unknown user 'x'; cannot change to its directory; env_file"
+            var alert = KeyAlert(.failed, token: 1, host: nil, text)
+            alert.launchFailure = cause
+            var job = AlertPolicy.JobStatus(
+                key: try Key("job"), spec: spec, alert: alert, isHealthy: false, state: nil)
+            if isQueue {
+                let (id, time) = (TaskFailure.ID(slot: 1, turn: 1), WallTime(milliseconds: 0))
+                job.taskFailures = [.init(id: id, task: try Key("t"), alert: alert, seenAt: time)]
+            }
+            var policy = AlertPolicy()
+            let updates = [0, 60_000].flatMap {
+                policy.updates([job], at: WallTime(milliseconds: $0), isFirst: true)
+            }
+            try #require(!updates.isEmpty)
+            return AlertHookJobBuilder.job(.init(id: "", updates: updates), id: "", [:])
         }
-        #expect(try user(task: "unknown user 'x'", cause: "exited with status 1") == "ops")
-        #expect(try user(task: "a", cause: "failed to start: unknown user 'ops'") == nil)
+        let plain = try hook(nil)
+        #expect(plain.user == "ops" && plain.directory == "/srv")
+        #expect(plain.plan.environmentFiles.count == 1)
+        #expect(try hook(.unknownAccount).user == nil)
+        #expect(try hook(.directory).directory == nil)
+        #expect(try hook(.environmentFile).plan.environmentFiles.isEmpty)
     }
 
     @Test(
@@ -284,9 +293,8 @@ struct JobLimitTests {
     func recoveryWithMissingUser(isQueue: Bool, isWanted: Bool, user: String?) throws {
         var spec = JobSpec(command: ["/a"], user: "ops")
         (spec.queue, spec.alertHooks.onRecovery) = (isQueue ? QueuePolicy() : nil, ["/resolve"])
-        let cause = "failed to start: unknown user 'ops'"
-        var state = AlertState(kind: 2, token: 1, reason: cause, at: 0, count: 1)
-        if isQueue { state.cause = cause }
+        let state = AlertState(
+            kind: 2, token: 1, reason: "", at: 0, count: 1, launchFailure: .unknownAccount)
         let job = AlertPolicy.JobStatus(
             key: try Key("job"), spec: spec, alert: nil, isHealthy: isWanted, isWanted: isWanted,
             state: state)
