@@ -24,20 +24,20 @@ jobs:
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 60
     container:
-      image: swift:6.3-bookworm
+      image: swift:6.3-bookworm@sha256:b9e0e29363c4463ea1726ccc9d9b6a0b37ade2c8794dcec6e2c8fdcf1eef7a99
       options: --init
     outputs:
       amd64: ${{ steps.archive.outputs.amd64 }}
       arm64: ${{ steps.archive.outputs.arm64 }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: Tests/gate package
       - id: archive
         run: |
           tar -cf ${{ matrix.architecture }}.tar Package.resolved .build/gate/package
           echo "${{ matrix.architecture }}=$(sha256sum <${{ matrix.architecture }}.tar | cut -c -64)" >>"$GITHUB_OUTPUT"
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
         with:
           name: packages-${{ matrix.architecture }}
           path: ${{ matrix.architecture }}.tar
@@ -54,15 +54,15 @@ jobs:
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 240
     container:
-      image: swift:6.3-bookworm
+      image: swift:6.3-bookworm@sha256:b9e0e29363c4463ea1726ccc9d9b6a0b37ade2c8794dcec6e2c8fdcf1eef7a99
       # The gate creates namespaces, cgroups and loop devices, and boots systemd.
       options: >-
         --init --privileged --cgroupns host
         --volume /dev:/dev --volume /sys/fs/cgroup:/sys/fs/cgroup
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@d3f86a106a0bac45b974a628896c90dbdf5c8093 # v4.3.0
         with:
           name: packages-${{ matrix.architecture }}
           path: ${{ runner.temp }}
@@ -70,7 +70,7 @@ jobs:
       - run: Tests/gate ${{ matrix.phases }}
       - name: Check that the gate tested those packages, and built no others
         run: tar -df "$RUNNER_TEMP/${{ matrix.architecture }}.tar" .build/gate/package/sources
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
         if: always()
         with:
           name: logs-${{ matrix.architecture }}-${{ github.run_attempt }}

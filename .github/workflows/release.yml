@@ -15,7 +15,7 @@ jobs:
   notes:
     runs-on: ubuntu-24.04
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
         with: {fetch-depth: 0}
       - run: units/documents --notes "$GITHUB_REF_NAME"
       - name: Require the highest version, because the website and the repository are replaced
@@ -33,13 +33,13 @@ jobs:
       contents: read
       pages: read
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
       - id: pages
-        uses: actions/configure-pages@v5
+        uses: actions/configure-pages@983d7736d9b0ae728b81ab479565c72886d7745b # v5.0.0
       - run: units/site site
         env:
           HOLDFAST_SITE_URL: ${{ steps.pages.outputs.base_url }}
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
         with: {name: site, path: site}
 
   sign:
@@ -53,8 +53,8 @@ jobs:
     outputs:
       artifact: pages-${{ github.run_attempt }}
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/download-artifact@v4
+      - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
+      - uses: actions/download-artifact@d3f86a106a0bac45b974a628896c90dbdf5c8093 # v4.3.0
         with: {pattern: packages-*, merge-multiple: true, path: archives}
       - name: Check that no later job has replaced the packages
         env:
@@ -62,7 +62,7 @@ jobs:
         run: |
           test "$(sha256sum archives/{amd64,arm64}.tar | cut -c -64 | xargs)" = "$CHECKSUMS"
           for archive in archives/{amd64,arm64}.tar; do tar -xf "$archive" .build/gate/package; done
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@d3f86a106a0bac45b974a628896c90dbdf5c8093 # v4.3.0
         with: {name: site, path: site}
       - name: Download the previous releases
         run: |
@@ -81,7 +81,7 @@ jobs:
           (umask 077 && printenv KEY >"$HOLDFAST_SIGNING_KEY")
           units/release "${GITHUB_REF_NAME#v}" .build/gate/package release earlier/*
           mv -T release/apt site/apt
-      - uses: actions/upload-pages-artifact@v3
+      - uses: actions/upload-pages-artifact@7b1f4a764d45c48632c6b24a0339c27f5614fb0b # v4.0.0
         with:
           path: site
           name: pages-${{ github.run_attempt }}
@@ -104,6 +104,6 @@ jobs:
       pages: write
       id-token: write
     steps:
-      - uses: actions/deploy-pages@v4
+      - uses: actions/deploy-pages@d6db90164ac5ed86f2b6aed7e0febac5b3c0c03e # v4.0.5
         with:
           artifact_name: ${{ needs.sign.outputs.artifact }}

@@ -3,6 +3,7 @@ import HoldfastAddresses
 package import HoldfastEngine
 import HoldfastJSON
 import HoldfastSpec
+import HoldfastSystem
 import NIOCore
 
 /// The checks that `holdfast init` and `holdfast doctor` make (V8).
@@ -62,12 +63,12 @@ extension EtcdClient {
         return findings
     }
 
-    /// Returns whether a client without credentials can read the cluster's head over the network.
+    /// Returns whether a client without credentials can read the cluster's head.
     private func isOpenToAll(under prefix: String) -> Bool {
         var anonymous = self.settings
         (anonymous.user, anonymous.certificate, anonymous.key) = (nil, nil, nil)
         let client = EtcdClient(anonymous, on: self.loop)
-        return self.endpoint.address != nil
+        return (self.endpoint.address != nil || OtherUsers.canWrite(to: self.endpoint.socketPath))
             && (try? client.perform(.readHead, under: prefix, by: Self.deadline)) != nil
     }
 
@@ -75,14 +76,22 @@ extension EtcdClient {
     private func accessRisks(isOpen: Bool) -> [StoreError] {
         let consequence = "and any user who can write to etcd administers the cluster"
         var risks: [StoreError] = []
-        if let plain = self.settings.endpoints.first(where: { !$0.usesTLS && $0.address != nil }),
-            plain.address?.isLoopback == false || self.settings.user == nil
-        {
+        // On loopback too, because any user can take the port while etcd restarts.
+        if let plain = self.settings.endpoints.first(where: { !$0.usesTLS && $0.address != nil }) {
             risks.append(
                 StoreError(
                     "\(plain) is used without TLS, \(consequence)",
                     advice: "use 'https://' with a client certificate or a login"))
-        } else if isOpen {
+        }
+        for endpoint in self.settings.endpoints where endpoint.address == nil {
+            let directory = String(endpoint.socketPath.reversed().drop { $0 != "/" }.reversed())
+            guard OtherUsers.canWrite(to: directory) else { continue }
+            risks.append(
+                StoreError(
+                    "any user can create the socket \(endpoint.socketPath), and thereby pose as etcd",
+                    advice: "move it to a directory that only etcd can write to"))
+        }
+        if isOpen {
             risks.append(
                 StoreError(
                     "etcd accepts clients without credentials, \(consequence)",

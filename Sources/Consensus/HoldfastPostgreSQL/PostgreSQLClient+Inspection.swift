@@ -31,7 +31,8 @@ extension PostgreSQLClient {
         }
         let findings =
             [.passed("PostgreSQL at \(primary.name) responds, and is writable")]
-            + (unexpected + self.accessRisks(servers)).map(StoreFinding.warning)
+            + (unexpected + self.accessRisks(servers, primary: primary.name)).map(
+                StoreFinding.warning)
         do {
             return findings + (try Self.checkSolePrimary(writable))
                 + (try Self.checkDurability(
@@ -42,14 +43,28 @@ extension PostgreSQLClient {
         }
     }
 
-    private func accessRisks(_ servers: PrimaryLocator) -> [StoreError] {
+    private func accessRisks(_ servers: PrimaryLocator, primary: String) -> [StoreError] {
         let consequence = "and any user who can write to the tables administers the cluster"
         var risks: [StoreError] = []
+        if servers.admitsAnyone(at: primary) {
+            risks.append(
+                StoreError(
+                    "\(primary) accepts a login without a password, \(consequence)",
+                    advice: "replace 'trust' in pg_hba.conf by 'scram-sha-256', and set "
+                        + "'engine.postgresql.password_file'"))
+        }
+        if let name = servers.replaceableServer {
+            risks.append(
+                StoreError(
+                    "any user can create the socket of \(name), and thereby pose as the server",
+                    advice: "add 'requirepeer=USER' to the URL, with the server's account"))
+        }
         if let name = servers.unverifiedServer {
             risks.append(
                 StoreError(
-                    "the certificate of \(name) is not checked, \(consequence)",
-                    advice: "add 'sslmode=verify-full' to the URL"))
+                    "the certificate of \(name) is not checked, so others can pose as the server, "
+                        + "and thereby administer the cluster",
+                    advice: "add 'sslmode=verify-full' to the URL, or use a Unix socket"))
         }
         var status = stat()
         if let path = self.settings.passwordFile, stat(path, &status) == 0,

@@ -15,6 +15,8 @@ final class PostgreSQLConnection: @unchecked Sendable {
 
         /// Whether the server refused because it is a standby, which is read-only.
         var isStandby: Bool { self.code == PostgreSQLConnection.readOnlyCode }
+        /// Whether the server has authenticated the client, but has no such role or database.
+        var isUnknownName: Bool { self.error.reason.hasSuffix("does not exist") }
     }
 
     enum Parameter {

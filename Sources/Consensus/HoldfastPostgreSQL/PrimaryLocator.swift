@@ -18,6 +18,12 @@ final class PrimaryLocator: Sendable {
         let name: String
         let options: [String: String]
         let queue = DispatchQueue(label: "postgresql")
+
+        /// The directory of the Unix socket, which is empty for the default one, or `nil` for TCP.
+        var socketDirectory: String? {
+            let host = self.options["hostaddr"] ?? self.options["host"] ?? ""
+            return host.isEmpty || host.hasPrefix("/") || host.hasPrefix("@") ? host : nil
+        }
     }
 
     private enum Attempt {
@@ -67,15 +73,45 @@ final class PrimaryLocator: Sendable {
 
     var count: Int { self.servers.count }
 
-    /// The first server that is reached over a network without checking its certificate, if any.
+    /// The first server that is reached by TCP without checking its certificate, if any.
+    ///
+    /// Loopback is no exception, because any user can take the port while the server restarts.
     var unverifiedServer: String? {
-        self.servers.first { server in
-            let host = server.options["hostaddr"] ?? server.options["host"] ?? "/"
-            let isLocal =
-                ["/", "@", "127."].contains(where: host.hasPrefix)
-                || ["localhost", "::1", ""].contains(host)
-            return !isLocal && server.options["sslmode"]?.hasPrefix("verify-") != true
+        self.servers.first {
+            $0.socketDirectory == nil && $0.options["sslmode"]?.hasPrefix("verify-") != true
         }?.name
+    }
+
+    /// The first server whose Unix socket any user can create while it is down, if any.
+    var replaceableServer: String? {
+        self.servers.first { server in
+            server.options["requirepeer"] == nil
+                && server.socketDirectory.map { $0.hasPrefix("@") || OtherUsers.canWrite(to: $0) }
+                    == true
+        }?.name
+    }
+
+    /// Returns whether a server that has responded lets other users log in without credentials.
+    func admitsAnyone(at name: String) -> Bool {
+        guard let server = self.servers.first(where: { $0.name == name }) else { return false }
+        var options = server.options
+        for secret in ["passfile", "sslcert", "sslkey"] { options[secret] = "/nonexistent" }
+        // An empty password would make libpq look for one in the environment.
+        options["password"] = "none"
+        guard (try? PostgreSQLConnection(options, named: name, self.library)) != nil else {
+            return false
+        }
+        guard let directory = server.socketDirectory else { return true }
+        let socket = "\(directory)/.s.PGSQL.\(options["port"] ?? "5432")"
+        guard !directory.hasPrefix("/") || OtherUsers.canWrite(to: socket) else { return false }
+        // The method `peer` needs no password either, but refuses another name before its lookup.
+        options["user"] = "holdfast_access_check"
+        do {
+            _ = try PostgreSQLConnection(options, named: name, self.library)
+            return true
+        } catch {
+            return error.isUnknownName
+        }
     }
 
     /// Returns a connection to the first writable server that responds.

@@ -356,16 +356,22 @@ extension MembershipService {
                                 of: quorum.total,
                                 next: next)))
                 }
-                let role = self.cache.isWitness(self.hostInfo.host) ? "witness" : "member"
-                completion(
-                    .success(
-                        self.document(
-                            "\(self.hostInfo.host) is a \(role) of \(self.clusterName)",
-                            counts: true
-                        )))
+                let isWitness = self.cache.isWitness(self.hostInfo.host)
+                var document = self.document(
+                    "\(self.hostInfo.host) is a \(isWitness ? "witness" : "member") of \(self.clusterName)",
+                    counts: true)
+                if isWitness {
+                    document.warning =
+                        Self.witnessWarning + (document.warning.map { ". Also, \($0)" } ?? "")
+                }
+                completion(.success(document))
             }
         }
     }
+
+    private static let witnessWarning =
+        "a witness can run commands as root on every server, even from an unprivileged account. "
+        + "To limit that, set 'users' and 'allow: {root: false}' in the host configuration of each server"
 
     // MARK: Requests from unauthenticated peers
 

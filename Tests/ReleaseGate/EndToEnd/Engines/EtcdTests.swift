@@ -200,7 +200,7 @@ extension EndToEndTests {
                 try Self.reconfigure(host, engine: etcd.configuration(login))
                 try cluster.waitUntilServing()
                 try cluster.expectCommand(
-                    "holdfast doctor; true", at: host, prints: "without credentials")
+                    "holdfast doctor; true", at: host, prints: "without credentials", "without TLS")
                 try cluster.expectCommand("holdfast kv put kept 1", at: host)
                 try cluster.retryUntilSuccess("holdfast remove h1", at: host)
                 try cluster.retryUntilSuccess("holdfast status | grep 'was removed'")

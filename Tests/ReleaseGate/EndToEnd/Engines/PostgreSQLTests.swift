@@ -66,6 +66,40 @@ extension EndToEndTests {
             }
         }
 
+        @Test("Doctor warns about a server that other users can write to or pose as")
+        func openServer() throws {
+            try Cluster.run(.init(size: 1, postgresql: .init())) { cluster in
+                let (database, host) = (try #require(cluster.postgresql), cluster.hosts[0])
+                let (home, port) = (database.primary.home, database.primary.port)
+                let socket =
+                    "{postgresql: {url: 'postgresql://holdfast@/ops?host=\(home)&port=\(port)'}}"
+                let warnings = ["without a password", "sslmode", "requirepeer"]
+                func expect(_ expected: [String], _ engine: String, rule: String, mode: Int = 755)
+                    throws
+                {
+                    try cluster.expectCommand(
+                        "chmod \(mode) \(home); printf '%s\\n' 'local all postgres trust' '\(rule)' "
+                            + "> \(home)/data/pg_hba.conf; echo 'm root holdfast' > \(home)/data/pg_ident.conf"
+                    )
+                    try database.set("work_mem", to: nil)
+                    try host.configure("engine", engine)
+                    try host.restartAgent()
+                    let output = try cluster.expectCommand(
+                        "holdfast doctor | tr -s ' \\n' ' '", prints: "is writable")
+                    #expect(warnings.filter(output.contains) == expected, "\(output)")
+                }
+                try host.start()
+                try expect(
+                    ["sslmode"], database.configuration, rule: "host all all all scram-sha-256")
+                try expect(
+                    Array(warnings[...1]), database.configuration, rule: "host all all all trust")
+                try expect([warnings[0]], socket, rule: "local all all trust")
+                try expect([], socket, rule: "local all all trust", mode: 700)
+                try expect([], socket, rule: "local all all peer map=m")
+                try expect(["requirepeer"], socket, rule: "local all all peer map=m", mode: 1777)
+            }
+        }
+
         @Test("Clusters share a database, and each deletes only its own data")
         func sharedDatabase() throws {
             try Cluster.run(.init(size: 2, postgresql: .init())) { cluster in

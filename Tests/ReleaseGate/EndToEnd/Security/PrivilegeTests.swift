@@ -48,6 +48,24 @@ extension EndToEndTests {
             }
         }
 
+        @Test("A witness is told that it is root on the servers, until they restrict that")
+        func witness() throws {
+            try Self.run { cluster, h2 in
+                try cluster.expectCommand("holdfast leave", at: h2)
+                try cluster.expectCommand("holdfast invite > invitation")
+                try cluster.retryUntilSuccess(
+                    "holdfast join --witness < invitation 2> said", at: h2)
+                try cluster.expectCommand("cat said", prints: "witness can run commands as root")
+                let run = "holdfast run --user root --directory / --attach"
+                try cluster.expectCommand("\(run) first -- id", at: h2, prints: "uid=0")
+                try cluster.hosts[0].configure("allow", "{root: false}")
+                try cluster.hosts[0].restartAgent()
+                try cluster.waitUntilServing()
+                try cluster.expectCommand(
+                    "! \(run) second -- id", at: h2, prints: "user or group not allowed")
+            }
+        }
+
         @Test("G24: An operator's job has no rights of root on a host without operators")
         func operatorJobs() throws {
             try Self.run { cluster, h2 in

@@ -20,7 +20,7 @@
   ansible.builtin.copy:
     src: "{{ application.source }}/"
     dest: /opt/{{ application.name }}/{{ application.version }}/
-    mode: preserve
+    mode: "0755"
     directory_mode: "0755"
 
 - name: Write the environment file of {{ application.name }}
