@@ -232,7 +232,7 @@ final class TestHost {
 
 extension TestHost {
     /// Fills the data directory's disk with the file `ballast`, including the store's reserve.
-    func exhaustDisk() throws {
+    func exhaustDisk(then body: () throws -> Void = {}) throws {
         // The agent would reserve the released blocks again.
         let agent = self.agent?.processID ?? 0
         if agent > 0 { Glibc.kill(agent, SIGSTOP) }
@@ -241,5 +241,6 @@ extension TestHost {
             truncate(path, TestFile.size(path))
         }
         try TestFile.fillDisk(self.dataPath + "/ballast")
+        try body()
     }
 }

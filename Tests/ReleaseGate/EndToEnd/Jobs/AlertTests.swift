@@ -165,9 +165,13 @@ extension EndToEndTests {
                 try cluster.start()
                 try self.defineClusterAlerts(cluster)
 
-                try host.exhaustDisk()
+                // The write would be refused once the host has reported its shortage.
+                try host.exhaustDisk {
+                    if isWriting {
+                        try cluster.expectCommand("holdfast kv put big \"$(seq 5000)\"")
+                    }
+                }
                 if isWriting {
-                    try cluster.expectCommand("holdfast kv put big \"$(seq 5000)\"")
                     try cluster.retryUntilSuccess("grep 'waiting for space' \(host.agentLog)")
                 }
                 try cluster.retryUntilSuccess(
