@@ -102,7 +102,7 @@ final class GuardLoop {
     var survivorCursor = 0
     /// Whether SIGHUP was received and the re-exec is still pending.
     var isReexecRequested = false
-    /// When killed children were last checked, or when the first one was killed.
+    /// When the children that were killed or have exited were last checked, or when the first appeared.
     ///
     /// `nil` if there are none.
     var killsCheckedAt: ClockReading? = Clocks.read()
@@ -174,9 +174,9 @@ final class GuardLoop {
             if self.hasUnreapedOrphans { self.reapOrphans() }
             self.checkTimeouts()
             self.poll()
+            self.checkForStuckChildren()
             self.verifyExits()
             self.verifyKills()
-            self.checkForStuckChildren()
             if self.needsEscapeScan { self.reportEscapesOfFrozenRuns() }
             if self.machine.unverifiedKill() != nil { self.startPolling() }
             self.retrySentinel()

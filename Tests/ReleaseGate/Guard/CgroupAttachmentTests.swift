@@ -176,6 +176,33 @@ struct CgroupAttachmentTests {
         }
     }
 
+    @Test("G13: A lock is freed if another manager removes its cgroup as soon as it is empty")
+    func removedCgroupIsEmpty() throws {
+        let harness = try GuardHarness()
+        defer { harness.tearDown() }
+        let agent = try harness.connect()
+        try agent.startSession(hard: .seconds(50))
+        // The kernel delays an event that closely follows another one, and drops it at the removal.
+        for round in 1...UInt64(30) {
+            let holder = try LockHolderProcess.start(
+                "trap 'sleep 60 & exit' USR1; while :; do sleep 0.01; done")
+            defer { holder.tearDown() }
+            let nonce = Nonce(high: 9, low: round)
+            try holder.acquire(holder.attachSpec("k", as: nonce), agent)
+            let path = try #require(CgroupPath.directory(processID: holder.processID))
+            let group = try Cgroup.open(path)
+            kill(holder.processID, SIGUSR1)
+            try #require(Processes.isGone(holder.processID))
+            try group.setFrozen(true)
+            usleep(2000)
+            try group.kill()
+            let limit = ContinuousClock.now + .seconds(10)
+            while rmdir(path) != 0, errno != ENOENT, .now < limit {}
+            #expect(try group.open(".").state == [] && group.isRemoved)
+            try agent.wait { $0 == .attachment(.detached(nonce, .exited)) }
+        }
+    }
+
     @Test(
         "G4: A holder outside its cgroup dies with the guard",
         .enabled(if: GuardHarness.isRoot, "moves a process from group to group"))

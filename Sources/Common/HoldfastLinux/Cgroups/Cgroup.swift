@@ -147,13 +147,16 @@ package final class Cgroup: Sendable {
         return fstat(self.directory, &status) == 0 ? status.st_uid : nil
     }
 
-    /// Whether the cgroup has been removed.
+    /// Whether the cgroup has been removed, before or after it was opened.
     ///
-    /// A poller then reports `events` as ready continuously.
+    /// A poller then reports `events` as ready continuously, but may not wake up for that.
     package var isRemoved: Bool {
-        var byte: UInt8 = 0
-        return holdfast_read_start(self.events, &byte, 1) == -Int(ENODEV)
+        faccessat(self.directory, "cgroup.procs", F_OK, 0) != 0 && errno == ENOENT
+            && holdfast_filesystem_type(self.directory) == Self.fileSystemType
     }
+
+    /// The file system type of cgroup v2, as statfs(2) reports it.
+    static let fileSystemType: UInt32 = 0x6367_7270
 
     /// Opens `cgroup.procs` for writing, so that a child can move itself into this cgroup.
     package func openProcsFile() throws(SystemCallFailure) -> OwnedDescriptor {
@@ -174,7 +177,7 @@ package final class Cgroup: Sendable {
         let file = OwnedDescriptor(fd)
         try SystemCallFailure.check("flock", holdfast_lock(fd))
         // The previous holder of the lock may have removed the cgroup.
-        guard self.state != nil else { throw SystemCallFailure(call: "read", errorNumber: ENODEV) }
+        guard !self.isRemoved else { throw SystemCallFailure(call: "read", errorNumber: ENODEV) }
         return file
     }
 
@@ -216,10 +219,13 @@ package final class Cgroup: Sendable {
 
     /// The current state of the cgroup, or `nil` if it cannot be read.
     ///
-    /// Callers must not treat `nil` as empty.
+    /// Callers must not treat `nil` as empty. A removed cgroup is empty.
     package var state: State? {
-        let bits = holdfast_cgroup_state(self.events)
-        return bits >= 0 ? State(rawValue: bits) : nil
+        let file =
+            self.events >= 0 ? self.events : holdfast_open_read(self.directory, "cgroup.events")
+        defer { if file >= 0, file != self.events { close(file) } }
+        let bits = holdfast_cgroup_state(file)
+        return bits >= 0 ? State(rawValue: bits) : self.isRemoved ? [] : nil
     }
 
     deinit {

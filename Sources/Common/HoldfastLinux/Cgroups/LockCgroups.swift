@@ -22,8 +22,6 @@ package struct LockCgroups: Sendable {
     private static let pathLimit = 2048
     /// The maximum number of passes when moving processes, which may fork or be moved concurrently.
     private static let moveRounds = 100
-    /// The file system type of cgroup v2, as statfs(2) reports it.
-    private static let cgroup2Magic: UInt32 = 0x6367_7270
 
     private let directory: String
     private let owner: UInt32
@@ -311,7 +309,7 @@ package struct LockCgroups: Sendable {
     private func open(_ path: String) throws(SystemCallFailure) -> Cgroup {
         let group = try Cgroup.open(path)
         guard group.owner == self.owner,
-            holdfast_filesystem_type(group.directory) == Self.cgroup2Magic
+            holdfast_filesystem_type(group.directory) == Cgroup.fileSystemType
         else {
             throw SystemCallFailure(call: "openat", errorNumber: ENOENT)
         }

@@ -129,13 +129,11 @@ package struct DeadGuardProcessKiller: Sendable {
     private var isCgroupEmpty: Bool? {
         guard let path = self.runsPath else { return nil }
         do {
-            // Retry once, because the read fails if the cgroup is removed concurrently.
-            let state = try Cgroup.open(path).state ?? Cgroup.open(path).state
-            return state.map { !$0.contains(.populated) }
+            return try Cgroup.open(path).state.map { !$0.contains(.populated) }
         } catch {
             // systemd or another guard may have removed the cgroup, which is possible only if it
             // was empty.
-            return (error as? SystemCallFailure)?.isCgroupRemoved == true ? true : nil
+            return error.isCgroupRemoved ? true : nil
         }
     }
 

@@ -135,17 +135,6 @@ extension GuardLoop {
             self.machine.receive(
                 .attachment(.mainExited(slot: slot, isEmpty: isEmpty)), at: Clocks.read()))
         if !isEmpty { self.reportSurvivors() }
-        // Without a cgroup, the remaining processes can be found only by polling.
-        if self.attachmentRequiresPolling(slot) { self.startPolling() }
-    }
-
-    /// Returns whether the slot has an attachment without a cgroup that awaits a change that no
-    /// event reports.
-    func attachmentRequiresPolling(_ slot: Int) -> Bool {
-        guard let child = self.child(slot), child.attachment != nil, child.cgroup.group == nil
-        else {
-            return false
-        }
-        return child.hasExited || child.isFreezePending || child.isKilled
+        if self.child(slot) != nil { self.startPolling() }
     }
 }

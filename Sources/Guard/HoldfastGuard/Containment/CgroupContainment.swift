@@ -391,6 +391,8 @@ final class CgroupContainment: ContainmentStrategy {
             try child.cgroup.group?.kill()
             // A process needs CPU time to exit, and its key stays in use until then.
             child.cgroup.group?.removeCPULimit()
+        } catch  where error.isCgroupRemoved {
+            // It is empty.
         } catch {
             GuardLog.write(
                 "cannot kill a cgroup", ["group": child.cgroup.name, "error": error.why])
@@ -402,6 +404,7 @@ final class CgroupContainment: ContainmentStrategy {
         do {
             try child.cgroup.group?.setFrozen(isFrozen)
         } catch {
+            guard !error.isCgroupRemoved else { return }
             GuardLog.write(
                 "cannot freeze or thaw a cgroup", ["group": child.cgroup.name, "error": error.why])
         }

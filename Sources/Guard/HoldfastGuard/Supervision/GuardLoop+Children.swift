@@ -212,7 +212,8 @@ extension GuardLoop {
     }
 
     func watchCgroup(_ child: SupervisedProcessTree, in slot: Int) throws(SystemCallFailure) {
-        guard let group = child.cgroup.group else { return }
+        // A cgroup that was removed before it was opened has no events.
+        guard let group = child.cgroup.group, group.events >= 0 else { return }
         try self.poller.add(
             group.events, EventSource.data(.cgroup, generation: child.generation, slot: slot),
             isPriority: true)
@@ -354,11 +355,15 @@ extension GuardLoop {
             self.perform(self.machine.receive(.emptied(slot: slot), at: Clocks.read()))
         }
         if !isEmpty, self.requiresPolling(child) { self.startPolling() }
+        if !isEmpty { self.scheduleStuckCheck() }
     }
 
-    /// Returns whether the child's tree must be polled, because no event reports its changes.
+    /// Returns whether the child's tree must be polled, because no event is sure to report its changes.
+    ///
+    /// The cgroup of an attachment is below one of another manager, such as systemd. If that manager
+    /// removes it as soon as it is empty, the kernel drops the event (G13).
     private func requiresPolling(_ child: SupervisedProcessTree) -> Bool {
-        self.strategy.requiresPolling || child.isAttachedWithoutCgroup || child.hasEscaped
+        self.strategy.requiresPolling || child.attachment != nil || child.hasEscaped
     }
 
     // MARK: - Escaped processes
@@ -557,12 +562,15 @@ extension GuardLoop {
         self.attachedTrees.invalidateScan()
         var isAwaiting = false
         for slot in self.children.indices {
+            guard self.children[slot]?.awaitsChange == true else { continue }
+            if self.children[slot]?.attachment != nil, self.children[slot]?.hasExited == false {
+                self.handleAttachmentExit(slot)
+            }
             self.refreshTreeState(slot)
             guard let child = self.child(slot) else { continue }
             if child.isKilled { self.killTree(child) }
             if child.isFreezePending { self.setFrozen(child, true) }
-            let isChanging = child.isKilled || child.isFreezePending || child.hasExited
-            isAwaiting = isAwaiting || isChanging && self.requiresPolling(child)
+            isAwaiting = isAwaiting || child.awaitsChange && self.requiresPolling(child)
         }
         self.isPolling = isAwaiting
     }

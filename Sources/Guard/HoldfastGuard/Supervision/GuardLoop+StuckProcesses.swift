@@ -18,6 +18,10 @@ extension GuardLoop {
     /// It does not allocate (G3).
     func markKilled(_ slot: Int) {
         self.children[slot]?.isKilled = true
+        self.scheduleStuckCheck()
+    }
+
+    func scheduleStuckCheck() {
         if self.killsCheckedAt == nil { self.killsCheckedAt = Clocks.read() }
     }
 
@@ -31,8 +35,12 @@ extension GuardLoop {
         self.killsCheckedAt = nil
         var stuck: [RunID] = []
         for slot in self.children.indices {
-            guard let child = self.children[slot], child.isKilled else { continue }
+            guard self.children[slot]?.isKilled == true || self.children[slot]?.hasExited == true
+            else { continue }
+            // The event that reports the end may have been lost.
+            self.refreshTreeState(slot)
             self.killsCheckedAt = now
+            guard let child = self.children[slot], child.isKilled else { continue }
             self.children[slot]?.checksSinceKill += 1
             if child.checksSinceKill + 1 >= Self.checksUntilStuck,
                 stuck.count < GuardReport.stuckLimit
