@@ -451,6 +451,69 @@ struct GuardReexecTests: GuardSuite {
         }
     }
 
+    @Test(
+        "G7: A holder whose cgroup was removed affects no job, and keeps its lock",
+        .enabled(if: GuardHarness.canWriteCgroups && GuardHarness.isRoot))
+    func removedCgroup() throws {
+        try self.withGuard(.cgroup) { harness, agent in
+            try agent.startSession()
+            let (job, nonce) = (LaunchSpecs.shell("a", "exec sleep 100"), Nonce(high: 8, low: 5))
+            try agent.send(.launch(job))
+            let processID = try agent.processID(of: job.name)
+            let holder = try LockHolderProcess.start("exec sleep 100")
+            defer { holder.tearDown() }
+            try holder.acquire(holder.attachSpec("k", as: nonce), agent)
+            let path = try #require(CgroupPath.directory(processID: holder.processID))
+            try Cgroup.open(path + "/..").move(holder.processID)
+            try #require(rmdir(path) == 0)
+            try harness.reexec()
+            let next = try harness.connect()
+            _ = try next.hello()
+            #expect(Processes.exists(processID) && Processes.exists(holder.processID))
+            holder.tearDown()
+            try next.wait { $0 == .attachment(.detached(nonce, .exited)) }
+        }
+    }
+
+    @Test(
+        "G7: A job or holder that loses its descriptors in a reexec ends, and the others continue",
+        .enabled(if: access("/usr/bin/perl", X_OK) == 0, "needs perl"),
+        arguments: containmentClasses)
+    func lostDescriptors(_ containment: Containment) throws {
+        try self.withCopiedGuard(containment) { harness, agent, program in
+            try agent.startSession()
+            let jobs = ["a", "b"].map { LaunchSpecs.shell($0, "exec sleep 100") }
+            for job in jobs { try agent.send(.launch(job)) }
+            let processIDs = try jobs.map { try agent.processID(of: $0.name) }
+            let (holder, nonce) = (try LockHolderProcess.start(), Nonce(high: 8, low: 6))
+            defer { holder.tearDown() }
+            try holder.attach(holder.attachSpec("k", as: nonce), agent)
+            try agent.send(.attachment(.grant(nonce, epoch: 1, 1)))
+            try agent.wait { if case .attachment(.granted) = $0 { true } else { false } }
+            // A closed descriptor's number would be reused, so each is replaced by /dev/null.
+            let code = """
+                require POSIX;
+                open(my $null, '<', '/dev/null') or die;
+                for my $fd (map { /(\\d+)$/ } glob '/proc/self/fd/*') {
+                    open(my $info, '<', "/proc/self/fdinfo/$fd") or next;
+                    POSIX::dup2(fileno($null), $fd) if readlink("/proc/self/fd/$fd") =~ /holdfast-lock\\./
+                        || grep { /^Pid:\\s+(\(processIDs[0])|\(holder.processID))$/ } <$info>;
+                }
+                """
+            try Self.replaceFile(program, by: Self.corruptingScript(code))
+            try harness.reexec()
+            let next = try harness.connect()
+            #expect(
+                try next.waitForExit(of: jobs[0].name).status == .signaled(9, dumpedCore: false))
+            #expect(Processes.isGone(holder.processID) && Processes.exists(processIDs[1]))
+            #expect(
+                waitUntil {
+                    (try? next.send(.attachment(.grant(nonce, epoch: 1, 1)))) != nil
+                        && next.count { $0 == .attachment(.detached(nonce, .unknown)) } > 0
+                })
+        }
+    }
+
     @Test("A guard that is started by hand with --resume exits and changes nothing")
     func manualResumeIsRejected() throws {
         try self.withGuard(Self.containmentClasses[0]) { harness, agent in

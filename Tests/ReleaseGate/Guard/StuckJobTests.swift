@@ -49,6 +49,33 @@ struct StuckJobTests: GuardSuite {
     }
 
     @Test(
+        "G11: A shutdown does not wait for a stuck job or holder, and does not retire the session",
+        arguments: containmentClasses, [false, true])
+    func shutdown(_ containment: Containment, isHolder: Bool) throws {
+        try self.withGuard(containment) { harness, agent in
+            let hung = try HungFileSystem(in: harness.directory)
+            defer { hung.unmount() }
+            try agent.startSession()
+            let script = "test -e \(hung.path)/file"
+            if isHolder {
+                let holder = try LockHolderProcess.start(script)
+                var spec = holder.attachSpec("k", as: Nonce(high: 1, low: 1))
+                spec.stopGrace = .milliseconds(100)
+                try holder.attach(spec, agent)
+                try agent.send(.attachment(.grant(spec.attachment, epoch: 1, 1)))
+                try agent.wait { if case .attachment(.granted) = $0 { true } else { false } }
+            } else {
+                try agent.send(.launch(LaunchSpecs.shell("a", script)))
+            }
+            try hung.receiveRequest()
+            harness.signal(SIGTERM)
+            #expect(agent.connection.guardHasExited(within: 30_000))
+            #expect(agent.count { $0 == .retired(epoch: 1) } == 0)
+            #expect(!agent.connection.killOrphans(within: .zero) || containment != .cgroup)
+        }
+    }
+
+    @Test(
         "G11: The processes that a stuck job moved out of its cgroup are killed",
         .enabled(if: GuardHarness.canWriteCgroups, "needs writable control groups"))
     func escapedProcessOfStuckJobIsKilled() throws {

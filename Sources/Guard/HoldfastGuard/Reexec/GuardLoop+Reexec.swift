@@ -14,8 +14,10 @@ extension GuardLoop {
     private static let helperKillTimeout = Duration.milliseconds(250)
 
     var isReexecDue: Bool {
-        // A re-exec would lose the exits that have not been reported to the state machine.
-        guard self.isReexecRequested, self.unverifiedExits.isEmpty else { return false }
+        // A re-exec would lose the exits that have not been reported to the state machine, and the scan.
+        guard self.isReexecRequested, self.unverifiedExits.isEmpty, !self.needsEscapeScan else {
+            return false
+        }
         guard let wait = self.machine.nextWakeUp(after: Clocks.read()) else { return true }
         return wait >= Self.reexecMargin
     }
@@ -50,7 +52,10 @@ extension GuardLoop {
             saved.reexecTimer = try ReexecKillTimer.start(at: deadline)
         }
         defer { try? saved.reexecTimer?.cancel() }
-        let memory = try SealedMemfd.make("holdfast-guard", try saved.encoded())
+        let bytes = try saved.encoded()
+        // The next process image would kill all runs if it rejected the state.
+        _ = try SerializedGuardState(decoding: bytes)
+        let memory = try SealedMemfd.make("holdfast-guard", bytes)
         // Extend the lifetime, or the descriptor could be closed before the exec.
         throw withExtendedLifetime(memory) {
             let fd = memory.rawValue ?? -1
@@ -107,6 +112,8 @@ extension GuardLoop {
 
     /// Restores the state of the previous process image, and handles the events that occurred
     /// during the re-exec.
+    ///
+    /// A run or lock holder that cannot be restored is killed, and does not affect the others.
     func restore(_ saved: SerializedGuardState) throws(SystemCallFailure) {
         self.launchCount = saved.launchCount
         self.badFrameCount = saved.badFrameCount
@@ -116,13 +123,28 @@ extension GuardLoop {
             self.sentinel = inherited
             try self.poller.add(sentinel.socket, EventSource.data(.sentinel))
         }
+        var damagedSlots: [Int] = []
         for (child, live) in zip(saved.children, self.machine.liveRuns) {
-            let inherited = try SupervisedProcessTree(inheriting: child, live.run, live.attachment)
+            var failure: SystemCallFailure?
+            let inherited = SupervisedProcessTree(
+                inheriting: child, live.run, live.attachment,
+                runsDirectory: (self.strategy as? CgroupContainment)?.runsDirectory,
+                failure: &failure)
             while self.children.count <= child.slot { self.children.append(nil) }
             self.children[child.slot] = inherited
             if inherited.attachment == nil { self.strategy.register(inherited) }
-            if inherited.isAttachedWithoutCgroup { try self.attachedTrees.prepare() }
-            try self.watch(inherited, in: child.slot)
+            do throws(SystemCallFailure) {
+                if inherited.isAttachedWithoutCgroup { try self.attachedTrees.prepare() }
+                try self.watch(inherited, in: child.slot)
+            } catch {
+                failure = error
+            }
+            if let failure {
+                GuardLog.write(
+                    "cannot restore a job or lock holder after the reload; killing it",
+                    ["key": inherited.name.key, "error": "\(failure.call): \(failure.why)"])
+                damagedSlots.append(child.slot)
+            }
             self.watchRunner(child.slot)
             guard inherited.attachment != nil, inherited.hasExited else { continue }
             self.survivorsCheckedAt = Clocks.read()
@@ -132,8 +154,13 @@ extension GuardLoop {
             self.perform(self.machine.receive(.attachment(ended), at: Clocks.read()))
         }
         for pipe in saved.pipes {
-            self.pipes[pipe.name] = try InheritedDescriptor.adoptPipe(pipe.descriptor)
+            // Without its pipe, a run loses its output, and ends at its next write.
+            self.pipes[pipe.name] =
+                (try? InheritedDescriptor.adoptPipe(pipe.descriptor))
+                ?? (try? LogPipe.make().reading)
         }
+        // Without cgroups, a kill would also take the runs that are not registered yet.
+        self.perform(damagedSlots.map { .kill(slot: $0) })
         self.reapOrphans()
         if self.strategy.containment == .cgroup { self.releaseUnusedLockCgroups() }
         self.refreshTreeStates()
@@ -160,21 +187,37 @@ extension SupervisedProcessTree {
         return saved
     }
 
+    /// Restores as much of a child as is needed to kill it, and sets `failure` if a part was lost.
     init(
-        inheriting saved: SerializedGuardState.Child, _ run: LiveRun, _ attachment: Nonce?
-    ) throws(SystemCallFailure) {
+        inheriting saved: SerializedGuardState.Child, _ run: LiveRun, _ attachment: Nonce?,
+        runsDirectory: String?, failure: inout SystemCallFailure?
+    ) {
+        func attempt<Part>(_ body: () throws -> Part) -> Part? {
+            do {
+                return try body()
+            } catch {
+                failure = failure ?? error as? SystemCallFailure
+                return nil
+            }
+        }
         // An attached process may be a child of the guard or of any other process.
-        let pidfd = try InheritedDescriptor.adoptPidFD(
-            saved.pidfd, isChild: attachment == nil ? !saved.hasExited : nil)
-        var group: Cgroup?
-        if let directory = saved.group { group = try Cgroup.inherit(directory) }
+        let isChild = attachment == nil ? !saved.hasExited : nil
+        // The previous image has seen no exit, so the PID still belongs to the same process.
+        let pidfd =
+            attempt { try InheritedDescriptor.adoptPidFD(saved.pidfd, isChild: isChild) }
+            ?? (saved.hasExited ? nil : try? ProcStat.openPidFD(run.processID))
+        let group = saved.group.flatMap { directory in
+            attempt { try Cgroup.inherit(directory) }
+                ?? (try? Cgroup.open(saved.cgroupPath ?? "\(runsDirectory ?? "")/\(saved.cgroup)"))
+        }
         self.init(
             name: run.name, generation: saved.generation,
             cgroup: ChildCgroup(
                 name: saved.cgroup, launchNumber: saved.cgroupNumber, group: group,
                 path: saved.cgroupPath),
-            processID: run.processID, pidfd: pidfd, stopSignal: saved.stopSignal,
-            hasExited: saved.hasExited, isKilled: saved.isKilled,
+            processID: run.processID, pidfd: pidfd ?? OwnedDescriptor(-1),
+            stopSignal: saved.stopSignal,
+            hasExited: saved.hasExited || pidfd == nil, isKilled: saved.isKilled,
             isFreezePending: saved.isFreezePending,
             isFreezeRequested: saved.isFreezeRequested)
         self.wasSignaled = saved.wasSignaled
@@ -182,16 +225,17 @@ extension SupervisedProcessTree {
             saved.cpuMicroseconds, saved.peakMemoryBytes
         )
         guard let attachment else {
-            self.killSwitch = try ProcessGroupKillSwitch(inheriting: saved.killSwitch)
-            if let channel = saved.channel {
-                self.channel = RunnerChannel(
-                    OwnedDescriptor(try InheritedDescriptor.adopt(channel)))
+            if self.hasExited, !saved.hasExited {
+                self.unreportedExit = .signaled(9, dumpedCore: false)
             }
-            if let launch = saved.launch {
-                self.launch = PendingExec(
-                    reportSocket: OwnedDescriptor(
-                        try InheritedDescriptor.adopt(launch.reportSocket)),
-                    deadline: launch.deadline)
+            self.killSwitch = attempt { try ProcessGroupKillSwitch(inheriting: saved.killSwitch) }
+            self.channel = saved.channel.flatMap { socket in
+                attempt { RunnerChannel(OwnedDescriptor(try InheritedDescriptor.adopt(socket))) }
+            }
+            self.launch = saved.launch.map { launch in
+                let socket = attempt { try InheritedDescriptor.adopt(launch.reportSocket) }
+                return PendingExec(
+                    reportSocket: OwnedDescriptor(socket ?? -1), deadline: launch.deadline)
             }
             return
         }

@@ -441,23 +441,27 @@ extension GuardLoop {
         var next = 0
         while let slot = self.machine.unverifiedKill(from: next) {
             next = slot + 1
-            guard let child = self.child(slot) else { continue }
-            if child.attachment == nil, self.strategy.hasEscaped(child) == true {
-                self.children[slot]?.hasEscaped = true
-                self.startPolling()
-            }
-            self.killTree(child)
-            let isHalted =
-                child.isAttachedWithoutCgroup
-                ? self.attachedTrees.state(child)?.contains(.frozen) == true
-                : self.strategy.isHalted(child)
-            guard isHalted else { continue }
-            // Formatting a log line allocates, so the kernel timer is dealt with first.
-            self.perform(self.machine.receive(.halted(slot: slot), at: Clocks.read()))
-            GuardLog.write(
-                "a killed job has not exited yet; it cannot execute, and its name stays in use",
-                ["key": child.name.key, "pid": "\(child.processID)"])
+            self.verifyKill(slot)
         }
+    }
+
+    func verifyKill(_ slot: Int) {
+        guard let child = self.child(slot) else { return }
+        if child.attachment == nil, self.strategy.hasEscaped(child) == true {
+            self.children[slot]?.hasEscaped = true
+            self.startPolling()
+        }
+        self.killTree(child)
+        let isHalted =
+            child.isAttachedWithoutCgroup
+            ? self.attachedTrees.state(child)?.contains(.frozen) == true
+            : self.strategy.isHalted(child)
+        guard isHalted else { return }
+        // Formatting a log line allocates, so the kernel timer is dealt with first.
+        self.perform(self.machine.receive(.halted(slot: slot), at: Clocks.read()))
+        GuardLog.write(
+            "a killed job has not exited yet; it cannot execute, and its name stays in use",
+            ["key": child.name.key, "pid": "\(child.processID)"])
     }
 
     /// Returns whether the child's process tree is empty.

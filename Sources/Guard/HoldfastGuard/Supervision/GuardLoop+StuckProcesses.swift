@@ -42,11 +42,10 @@ extension GuardLoop {
             self.killsCheckedAt = now
             guard let child = self.children[slot], child.isKilled else { continue }
             self.children[slot]?.checksSinceKill += 1
-            if child.checksSinceKill + 1 >= Self.checksUntilStuck,
-                stuck.count < GuardReport.stuckLimit
-            {
-                stuck.append(child.name)
-            }
+            guard child.checksSinceKill + 1 >= Self.checksUntilStuck else { continue }
+            if stuck.count < GuardReport.stuckLimit { stuck.append(child.name) }
+            // A shutdown does not wait for a halted child.
+            if !self.machine.isHalted(slot) { self.verifyKill(slot) }
         }
         guard stuck != self.reportedStuck else { return }
         self.reportedStuck = stuck

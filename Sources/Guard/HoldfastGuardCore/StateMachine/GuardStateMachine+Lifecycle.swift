@@ -124,6 +124,9 @@ extension GuardStateMachine {
         return self.completeTransitions(at: now)
     }
 
+    /// Returns whether the run in a slot was reported as halted.
+    package func isHalted(_ slot: Int) -> Bool { self.run(in: slot)?.freezeState == .halted }
+
     /// Marks a killed run as halted.
     ///
     /// It no longer needs the kernel timer, but keeps its key until it is gone (G11).
@@ -268,8 +271,11 @@ extension GuardStateMachine {
     }
 
     private mutating func completeShutdown(at now: ClockReading) -> [GuardEffect] {
-        // mutant s10RetiredIsEmpty: true
-        guard self.liveCount == 0 else { return [] }
+        // A halted run may never end, and waiting for it would achieve nothing (G11).
+        guard self.shutdownState != .notRequested,
+            // mutant s10RetiredIsEmpty: true
+            self.runs.indices.allSatisfy({ self.runs[$0]?.freezeState ?? .halted == .halted })
+        else { return [] }
         if self.shutdownState == .stopping {
             self.shutdownState = .awaitingAcknowledgment(
                 until: now.advanced(by: self.settings.acknowledgmentTimeout))
@@ -278,6 +284,8 @@ extension GuardStateMachine {
             self.exits.entries.isEmpty || now.hasReached(until)
         else { return [] }
         self.shutdownState = .finished
+        // mutant s10RetiredIsEmpty: true
+        guard self.liveCount == 0 else { return [.exit] }
         guard let epoch = self.served?.session.epoch else { return [.exit] }
         self.retiredThrough = max(self.retiredThrough, epoch)
         self.served = nil
