@@ -24,8 +24,9 @@ int holdfast_cgroup_set_frozen(int directory, bool frozen) {
     return holdfast_write_file(directory, "cgroup.freeze", frozen ? "1" : "0");
 }
 
-/* The number of processes and cgroups that one signal may still visit. */
+/* The number of processes and cgroups that one signal may still visit, and the process that it spares. */
 struct signal_budget {
+    pid_t spared;
     int processes;
     int groups;
 };
@@ -45,7 +46,7 @@ static int signal_members(int directory, int signal, struct signal_budget *budge
                 continue;
             }
             /* A process in a PID namespace that is not visible here is listed as 0. */
-            if (number > 0 && kill(number, signal) == 0) count++;
+            if (number > 0 && number != budget->spared && kill(number, signal) == 0) count++;
             number = 0;
             budget->processes--;
         }
@@ -77,8 +78,8 @@ static int signal_tree(int directory, int signal, int depth, struct signal_budge
     return count;
 }
 
-int holdfast_cgroup_signal(int directory, int signal) {
-    struct signal_budget budget = {.processes = 4096, .groups = 256};
+int holdfast_cgroup_signal(int directory, int signal, pid_t spared) {
+    struct signal_budget budget = {.spared = spared, .processes = 4096, .groups = 256};
     return signal_tree(directory, signal, 64, &budget);
 }
 

@@ -117,6 +117,30 @@ struct GuardAttachmentTests {
         #expect(alone.children[0] == nil)
     }
 
+    @Test(
+        "G26: A release after the soft deadline waits for the children, also after a renewal",
+        arguments: [false, true])
+    func releaseAfterWarning(isRenewed: Bool) {
+        var simulated = Self.guardWithHolder(.processOnly)
+        simulated.advance(by: .milliseconds(3700))
+        if isRenewed { simulated.renew() }
+        _ = simulated.popReports()
+        simulated.request(.attachment(.detach(Self.nonce, kills: false)))
+        #expect(simulated.popReports() == [] && simulated.machine.isKillingChildren(0))
+        #expect(simulated.children[0]?.isKilled == false)
+        simulated.receive(.attachment(.childrenEnded(slot: 0)))
+        #expect(simulated.popReports() == [.attachment(.detached(Self.nonce, .requested))])
+    }
+
+    @Test("C8: A release does not shorten the wait for a killed holder")
+    func releaseAfterKill() {
+        var simulated = Self.guardWithHolder(.processOnly)
+        for kills in [true, false] {
+            simulated.request(.attachment(.detach(Self.nonce, kills: kills)))
+        }
+        #expect(simulated.popReports() == [])
+    }
+
     @Test("G6: A holder that leaves its cgroup keeps the lock until it exits")
     func escapedHolderKeepsLockUntilExit() {
         var simulated = Self.guardWithHolder()

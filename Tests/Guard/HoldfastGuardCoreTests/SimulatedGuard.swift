@@ -166,6 +166,7 @@ struct SimulatedGuard {
                 self.children[slot] = Child(name: RunID(key: order.key, token: 0))
                 event = self.attachmentResult ?? .attached(slot: slot, .cgroup)
             case .grant(let slot, _): event = self.attachmentResult ?? .granted(slot: slot, .cgroup)
+            case .killChildren: return
             }
             for effect in self.machine.receive(.attachment(event), at: self.now) {
                 self.perform(effect)

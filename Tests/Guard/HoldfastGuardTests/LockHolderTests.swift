@@ -71,6 +71,37 @@ struct LockHolderTests: GuardSuite {
         }
     }
 
+    @Test(
+        "G26: A release after the soft deadline kills the children, and spares the holder",
+        arguments: containmentClasses, [false, true])
+    func releaseAfterWarning(_ containment: Containment, isWarned: Bool) throws {
+        try self.withGuard(containment) { _, agent in
+            try agent.startSession()
+            let marker = Processes.uniqueMarker()
+            let holder = try LockHolderProcess.start(
+                "trap 'sh -c \"sleep \(marker); :\" & exec sleep 60' USR1; sleep 0.01; while :; do sleep 0.02; done"
+            )
+            defer { holder.tearDown() }
+            try #require(waitUntil { !Processes.children(of: holder.processID).isEmpty })
+            let spec = holder.attachSpec("k", as: Self.nonce(1), .processOnly)
+            try holder.attach(spec, agent)
+            try agent.send(.attachment(.grant(spec.attachment, epoch: 1, 1)))
+            try agent.wait { if case .attachment(.granted) = $0 { true } else { false } }
+            kill(holder.processID, SIGUSR1)
+            try #require(waitUntil { Processes.matching("sleep\0\(marker)").count == 1 })
+            if isWarned {
+                let now = Clocks.read()
+                let deadlines = GuardDeadlines(soft: now, hard: now.advanced(by: .seconds(50)))
+                try agent.send(.renew(epoch: 1, sequence: 2, deadlines))
+            }
+            try agent.renew(sequence: 3)
+            try agent.send(.attachment(.detach(spec.attachment, kills: false)))
+            try agent.wait { $0 == .attachment(.detached(spec.attachment, .requested)) }
+            #expect(Processes.matching("sleep\0\(marker)").isEmpty == isWarned)
+            #expect(Processes.exists(holder.processID))
+        }
+    }
+
     enum ClientCgroup: CaseIterable {
         case fresh, claimed, shared, withChild, ofOtherUser
     }

@@ -136,6 +136,7 @@ package final class FakeGuard: NodeGuardInterface {
             state.processes[slot] = Process(key: spec.key)
             return [.attachment(.attached(slot: slot, .cgroup))]
         case .attachment(.grant(let slot, _)): return [.attachment(.granted(slot: slot, .cgroup))]
+        case .attachment(.killChildren(let slot)): return [.attachment(.childrenEnded(slot: slot))]
         case .release(let slot):
             state.processes[slot] = nil
             return []

@@ -635,8 +635,8 @@ bool holdfast_is_cgroup2(const char *path);
 int holdfast_cgroup_kill(int directory);
 /* Requests a freeze or thaw of a cgroup. cgroup.events reports when it has taken effect. */
 int holdfast_cgroup_set_frozen(int directory, bool frozen);
-/* Signals up to about 4,096 processes in a cgroup and its descendants. Returns their number. */
-int holdfast_cgroup_signal(int directory, int signal);
+/* Signals up to about 4,096 processes in a cgroup and its descendants, except `spared`. Returns their number. */
+int holdfast_cgroup_signal(int directory, int signal, pid_t spared);
 enum { HOLDFAST_POPULATED = 1, HOLDFAST_FROZEN = 2 };
 /* Returns the flags above, read from an open cgroup.events. Returns 0 for a removed cgroup. */
 int holdfast_cgroup_state(int events);

@@ -213,8 +213,11 @@ package final class Cgroup: Sendable {
     /// Sends a signal to the processes in this cgroup and its descendants.
     ///
     /// It visits at most about 4,096 processes and 256 cgroups.
-    package func signal(_ signalNumber: Int32) {
-        _ = holdfast_cgroup_signal(self.directory, signalNumber)
+    ///
+    /// - Returns: Whether it is certain that there was no process to signal.
+    @discardableResult
+    package func signal(_ signalNumber: Int32, except spared: Int32 = 0) -> Bool {
+        holdfast_cgroup_signal(self.directory, signalNumber, spared) == 0 || self.isRemoved
     }
 
     /// The current state of the cgroup, or `nil` if it cannot be read.

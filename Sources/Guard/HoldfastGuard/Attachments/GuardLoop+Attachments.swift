@@ -6,12 +6,27 @@ import HoldfastLinux
 /// start.
 extension GuardLoop {
     func perform(_ effect: ProcessAttachmentEffect) {
-        let event =
-            switch effect {
-            case .attach(let spec, let slot): self.attach(spec, slot)
-            case .grant(let slot, let deadline): self.grant(slot, before: deadline)
-            }
+        let event: ProcessAttachmentEvent
+        switch effect {
+        case .attach(let spec, let slot): event = self.attach(spec, slot)
+        case .grant(let slot, let deadline): event = self.grant(slot, before: deadline)
+        case .killChildren(let slot):
+            self.children[slot]?.changedAt = Clocks.read()
+            self.attachedTrees.invalidateScan()
+            self.startPolling()
+            return self.killChildren(slot)
+        }
         self.perform(self.machine.receive(.attachment(event), at: Clocks.read()))
+    }
+
+    /// Kills all processes of a holder except the attached one, and reports if none was left (G26).
+    func killChildren(_ slot: Int) {
+        guard let child = self.child(slot),
+            child.cgroup.group?.signal(9, except: child.processID)
+                ?? self.attachedTrees.killDescendants(of: child)
+        else { return }
+        self.perform(
+            self.machine.receive(.attachment(.childrenEnded(slot: slot)), at: Clocks.read()))
     }
 
     // MARK: - Attaching

@@ -58,6 +58,18 @@ final class AttachedProcessTrees {
         self.signal(child, Self.sigkill)
     }
 
+    /// Kills the descendants of the attached process, and returns whether none was left.
+    func killDescendants(of child: SupervisedProcessTree) -> Bool {
+        guard let table = self.scanIfOutdated(), table.isComplete(since: child.changedAt) else {
+            return false
+        }
+        let others = self.members(of: child, table).filter {
+            table[$0].processID != child.processID && !table[$0].isDead
+        }
+        table.signal(tree: others, Self.sigkill)
+        return others.isEmpty
+    }
+
     func setFrozen(_ child: SupervisedProcessTree, _ isFrozen: Bool) {
         self.signal(child, isFrozen ? Self.sigstop : Self.sigcont)
     }

@@ -566,6 +566,10 @@ extension GuardLoop {
         self.attachedTrees.invalidateScan()
         var isAwaiting = false
         for slot in self.children.indices {
+            if self.machine.isKillingChildren(slot) {
+                self.killChildren(slot)
+                isAwaiting = true
+            }
             guard self.children[slot]?.awaitsChange == true else { continue }
             if self.children[slot]?.attachment != nil, self.children[slot]?.hasExited == false {
                 self.handleAttachmentExit(slot)

@@ -126,7 +126,8 @@ extension ByteReader {
         ProcessAttachmentState(
             nonce: try self.identifier(), mode: try self.value(.action),
             hasExited: try self.bool(),
-            stage: try self.value(.state), containment: try self.value(.containment))
+            stage: try self.value(.state), containment: try self.value(.containment),
+            hasPassedSoftDeadline: try self.bool(), isKillingChildren: try self.bool())
     }
 
     private mutating func stopState() throws -> GuardRun.StopState {

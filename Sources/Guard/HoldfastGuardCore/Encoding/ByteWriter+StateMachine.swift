@@ -91,6 +91,8 @@ extension ByteWriter {
         self.write(attachment.hasExited)
         self.write(attachment.stage.rawValue)
         self.write(attachment.containment.rawValue)
+        self.write(attachment.hasPassedSoftDeadline)
+        self.write(attachment.isKillingChildren)
     }
 
     private mutating func freezeState(_ state: GuardRun.FreezeState) throws(GuardFrameError) {

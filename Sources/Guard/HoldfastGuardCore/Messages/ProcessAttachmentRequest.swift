@@ -21,7 +21,8 @@ package enum ProcessAttachmentRequest: Hashable, Sendable {
     ///
     /// If the attachment holds its lock and `kills` is `true`, its processes are killed first.
     /// Otherwise they keep running. Pass `false` if the process releases the lock itself or was
-    /// never notified of the grant.
+    /// never notified of the grant. If the lease has passed its soft deadline during a `processOnly`
+    /// holding, only the process itself keeps running (G26).
     case detach(Nonce, kills: Bool)
 }
 
@@ -162,15 +163,19 @@ package enum ProcessAttachmentEvent: Hashable, Sendable {
     case mainExited(slot: Int, isEmpty: Bool)
     /// The given process of the attachment's tree is still running after `mainExited`.
     case survivorFound(slot: Int, processID: Int32)
+    /// The result of `ProcessAttachmentEffect.killChildren`.
+    case childrenEnded(slot: Int)
 }
 
 /// An action on an attachment that the guard's event loop must perform.
 ///
-/// The loop reports the result before any other event.
+/// The loop reports the result before any other event, except for `killChildren`.
 package enum ProcessAttachmentEffect: Hashable, Sendable {
     case attach(ProcessAttachmentSpec, slot: Int)
     /// Contains the attachment according to its mode, and registers it with the sentinel (G10).
     ///
     /// The grant must fail at or after `before`.
     case grant(slot: Int, before: ClockReading)
+    /// Kills all processes of the attachment except the attached one, until none is left.
+    case killChildren(slot: Int)
 }

@@ -23,6 +23,12 @@ extension GuardStateMachine {
         return (run.name.token, run.launchedAt)
     }
 
+    /// Returns whether the attachment in a slot waits for the result of `killChildren`.
+    package func isKillingChildren(_ slot: Int) -> Bool {
+        self.runs.indices.contains(slot) && self.runs[slot]?.attachment?.isKillingChildren == true
+            && self.runs[slot]?.stopState != .killed
+    }
+
     mutating func receive(_ request: ProcessAttachmentRequest, at now: ClockReading)
         -> [GuardEffect]
     {
@@ -77,6 +83,9 @@ extension GuardStateMachine {
             else { return [] }
             live.processID = processID
             return [.report(.attachment(.live(live)))]
+        case .childrenEnded(let slot):
+            guard self.isKillingChildren(slot) else { return [] }
+            return self.removeAttachment(slot, .requested) + self.completeTransitions(at: now)
         }
     }
 
@@ -164,6 +173,13 @@ extension GuardStateMachine {
             return [.report(.attachment(.detached(attachment, .unknown)))]
         }
         guard info.stage.isWaiting || !kills else { return self.kill(slot, .stopped) }
+        // A kill may not have reached all processes yet.
+        guard self.runs[slot]?.stopState != .killed else { return [] }
+        let mayBeWarned = info.hasPassedSoftDeadline || !self.mayStartProcess(at: now)
+        if info.mode == .processOnly, !info.stage.isWaiting, mayBeWarned {
+            self.runs[slot]?.attachment?.isKillingChildren = true
+            return [.attachment(.killChildren(slot: slot))]
+        }
         // Renewals do not postpone the kernel timer after the last holder is gone, so the timer may
         // have to be disarmed (G4).
         return self.removeAttachment(slot, .requested) + self.completeTransitions(at: now)
@@ -224,6 +240,12 @@ struct ProcessAttachmentState: Hashable, Sendable {
     var hasExited = false
     var stage = Stage.attaching
     var containment = Containment.group
+    /// Whether a renewal came after the soft deadline during this holding.
+    ///
+    /// The holder may then have been told to abandon its work.
+    var hasPassedSoftDeadline = false
+    /// Whether the holder has released its lock, which it keeps until its children are gone (G26).
+    var isKillingChildren = false
 }
 
 extension GuardRun {

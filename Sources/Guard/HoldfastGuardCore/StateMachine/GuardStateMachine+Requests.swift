@@ -47,6 +47,11 @@ extension GuardStateMachine {
             // mutant g2CurrentEpoch: true
             served.session.epoch == epoch
         {
+            if !self.mayStartProcess(at: now) {
+                for slot in self.runs.indices where self.runs[slot]?.isWaitingAttachment == false {
+                    self.runs[slot]?.attachment?.hasPassedSoftDeadline = true
+                }
+            }
             // mutant g2WithinBudget: requested
             let deadlines = requested.clamped(to: now.advanced(by: served.session.fencingBudget))
             if self.isTrusted(requested, of: served.session), !now.hasReached(deadlines.hard) {

@@ -298,6 +298,7 @@ extension Simulation {
                         ? .attached(slot: slot, containment)
                         : .attachFailed(slot: slot, .processGone)))
         case .grant(let slot, let deadline): self.grant(host, slot, deadline)
+        case .killChildren(let slot): self.step(host, .attachment(.childrenEnded(slot: slot)))
         }
     }
 
