@@ -62,7 +62,7 @@ extension EntryService {
             ) { obstacle in
                 // A deletion that removes a value is never refused.
                 self.overcome(obstacle, to: "delete", request) {
-                    token ?? $0.token == $0.token && fence ?? .max >= $0.fence
+                    $0.hasValue && token ?? $0.token == $0.token && fence ?? .max >= $0.fence
                 } then: {
                     self.delete(
                         entry, deletion, within: self.requestTimeout(request.arguments),
@@ -77,7 +77,7 @@ extension EntryService {
 
     private func cached(_ entry: EntryID) -> EntryRecord? { self.node.cache.entries[entry]?.record }
 
-    /// Calls `body` if there is no obstacle, or if the entry has a value that exempts the request.
+    /// Calls `body` if there is no obstacle, or if the entry has a record that exempts the request.
     private func overcome<Body>(
         _ obstacle: WriteAdmission.Obstacle?, to verb: String,
         _ request: APIRequest<Body, EntryWriteOutcome>,
@@ -86,7 +86,7 @@ extension EntryService {
         guard let obstacle else { return body() }
         let entry = request.arguments.entry
         self.node.request(.readEntry(entry, within: nil)) { response in
-            guard case .entry(let record?, _) = response, record.hasValue, isExempt(record) else {
+            guard case .entry(let record?, _) = response, !record.isEmpty, isExempt(record) else {
                 return request.fail(obstacle.failure("cannot \(verb) '\(entry)'"))
             }
             if request.isActive { body() }

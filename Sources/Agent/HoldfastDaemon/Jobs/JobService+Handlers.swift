@@ -68,7 +68,11 @@ extension JobService {
                 let cancel = self.whereis(
                     request[.key], start: start, stale: request[.stale], wait: request[.wait],
                     auditor: request.auditor
-                ) { request.reply($0.map(self.presenter(for: redaction))) }
+                ) {
+                    let result = $0.map(self.presenter(for: redaction))
+                    request.reply(
+                        request.access.mayRead(request.peer) ? result : result.map(\.location))
+                }
                 request.cancelOnDisconnect(cancel)
             }
         }
@@ -251,5 +255,18 @@ extension JobService {
         } catch {
             throw .invalidBody(fieldPath, error.why)
         }
+    }
+}
+
+extension KeyDocument {
+    /// The part that a grant shows, which names no other job, queue or file.
+    fileprivate var location: KeyDocument {
+        guard self.lock == nil else { return self }
+        var document = self
+        (document.job, document.set, document.description, document.tasks) = (nil, nil, nil, nil)
+        (document.waitingFor, document.blockedBy, document.last) = (nil, nil, nil)
+        (document.reason, document.warning, document.statusText) = (nil, nil, nil)
+        document.failure?.message = "the job has failed"
+        return document
     }
 }

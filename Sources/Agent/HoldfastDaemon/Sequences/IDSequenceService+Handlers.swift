@@ -1,5 +1,6 @@
 import HoldfastAPI
 import HoldfastCore
+import HoldfastSequences
 import HoldfastServer
 
 extension IDSequenceService {
@@ -56,11 +57,44 @@ extension IDSequenceService {
         _ request: APIRequest<Void, Response>, by admission: WriteAdmission,
         _ body: @escaping () -> Void
     ) {
-        // Free numbers must not depend on other hosts. The number of their sequences is limited.
-        guard request[.agreed] else { return body() }
         let name = request[.sequence]
-        admission.admit(
-            .numbers(isNew: self.kinds.kind(of: name) == nil), for: request,
-            else: "cannot get a number from sequence '\(name)'", body)
+        let (summary, isNew) = (
+            "cannot get a number from sequence '\(name)'", self.kinds.kind(of: name) == nil
+        )
+        guard !request[.agreed] else {
+            return admission.admit(.numbers(isNew: isNew), for: request, else: summary, body)
+        }
+        guard isNew else { return body() }
+        self.request(.info(name)) { result in
+            if case .success = result { return body() }
+            // A new name is recorded permanently, so it is checked against the limits first.
+            self.request(.info(nil)) { result in
+                guard case .success(.summaries(let all)) = result else {
+                    return request.fail(Self.failure("get a number from sequence", name, result))
+                }
+                guard all.count < IDSequenceStateMachine.sequenceLimit else {
+                    return request.fail(
+                        Self.failure(
+                            "get a number from sequence", name, .failure(.failure(.tooMany))))
+                }
+                let (access, peer) = (request.access, request.peer)
+                guard
+                    access.mayWrite(peer)
+                        || all.count(where: { access.isGranted(.sequence, $0.name.text, to: peer) })
+                            < Self.freeSequenceQuota
+                else {
+                    return request.fail(
+                        APIFailure(
+                            status: 409, summary: summary,
+                            why:
+                                "the grants of \(peer.displayName) already cover \(Self.freeSequenceQuota) free sequences",
+                            next: "use an existing sequence, or pass --agreed", exit: .badData))
+                }
+                admission.admit(.freeSequence, for: request, else: summary, body)
+            }
+        }
     }
+
+    /// The number of free sequences under a user's grants at which that user can start no more.
+    private static let freeSequenceQuota = 256
 }

@@ -97,13 +97,17 @@ final class WriteAdmission {
             why: "\(request.peer.displayName) has written more than \(Self.size(rate)) in a minute",
             next: "try again in a few seconds, or raise 'access.quota.written' in the host "
                 + "configuration")
+        var refusal: Obstacle?
         if let (host, shortage) = worst, shortage.isInStore || write.isNew || !write.isEssential {
             obstacle = Obstacle(why: shortage.reason(on: host), next: shortage.advice(on: host))
-            guard write.isEssential else {
-                obstacle.allowsReplacement = !shortage.isInStore
-                return completion(obstacle)
+            if write.isEssential {
+                rate /= Self.shortageFactor
+            } else {
+                refusal = obstacle
+                refusal?.allowsReplacement = !shortage.isInStore
+                // A replacement still counts toward the write quota.
+                guard isLimited, !shortage.isInStore else { return completion(refusal) }
             }
-            rate /= Self.shortageFactor
         } else if !isLimited {
             return completion(nil)
         }
@@ -116,7 +120,7 @@ final class WriteAdmission {
         if isLimited, grants.isEmpty {
             self.charge(write.cost, to: Self.sharedAccount, rate: 2 * rate)
         }
-        guard isLimited, write.keptBytes > 0 else { return completion(nil) }
+        guard isLimited, write.keptBytes > 0, refusal == nil else { return completion(refusal) }
         request.withUserName { name in
             let scope = Self.scope(of: grants, user: name, limit: quota.storedBytes)
             self.meter.reserve(StoredBytesMeter.recordOverhead + write.keptBytes, in: scope) {
@@ -139,7 +143,8 @@ final class WriteAdmission {
             why: "the buckets, tasks and sequences of user \(user) have reached the quota of "
                 + Self.size(scope.limit),
             next:
-                "delete values or tasks, or raise 'access.quota.stored' in the host configuration",
+                "delete values or tasks, or raise 'access.quota.stored' in the host configuration. "
+                + "The key of a deleted value with a fence still counts",
             allowsReplacement: true)
     }
 

@@ -57,7 +57,10 @@ struct HiddenNameTests {
         for job in ["apps/hidden", "app/own", "mail-job", "secret"] { try server.run(job) }
         try server.apply(["mai-hidden"], #"{"queue":{}}"#)
         #expect(try probe() == before)
-        #expect(try send("GET /v1/keys/app%2Fown", on: path).hasPrefix("200"))
+        try server.apply(["secret-db"], #"{"command":["/bin/true"],"start":"on-demand"}"#)
+        try server.apply(["app/web"], #"{"command":["/bin/true"],"depends_on":["secret-db"]}"#)
+        let dependent = try send("GET /v1/keys/app%2Fweb", on: path)
+        #expect(dependent.hasPrefix("200") && !dependent.contains("secret"), "\(dependent)")
 
         _ = try send("PUT /v1/kv/b/bound", #"{"text":"","while":{"key":"secret"}}"#, on: nil)
         for request in ["GET /v1/kv/b/bound", "GET /v1/kv/b/bound?brief", "GET /v1/kv/b"] {

@@ -69,6 +69,43 @@ final class WriteQuotaTests {
         #expect((3...8).contains(first ?? 0))
     }
 
+    @Test("A user at the quota can remove the fence that a deleted value has left")
+    func fences() throws {
+        let (_, user) = try self.start(stored: 1000)
+        for index in 0..<3 {
+            #expect(try self.refusal("DELETE /v1/kv/b/k\(index)?fence=5", on: user) == nil)
+        }
+        #expect(try self.put("b/new", 1, on: user) != nil)
+        let reset = #"{"text":"","replace":true,"fence":0,"reset_fence":true}"#
+        #expect(try self.refusal("PUT /v1/kv/b/k0", reset, on: user) == nil)
+        #expect(try self.refusal("DELETE /v1/kv/b/k0", on: user) == nil)
+        #expect(try self.put("b/new", 1, on: user) == nil)
+    }
+
+    @Test("A user starts only a share of the free sequences, and a refusal stores nothing")
+    func freeSequences() throws {
+        let (server, user) = try self.start()
+        func next(_ name: String, on path: String?) throws -> Int {
+            try server.send("POST /v1/sequences/\(name)/next", on: path).status
+        }
+        #expect(try (0..<256).allSatisfy { try next("s\($0)", on: user) == 200 })
+        #expect(try next("sx", on: user) == 409)
+        #expect(try next("s0", on: user) == 200 && next("other", on: nil) == 200)
+        #expect(try server.send("POST /v1/sequences/sx/next?agreed", on: user).status == 200)
+    }
+
+    @Test("Replacing a value uses up the write quota during a shortage too")
+    func replacements() throws {
+        let (server, user) = try self.start(written: 100_000)
+        #expect(try self.put("b/k", 60_000, on: user) == nil)
+        _ = try server.withState {
+            $0.space.record(
+                .init(
+                    directory: "/", freeBytes: 200 << 20, totalBytes: 1 << 40, hasFreeInodes: true))
+        }
+        #expect(try (0..<5).count { _ in try self.put("b/k", 60_000, on: user) == nil } == 1)
+    }
+
     @Test("Rewriting a value uses up the write quota, even if the condition fails")
     func rewrites() throws {
         let (_, user) = try self.start(written: 100_000)

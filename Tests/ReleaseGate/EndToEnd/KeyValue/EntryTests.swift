@@ -231,7 +231,7 @@ extension EndToEndTests {
                     (["put", "a", "v", "--while-key", "nobody"], 65, "not a running job"),
                     (["put", "a", "v", "--until", "0s"], 64, "greater than 0"),
                     (["put", "a", "v", "--until", "2020-01-01T00:00:00Z"], 64, "in the past"),
-                    (["put", "a", "v", "--until", "soon"], 64, "such as 2026"),
+                    (["put", "a", "v", "--until", "soon"], 64, "such as '2026"),
                     (["put", "a", "v", "--until", "9999d"], 64, "ten years"),
                     (["put", "a", "v", "--replace", "--if-token", "3"], 64, "cannot be combined"),
                     (["put", "a"], 64, "missing value"),

@@ -63,7 +63,7 @@ extension EndToEndTests {
                 try MonotonicClock.wait(20, until: "two waiters") {
                     try cluster.whereis("a b", at: first).lock?.waiters.count == 2
                 }
-                let advice = "holdfast lock 'a b' --break"
+                let advice = #"holdfast lock "a b" --break"#
                 for (command, status) in [
                     ("whereis 'a b'", Int32(0)), ("events", 0),
                     ("lock 'a b' --timeout 0 -- true", 75),

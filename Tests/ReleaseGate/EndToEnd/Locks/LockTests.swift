@@ -390,6 +390,10 @@ extension EndToEndTests {
             .timeLimit(.minutes(3)), .enabled(if: Privileges.canCreatePIDNamespaces))
         func processNamespace() throws {
             try Cluster.runFormed(Cluster.Options(size: 1)) { cluster in
+                try cluster.hosts[0].configure(
+                    "access", "{grants: [{user: root, buckets: {default: write}}]}")
+                try cluster.hosts[0].restartAgent()
+                try cluster.waitUntilServing()
                 let script = """
                     holdfast lock command -- holdfast whereis command
                     setsid -w holdfast lock shell --pid $$ && holdfast kv put n v --while-pid $$

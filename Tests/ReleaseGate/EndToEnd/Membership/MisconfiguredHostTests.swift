@@ -169,18 +169,17 @@ extension EndToEndTests {
                 try cluster.apply("  web: {command: \(command), hosts: {require: {zone: z1}}}\n")
                 let run = try cluster.waitUntilRunning("web")
 
-                try host.exhaustDisk()
-                let agent = try #require(host.agent)
-                func hasFailed() -> Bool {
-                    TestFile.read(host.agentLog).contains("waiting for space")
-                }
-                for number in 0..<400 where !hasFailed() {
-                    try? cluster.apply(
-                        "  other\(number): {command: [sleep, '1000'], start: on-demand, env: {A: \(String(repeating: "x", count: 3000))}}\n",
+                // The writes would be refused once the host has reported its shortage.
+                try host.exhaustDisk {
+                    try cluster.expectCommand(
+                        "for key in a b c; do holdfast kv put $key \"$(seq 12000)\"; done",
                         at: cluster.hosts[1])
                 }
+                let agent = try #require(host.agent)
+                try MonotonicClock.wait(20, until: "the write to fail") {
+                    TestFile.read(host.agentLog).contains("waiting for space")
+                }
                 let ended = MonotonicClock.now()
-                try #require(hasFailed())
                 try #require(ProcessTable.isAlive(run.pid ?? 0))
                 log.readNewLines()
                 try #require(ended - (log.newest?.lastSeconds ?? 0) < 1)

@@ -199,8 +199,11 @@ extension EndToEndTests {
                 let host = cluster.hosts[0]
                 let disk = try #require(host.disk)
                 try cluster.expectCommand("head -c 64M /dev/zero > \(disk.path)/filler || true")
-                try Self.expectStartupFailure(of: host, containing: "free some space")
+                try host.startAgent()
+                try cluster.retryUntilSuccess("grep 'free some space' \(host.agentLog)")
                 try cluster.expectCommand("rm \(disk.path)/filler")
+                try cluster.retryUntilSuccess("grep ' serving ' \(host.agentLog)")
+                host.killAgent()
                 try cluster.start()
                 try cluster.expectCommand("holdfast kv put precious gold")
                 _ = try host.stop()
