@@ -173,15 +173,9 @@ func (w *watcher) reportMissedDeletions(ctx context.Context) error {
 		exists[entry.Key] = true
 	}
 	for key := range w.tokens {
-		if exists[key] {
-			continue
-		}
-		// The list comes from a cache, which a restarted agent is still filling.
-		if _, err := w.client.Get(ctx, w.bucket, key); errors.Is(err, ErrNotFound) {
+		if !exists[key] {
 			delete(w.tokens, key)
 			w.handle(key, nil)
-		} else if err != nil {
-			return err
 		}
 	}
 	return nil

@@ -122,7 +122,7 @@ package struct Node: Sendable {
     var keyScans: QuorumKeyScans
     var learner: Learner
     /// The registers that must be read or repaired in the background.
-    var antiEntropy: AntiEntropy
+    var antiEntropy = AntiEntropy()
     /// The state with which this host syncs its cache while it is a non-voter.
     var subscription = NonVoterCacheSubscription()
     /// The updates that this host owes to non-voters while it is a voter.
@@ -222,7 +222,6 @@ package struct Node: Sendable {
         self.locks = Locks(settings: settings)
         self.clock = ClusterClock(settings: settings)
         self.keyScans = QuorumKeyScans(host: settings.host)
-        self.antiEntropy = AntiEntropy(host: settings.host)
         self.reconfiguration = Reconfiguration(host: settings.host)
         self.drainedHosts = DrainedHosts(host: settings.host)
         self.backups = BackupCoordinator(settings: settings)

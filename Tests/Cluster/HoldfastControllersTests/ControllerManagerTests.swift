@@ -177,7 +177,7 @@ struct ControllerManagerTests {
     @Test("A host with an incomplete cache forgets an evicted job that has alert hooks")
     func evictedJob() throws {
         var (driver, record) = (try Driver(), KeyRecord())
-        driver.cache.health.isCacheWarm = false
+        driver.cache.health.isCacheComplete = false
         var spec = JobSpec(command: ["/a"])
         spec.alertHooks = AlertHooks(onFailure: ["/page"])
         record.job = JobDefinition(spec: spec, generation: 1, isWanted: true, isTransient: false)

@@ -80,7 +80,6 @@ final class ClusterSummaryCache {
         let deletedQueues = cache.tasks.filter { !$1.isDone && !cache.queueKeys.contains($0) }
         return DashboardPage.Cluster(
             status: status, hosts: hosts, keys: keys, deletedQueues: deletedQueues.keys.sorted(),
-            // A non-voter has loaded all keys if it can reach a quorum.
-            isComplete: cache.isComplete || status.quorum.ok)
+            isComplete: cache.isComplete || status.quorum.ok && cache.health.isCacheComplete)
     }
 }

@@ -27,7 +27,7 @@ extension APIServiceContext {
             let keys = Array(graph.unresolvedKeys.prefix(Self.dependencyReadConcurrency))
             guard !keys.isEmpty else {
                 if let problem = graph.problems.first { return onFailure(APIFailure(problem)) }
-                return self.refreshAll { _ in
+                return self.requireCompleteCache("cannot check the dependencies", onFailure) {
                     guard !isCancelled else { return }
                     if let failure = self.interruptionFailure(jobs) { return onFailure(failure) }
                     cancelBody = body()

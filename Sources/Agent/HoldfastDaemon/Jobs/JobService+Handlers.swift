@@ -8,9 +8,12 @@ extension JobService {
     /// Registers the handlers for jobs and their output.
     ///
     /// `policy` decides which users and groups an operator may choose for a job.
-    func register(with router: Router, _ admission: WriteAdmission, policy: HostJobLaunchPolicy) {
+    func register(
+        with router: Router, _ admission: WriteAdmission, _ queues: QueueService,
+        policy: HostJobLaunchPolicy
+    ) {
         self.registerReads(with: router)
-        self.registerDefinitions(with: router, admission, policy: policy)
+        self.registerDefinitions(with: router, admission, queues, policy: policy)
         router.handle(.startJob) {
             $0.cancelOnDisconnect(
                 self.start($0[.key], wait: $0[.wait], auditor: $0.auditor, self.reply(to: $0)))
@@ -104,7 +107,8 @@ extension JobService {
     }
 
     private func registerDefinitions(
-        with router: Router, _ admission: WriteAdmission, policy: HostJobLaunchPolicy
+        with router: Router, _ admission: WriteAdmission, _ queues: QueueService,
+        policy: HostJobLaunchPolicy
     ) {
         router.handle(.applyJobs) { request in
             let (role, rights) = (request.role, PrivilegeEscalationCheck(for: request, policy))
@@ -166,11 +170,16 @@ extension JobService {
                 guard body.ifRevisions?.count ?? keys.count == keys.count else {
                     throw APIFailure.invalidBody("if_revisions", "each key needs one revision")
                 }
-                return (keys, Dictionary(uniqueKeysWithValues: zip(keys, body.ifRevisions ?? [])))
-            } then: { keys, revisions in
+                guard body.ifIdle != true || body.ifRevisions != nil else {
+                    throw APIFailure.invalidBody("if_idle", "it needs 'if_revisions'")
+                }
+                let revisions = Dictionary(uniqueKeysWithValues: zip(keys, body.ifRevisions ?? []))
+                return (keys, revisions, body.ifIdle == true)
+            } then: { keys, revisions, ifIdle in
                 BulkJobDeletionOperation(keys, for: request, on: self.node.loop) {
                     self.delete(
-                        $0, ifRevision: revisions[$0], waits: false, auditor: request.auditor, $1)
+                        $0, ifRevision: revisions[$0], unlessBusyIn: ifIdle ? queues : nil,
+                        waits: false, auditor: request.auditor, $1)
                 }.start()
             }
         }

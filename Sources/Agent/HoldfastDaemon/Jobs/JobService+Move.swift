@@ -20,7 +20,8 @@ extension JobService {
                 return completion(.failure(self.context.failure("cannot move '\(key)'", response)))
             }
             // A non-voter may not have cached the job's dependencies.
-            self.context.refreshAll { _ in
+            self.context.requireCompleteCache("cannot move '\(key)'", { completion(.failure($0)) })
+            {
                 do throws(APIFailure) {
                     let destination = try self.destination(of: key, record, named: host)
                     self.move(key, to: destination, wait, auditor, completion)

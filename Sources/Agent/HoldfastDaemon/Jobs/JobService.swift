@@ -358,11 +358,18 @@ final class JobService {
     /// If `revision` is set, a job that has another revision is not deleted.
     @discardableResult
     func delete(
-        _ key: Key, ifRevision revision: UInt64? = nil, waits: Bool, auditor: Auditor = .disabled,
+        _ key: Key, ifRevision revision: UInt64? = nil, unlessBusyIn queues: QueueService? = nil,
+        waits: Bool, auditor: Auditor = .disabled,
         _ completion: @escaping ReplyHandler<KeyDocument>
     ) -> Cancellation {
         let completion = CancellableReply(completion)
         func delete(over record: KeyRecord?) {
+            guard let queues, record?.job?.spec.queue != nil else { return commit(over: record) }
+            queues.requireNoUnfinishedTasks(in: key, { completion(.failure($0)) }) {
+                commit(over: record)
+            }
+        }
+        func commit(over record: KeyRecord?) {
             JobUpdater(self.node).update(
                 key, to: nil, .init(expectedRevision: revision), over: record
             ) { response, job in
@@ -418,7 +425,7 @@ final class JobService {
         }
         var (isCancelled, cancel) = (false, Cancellation?.none)
         // A non-voter may not have cached the job or its dependencies.
-        self.context.refreshAll { _ in
+        self.context.requireCompleteCache("cannot restart '\(key)'", { completion(.failure($0)) }) {
             guard !isCancelled else { return }
             let cache = self.node.cache
             if let record = cache.keys[key]?.record, record.holder != nil, let job = record.job,

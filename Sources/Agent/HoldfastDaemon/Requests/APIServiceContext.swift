@@ -39,6 +39,16 @@ struct APIServiceContext {
         }
     }
 
+    /// Like `requireCompleteCache`, for a response that must also help without a quorum.
+    func requireCompleteCacheIfQuorum(
+        _ summary: String, _ onFailure: @escaping (APIFailure) -> Void, _ body: @escaping () -> Void
+    ) {
+        self.refreshAll { isComplete in
+            isComplete || !self.node.cache.health.status.quorum.isAvailable
+                ? body() : onFailure(self.incompleteCacheError(summary))
+        }
+    }
+
     /// Returns an error if this host was removed from the cluster and its data is stale, or `nil`
     /// on a member.
     private func removedHostError(_ summary: String) -> APIFailure? {
@@ -77,6 +87,13 @@ struct APIServiceContext {
         let (status, voters) = (
             self.node.cache.health.status, self.node.cache.configuration?.voters ?? []
         )
+        guard !status.quorum.isAvailable else {
+            return APIFailure(
+                status: 503, summary: summary,
+                why: "this host is still loading the cluster's state",
+                next: "try again in a few seconds, or run the command on another host",
+                exit: .unavailable)
+        }
         guard !voters.contains(where: { $0.host == self.hostInfo.host }) else {
             return .noQuorum(
                 summary, status,
@@ -85,7 +102,7 @@ struct APIServiceContext {
         }
         return APIFailure(
             status: 503, summary: summary,
-            why: "this host is a non-voter and cannot reach any voter: "
+            why: "this host is a non-voter and cannot reach enough voters: "
                 + voters.map(\.host.text).joined(separator: ", "),
             next: "check 'holdfast status', or run the command on a voter", exit: .unavailable)
     }

@@ -55,7 +55,7 @@ package final class APIServices {
     /// `policy` decides which users and groups an operator may choose for a job.
     func makeRouter(policy: HostJobLaunchPolicy, prerequisites: PrerequisiteService) -> Router {
         let router = Router(AnyEndpoint.all)
-        self.jobs.register(with: router, self.admission, policy: policy)
+        self.jobs.register(with: router, self.admission, self.queues, policy: policy)
         self.control.register(with: router)
         self.attach.register(with: router)
         self.locks.register(with: router, self.admission)

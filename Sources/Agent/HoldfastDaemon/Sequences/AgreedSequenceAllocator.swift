@@ -33,14 +33,11 @@ struct AgreedSequenceAllocator {
             }
     }
 
-    /// Fetches one sequence or all sequences from the voters if the cache is incomplete.
+    /// Fetches a sequence from the voters if the cache is incomplete.
     ///
     /// Calls `body` even if the fetch fails.
-    func refresh(_ name: IDSequenceName?, _ body: @escaping () -> Void) {
-        guard !self.node.isCacheComplete else { return body() }
-        guard let entry = name.flatMap(EntryID.init(sequence:)) else {
-            return self.context.refreshAll { _ in body() }
-        }
+    func refresh(_ name: IDSequenceName, _ body: @escaping () -> Void) {
+        guard !self.node.isCacheComplete, let entry = EntryID(sequence: name) else { return body() }
         self.node.request(.readEntry(entry, within: nil)) { _ in body() }
     }
 

@@ -189,7 +189,12 @@ final class IDSequenceService {
     func sequences(
         _ name: IDSequenceName?, _ completion: @escaping ReplyHandler<IDSequenceList>
     ) {
-        self.agreed.refresh(name) { self.listSequences(name, completion) }
+        if let name { return self.agreed.refresh(name) { self.listSequences(name, completion) } }
+        self.context.requireCompleteCacheIfQuorum(
+            "cannot list the sequences", { completion(.failure($0)) }
+        ) {
+            self.listSequences(nil, completion)
+        }
     }
 
     private func listSequences(

@@ -82,10 +82,10 @@ extension ClusterService {
 }
 
 extension APIRequest {
-    /// Sends the status summary, with status 503 if this host cannot start jobs.
+    /// Sends the status summary, with status 503 if this host cannot start jobs or list them.
     func reply(readinessOf status: StatusDocument) where Response == String {
         // A host without a guard, or a paused machine, has no open session and cannot launch jobs.
-        let isReady = status.quorum.ok && status.session.state == "open"
+        let isReady = status.quorum.ok && status.session.state == "open" && status.loading != true
         self.reply(text: "\(status.summary)\n", status: isReady ? 200 : 503)
     }
 

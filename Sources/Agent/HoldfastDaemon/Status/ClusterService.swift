@@ -18,9 +18,12 @@ final class ClusterService {
     init(_ context: APIServiceContext) { self.context = context }
 
     func hosts(_ completion: @escaping ReplyHandler<HostList>) {
-        // Respond even if the cache is incomplete. Every host knows the members, although not
-        // always their jobs.
-        self.context.refreshAll { _ in completion(.success(self.hostList())) }
+        // Every host knows the members, although not always their jobs.
+        self.context.requireCompleteCacheIfQuorum(
+            "cannot list the hosts", { completion(.failure($0)) }
+        ) {
+            completion(.success(self.hostList()))
+        }
     }
 
     private func hostList() -> HostList {
@@ -182,6 +185,12 @@ final class ClusterService {
             summary: StatusFormatter.summary(
                 status, jobs, problems: problems, isLocalOnly: isLocalOnly))
         document.problems = problems
+        if status.quorum.isAvailable, isLocalOnly,
+            status.configuration?.voter(self.hostInfo.host) != nil
+        {
+            document.loading = true
+            document.summary += "; still loading the cluster's state"
+        }
         let portErrors = self.node.portErrors.sorted { $0.key < $1.key }.flatMap(\.value)
         document.portErrors = portErrors.isEmpty ? nil : portErrors
         document.configurationFile = self.hostInfo.configurationFile

@@ -194,6 +194,10 @@ public struct StatusDocument: Codable, Hashable, Sendable {
     ///
     /// It is present only while the cluster has a single voter.
     public var replica: String?
+    /// `true` while this voter loads the cluster's state, as after a start or a partition.
+    ///
+    /// Until then, `jobs` counts only this host's jobs, and lists wait or fail.
+    public var loading: Bool?
     /// The external store, the voter and the standbys.
     ///
     /// It is absent on the built-in engine.
@@ -263,7 +267,7 @@ public struct StatusDocument: Codable, Hashable, Sendable {
         case voterState = "voter_state"
         case session
         case containment, users, warnings, jobs, loop, summary, problems, address, replica
-        case prerequisites, engine
+        case prerequisites, engine, loading
         case portErrors = "port_errors"
         case configurationFile = "configuration_file"
         case guardPrivileges = "guard"

@@ -8,9 +8,14 @@ public struct BulkJobDeletionRequest: Codable, Hashable, Sendable {
     ///
     /// If it is absent, the jobs are deleted whatever their revisions are.
     public var ifRevisions: [UInt64]?
+    /// Whether a queue is deleted only if a quorum confirms that all of its tasks are done.
+    ///
+    /// It requires `if_revisions`.
+    public var ifIdle: Bool?
 
     /// Creates a request that deletes the jobs with these keys.
-    public init(keys: [String], ifRevisions: [UInt64]? = nil) {
+    public init(keys: [String], ifRevisions: [UInt64]? = nil, ifIdle: Bool? = nil) {
+        self.ifIdle = ifIdle
         self.keys = keys
         self.ifRevisions = ifRevisions
     }
@@ -18,6 +23,7 @@ public struct BulkJobDeletionRequest: Codable, Hashable, Sendable {
     enum CodingKeys: String, TypoSuggestingCodingKey {
         case keys
         case ifRevisions = "if_revisions"
+        case ifIdle = "if_idle"
     }
 }
 

@@ -231,9 +231,7 @@ class Client:
         if key is None:
             # The current values follow a gap, but the deletions in it are not reported.
             if kind == "skipped" and tokens:
-                unlisted = tokens.keys() - self._keys(bucket, prefix)
-                # The list comes from a cache, which a restarted agent is still filling.
-                gone = {name for name in unlisted if self.get(bucket, name) is None}
+                gone = tokens.keys() - self._keys(bucket, prefix)
         elif kind in ("deleted", "ended"):
             gone = {key} & tokens.keys()
         elif kind in ("put", "present") and tokens.get(key) != event["token"]:

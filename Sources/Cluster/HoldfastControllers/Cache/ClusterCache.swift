@@ -51,7 +51,7 @@ package struct ClusterCache: Sendable {
     ///
     /// A non-voter learns only the records that concern it.
     package var isComplete: Bool {
-        self.configuration.map { $0.voter(self.host) != nil } ?? true && self.health.isCacheWarm
+        self.configuration.map { $0.voter(self.host) != nil } ?? true && self.health.isCacheComplete
     }
 
     /// Returns whether this host is the first live voter, which does the cluster-wide work.

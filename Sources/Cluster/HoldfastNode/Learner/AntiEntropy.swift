@@ -10,9 +10,6 @@ import HoldfastPaxos
 struct AntiEntropy: Sendable {
     /// The interval at which a page request is repeated until a majority has responded.
     private static let retryInterval = Duration.milliseconds(300)
-    /// The number of unanswered rounds after which the other voters are assumed to run a release
-    /// without ballot scans.
-    private static let maximumRounds = 10
     /// The minimum interval between the ballot scans that replace digest comparison for oversized
     /// buckets.
     private static let minimumScanInterval = Duration.seconds(60)
@@ -21,7 +18,6 @@ struct AntiEntropy: Sendable {
     /// How long to wait for a missing record to arrive by itself before it is repaired.
     private static let repairDelay = Duration.seconds(1)
 
-    private let host: HostName
     /// The registers whose accepted record is not known to be chosen, ordered by the time of their
     /// next read.
     private var unlearned = TimerQueue<RegisterID>()
@@ -37,7 +33,38 @@ struct AntiEntropy: Sendable {
     /// The registers that the first ballot scan has found, and that are still being read.
     private var foundByFirstScan: Set<RegisterID> = []
 
-    init(host: HostName) { self.host = host }
+    /// Whether the cache lacks records until the next ballot scan has finished.
+    private var needsScan = true
+    /// Whether the cache was last filled for a voter, which evicts no record.
+    private(set) var isForVoter = false
+    /// The highest ballot of each register that a needed scan has found, until it is learned or read.
+    private var awaited: [RegisterID: Ballot] = [:]
+
+    // MARK: Completeness (P10)
+
+    /// Whether the cache has every record that was chosen before the last call of `invalidate`.
+    var isComplete: Bool { !self.needsScan && self.awaited.isEmpty }
+
+    /// Makes the cache incomplete until a new ballot scan and its reads have finished.
+    mutating func invalidate(isVoter: Bool) {
+        if !isVoter || !self.isForVoter {
+            (self.hasFinishedScan, self.foundByFirstScan) = (false, [])
+        }
+        (self.needsScan, self.isForVoter, self.scan, self.awaited) = (true, isVoter, nil, [:])
+    }
+
+    /// Notes that the cache is incomplete until the register is read, or known at this ballot.
+    mutating func expect(_ register: RegisterID, at ballot: Ballot) {
+        if self.needsScan { self.awaited[register] = ballot }
+    }
+
+    /// Notes that this host knows the chosen record at `ballot`, or the result of a read if it is `nil`.
+    mutating func didResolve(_ register: RegisterID, at ballot: Ballot? = nil) {
+        guard !self.awaited.isEmpty, let awaited = self.awaited[register],
+            awaited <= ballot ?? awaited
+        else { return }
+        self.awaited[register] = nil
+    }
 
     // MARK: Ballot scan (P8)
 
@@ -52,7 +79,9 @@ struct AntiEntropy: Sendable {
     }
 
     /// Notes that all registers of the current page have been compared.
-    mutating func didComparePage() { if self.scan == nil { self.hasFinishedScan = true } }
+    mutating func didComparePage() {
+        if self.scan == nil { (self.hasFinishedScan, self.needsScan) = (true, false) }
+    }
 
     /// Returns whether a record that this host has just learned may be older than the agent.
     mutating func takeIsOld(_ register: RegisterID) -> Bool {
@@ -81,11 +110,10 @@ struct AntiEntropy: Sendable {
     private mutating func requestPage(
         _ configuration: ClusterConfiguration?, _ outbox: inout Outbox
     ) {
-        self.scan?.rounds += 1
         guard let scan = self.scan else { return }
         outbox.setTimer(.ballotScan, after: Self.retryInterval)
         for voter in configuration?.voters ?? []
-        where scan.pages[voter.host] == nil && (!scan.isLocalOnly || voter.host == self.host) {
+        where scan.pages[voter.host] == nil {
             outbox.send(.listBallots(attempt: scan.attempt, after: scan.last), to: voter.host)
         }
     }
@@ -105,25 +133,15 @@ struct AntiEntropy: Sendable {
 
     /// Repeats the current page request to the voters that have not responded.
     ///
-    /// - Parameters:
-    ///   - configuration: The current configuration.
-    ///   - allowsLocalOnly: Whether the scan may use only the local disk if the other voters never
-    ///     respond.
-    ///   - outbox: The outbox that receives the requests.
     /// - Returns: Whether enough voters have responded to call `finishPage`.
-    mutating func retry(
-        _ configuration: ClusterConfiguration, allowsLocalOnly: Bool, _ outbox: inout Outbox
-    ) -> Bool {
-        guard let rounds = self.scan?.rounds else { return false }
-        if rounds >= Self.maximumRounds, allowsLocalOnly { self.scan?.isLocalOnly = true }
+    mutating func retry(_ configuration: ClusterConfiguration, _ outbox: inout Outbox) -> Bool {
         if self.hasEnoughPages(configuration.majority) { return true }
         self.requestPage(configuration, &outbox)
         return false
     }
 
     private func hasEnoughPages(_ majority: Int) -> Bool {
-        guard let scan = self.scan else { return false }
-        return scan.isLocalOnly ? scan.pages[self.host] != nil : scan.pages.count >= majority
+        self.scan?.pages.count ?? 0 >= majority
     }
 
     /// Finishes the current page of the ballot scan, unless too many reads are pending.
@@ -142,7 +160,6 @@ struct AntiEntropy: Sendable {
         scan.attempt = outbox.nextID()
         scan.last = commonEnd
         scan.pages = [:]
-        scan.rounds = 0
         self.scan = commonEnd == nil ? nil : scan
         return (registers, self.scan?.pageDelay)
     }
@@ -166,7 +183,9 @@ struct AntiEntropy: Sendable {
         self.unlearned.dueNanoseconds(register) != nil
     }
 
-    mutating func cancelRead(of register: RegisterID) { self.unlearned.cancel(register) }
+    mutating func cancelRead(of register: RegisterID) {
+        if self.awaited.isEmpty || self.awaited[register] == nil { self.unlearned.cancel(register) }
+    }
 
     /// Returns the next register whose read is due.
     ///
@@ -196,7 +215,7 @@ struct AntiEntropy: Sendable {
 
     /// Cancels the pending read and repair of a garbage collected register.
     mutating func cancelAll(_ register: RegisterID) {
-        self.unlearned.cancel(register)
+        self.cancelRead(of: register)
         self.missing.cancel(register)
     }
 }

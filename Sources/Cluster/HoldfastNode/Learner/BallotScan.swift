@@ -16,11 +16,6 @@ struct BallotScan: Sendable {
     /// The delay between two pages.
     let pageDelay: Duration
     var pages: [HostName: Page] = [:]
-    /// The number of times that the current page was requested.
-    var rounds = 0
-    /// Whether the scan uses only the local disk, because the other voters run a release without
-    /// ballot scans.
-    var isLocalOnly = false
 
     /// The last register that all received pages cover, or `nil` if all of them are final.
     private var commonEnd: RegisterID? {

@@ -21,10 +21,22 @@ extension Node {
     /// Starts or restarts the ballot scan.
     ///
     /// - Parameter pageDelay: The delay between two pages. A voter that has just activated a
-    ///   configuration uses a longer delay, because it knows most records and has clients waiting.
+    ///   configuration uses a longer delay, if its cache is complete, because it has clients waiting.
     mutating func startBallotScan(pageDelay: Duration = .nanoseconds(1)) {
+        if !self.isVoter || !self.antiEntropy.isForVoter {
+            self.antiEntropy.invalidate(isVoter: self.isVoter)
+        }
         // mutant c2RecordsAreScanned: return
-        self.antiEntropy.startScan(pageDelay: pageDelay, self.configuration, &self.outbox)
+        self.antiEntropy.startScan(
+            pageDelay: self.antiEntropy.isComplete ? pageDelay : .nanoseconds(1),
+            self.configuration, &self.outbox)
+    }
+
+    /// Fills the cache again, because the other voters may have chosen many records without this one.
+    mutating func didRegainQuorum() {
+        guard self.isVoter, self.voterCount > 1 else { return }
+        self.antiEntropy.invalidate(isVoter: true)
+        self.startBallotScan()
     }
 
     /// Starts a rate-limited ballot scan, because a digest bucket is too large to compare with an
@@ -72,19 +84,22 @@ extension Node {
     /// reads were pending.
     mutating func continueBallotScan() {
         guard let configuration = self.configuration else { return }
-        let allowsLocalOnly = self.quorum.isAvailable && self.mayVote
-        if self.antiEntropy.retry(configuration, allowsLocalOnly: allowsLocalOnly, &self.outbox) {
+        guard self.cachesAllRecords else { return self.antiEntropy.cancelScan() }
+        if self.antiEntropy.retry(configuration, &self.outbox) {
             self.compareBallots(majority: configuration.majority)
         }
     }
 
     private mutating func compareBallots(majority: Int) {
         guard let (registers, pause) = self.antiEntropy.finishPage(&self.outbox) else { return }
-        for (register, ballots) in registers {
+        for (register, ballots) in registers where self.isVoter || register.isKeyOrEntry {
             self.compare(ballots, of: register, majority: majority)
         }
         self.antiEntropy.didComparePage()
-        guard let pause else { return self.outbox.timers.cancel(.ballotScan) }
+        guard let pause else {
+            self.outbox.timers.cancel(.ballotScan)
+            return self.respondToWaitingReaders()
+        }
         // A sole voter responds to itself within the same step, so the next page is requested in a
         // separate step.
         self.outbox.setTimer(.ballotScan, after: pause)
@@ -104,11 +119,14 @@ extension Node {
             stored.status == .chosen
                 || ballots.count { $0.ballot == stored.ballot && $0.status != .copied } >= majority
         }
-        if let local, local.ballot == chosen.map(\.ballot).max() {
-            if learned == nil { self.antiEntropy.didFind(register) }
-            return self.learn(register, local)
-        }
+        guard let highest = ballots.map(\.ballot).max() else { return }
         if learned == nil { self.antiEntropy.didFind(register) }
+        if let local, local.ballot == chosen.map(\.ballot).max() {
+            self.learn(register, local)
+            // The voters that have not responded may have chosen a higher ballot.
+            guard highest > local.ballot, register.isKeyOrEntry else { return }
+        }
+        self.antiEntropy.expect(register, at: highest)
         self.scheduleRead(register)
     }
 

@@ -51,6 +51,7 @@ extension Node {
             return self.haltForConflictingValues(register, accepted.ballot)
         }
         if let learned = learned?.ballot {
+            self.antiEntropy.didResolve(register, at: learned)
             if local.map({ $0.ballot <= learned }) ?? true {
                 self.antiEntropy.cancelRead(of: register)
             }
@@ -64,7 +65,7 @@ extension Node {
         switch update {
         case .key(let key, let before, let now):
             if before != nil
-                || !isOld && self.cachesAllRecords && self.isCacheWarm
+                || !isOld && self.cachesAllRecords && !self.isAuditingCache
                     && now.record.lastOutcome == nil
             {
                 self.emitEvents(key, before, now.record)

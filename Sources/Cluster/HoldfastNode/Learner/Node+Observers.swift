@@ -41,30 +41,28 @@ extension Node {
     /// stopped voting.
     mutating func resyncCache() {
         guard !self.isVoter else { return self.startBallotScan() }
+        self.antiEntropy.invalidate(isVoter: false)
         self.subscription.start(self.reachableVoters, &self.outbox)
     }
 
-    /// Responds to a request once this host has cached all records that a voter knows.
+    /// Responds to a request once the cache is complete, or fails it after the request timeout.
     mutating func syncAll(_ id: RequestID) {
         self.checkCacheCoverage()
-        guard !self.isVoter else {
-            self.subscription.extend(self.outbox)
-            guard !self.isCacheWarm else { return self.outbox.add(.respond(id, .synced)) }
-            return self.observerFeed.deferRequest(id, &self.outbox)
-        }
-        self.subscription.subscribe(
-            id, within: self.requestTimeout, self.reachableVoters, &self.outbox)
-        self.continueAudit()
+        self.subscribeIfNeeded()
+        guard !self.isCacheComplete else { return self.outbox.add(.respond(id, .synced)) }
+        self.observerFeed.deferRequest(id, for: self.requestTimeout, &self.outbox)
     }
 
     mutating func respondToWaitingReaders() {
-        guard self.isVoter else {
-            // This host is no longer a voter, so the requests must wait for a sync with a voter.
-            for id in self.observerFeed.popWaiting() { self.syncAll(id) }
-            return
-        }
-        self.observerFeed.respondToWaiting(
-            isCacheWarm: self.isCacheWarm, hasQuorum: self.quorum.isAvailable, &self.outbox)
+        guard self.observerFeed.hasWaitingRequests else { return }
+        // This host may have lost its vote, or its source.
+        self.subscribeIfNeeded()
+        self.observerFeed.respondToWaiting(isCacheComplete: self.isCacheComplete, &self.outbox)
+    }
+
+    private mutating func subscribeIfNeeded() {
+        guard !self.isVoter else { return self.subscription.extend(self.outbox) }
+        self.subscription.subscribe(self.reachableVoters, &self.outbox)
     }
 
     mutating func retrySync() {
@@ -78,6 +76,8 @@ extension Node {
         for row in rows { self.handleChosen(row.register, row.accepted) }
         if fetch.allRecords { self.verifyCache(against: rows, after: fetch.cursor, before: next) }
         self.subscription.finishPage(next: next, &self.outbox)
+        // The voter may itself have missed records, so a majority must confirm its pages.
+        if fetch.allRecords, next == nil { self.startBallotScan() }
         self.continueAudit()
     }
 
@@ -169,7 +169,7 @@ extension Node {
     mutating func handleSyncRequest(
         _ attempt: UInt64, allRecords: Bool, after cursor: LearnerCursor?, from host: HostName
     ) {
-        guard self.mayVote, self.isCacheWarm else { return }
+        guard self.mayVote, self.isCacheComplete else { return }
         if allRecords { self.observerFeed.renewSubscription(host, self.outbox) }
         let page = self.learner.page(
             after: cursor, for: allRecords ? nil : host, count: self.syncPageLimit,
@@ -177,17 +177,20 @@ extension Node {
         self.outbox.send(.syncResponse(attempt: attempt, page.rows, next: page.next), to: host)
     }
 
-    /// Whether this voter has learned most chosen records.
+    /// Whether the cache has all records, so that the absence of one means something (P10).
     ///
-    /// It is false shortly after the host starts or becomes a voter.
-    var isCacheWarm: Bool {
-        // X4: the cache may still contain deleted records.
-        if self.cacheAudit.isRunning, self.quorum.isAvailable { return false }
-        guard self.antiEntropy.isScanning else { return true }
-        // A ballot scan cannot finish without a quorum.
-        let needed = self.quorum.isAvailable ? 0.9 : 0.5
-        return Double(self.learner.count) >= needed * Double(self.acceptor.count)
+    /// It then has every record that was chosen before this host last started, became a voter, regained
+    /// its quorum or subscribed to a voter.
+    var isCacheComplete: Bool {
+        guard self.configuration != nil else { return true }
+        let receivesAll =
+            self.isVoter
+            ? self.antiEntropy.isForVoter : self.subscription.hasFetchedAll(at: self.now)
+        return receivesAll && self.antiEntropy.isComplete && !self.isAuditingCache
     }
+
+    /// Whether the cache may still contain deleted records, and a quorum can tell (X4).
+    var isAuditingCache: Bool { self.cacheAudit.isRunning && self.quorum.isAvailable }
 
     /// Returns the ballots of the cached records in `buckets` that are relevant to `host`.
     mutating func inventory(

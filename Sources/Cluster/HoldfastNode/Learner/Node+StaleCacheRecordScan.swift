@@ -82,7 +82,6 @@ extension Node {
             return self.outbox.setTimer(.cacheAudit, within: delay)
         }
         self.reportMissedChanges()
-        self.subscription.respondIfComplete(&self.outbox)
     }
 
     // MARK: Undetectable deletions (X5)
@@ -102,6 +101,7 @@ extension Node {
         // Watchers receive the current entries after a gap, so the cache must be up to date.
         guard !self.cacheAudit.isRunning,
             self.isVoter ? self.mayVote : !self.subscription.isFetching,
+            !self.cachesAllRecords || self.isCacheComplete,
             self.cacheAudit.popGap(
                 window: self.settings.lease.leaseDuration * 2, at: self.now.clocks)
         else { return }

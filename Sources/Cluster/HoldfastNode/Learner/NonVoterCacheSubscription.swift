@@ -37,7 +37,6 @@ struct NonVoterCacheSubscription: Sendable {
     /// Its records are not recent changes, so they produce no events.
     private(set) var isCatchingUp = false
     private var deadlineNanoseconds: Int64 = 0
-    private var requests: [(id: RequestID, expires: Int64)] = []
     /// The keys that clients recently read, with the monotonic time in nanoseconds until which each
     /// stays cached.
     private var recentKeys: [Key: Int64] = [:]
@@ -49,6 +48,8 @@ struct NonVoterCacheSubscription: Sendable {
     func isSubscribed(at now: EventTime) -> Bool {
         self.source != nil && self.deadlineNanoseconds > now.clocks.monotonicNanoseconds
     }
+
+    func hasFetchedAll(at now: EventTime) -> Bool { self.isComplete && self.isSubscribed(at: now) }
 
     var isFetching: Bool { self.fetch != nil }
 
@@ -75,31 +76,18 @@ struct NonVoterCacheSubscription: Sendable {
     mutating func start(_ voters: [HostName], _ outbox: inout Outbox) {
         self.isComplete = false
         // Clients may have made requests while this host was still a voter.
-        let allRecords = !outbox.hasExpired(self.deadlineNanoseconds) || !self.requests.isEmpty
+        let allRecords = !outbox.hasExpired(self.deadlineNanoseconds)
         self.startFetch(allRecords: allRecords, voters, &outbox)
     }
 
-    /// Subscribes to all records for a client request.
-    ///
-    /// `respondIfComplete` sends the response.
-    mutating func subscribe(
-        _ id: RequestID, within timeout: Duration, _ voters: [HostName], _ outbox: inout Outbox
-    ) {
+    /// Starts or extends the subscription to all records.
+    mutating func subscribe(_ voters: [HostName], _ outbox: inout Outbox) {
         let isCurrent =
-            self.isComplete && self.isSubscribed(at: outbox.now)
-            && self.source.map(voters.contains) ?? false
-        self.deadlineNanoseconds = outbox.deadline(after: Self.duration)
-        self.requests.append((id, outbox.deadline(after: timeout)))
+            self.hasFetchedAll(at: outbox.now) && self.source.map(voters.contains) ?? false
+        self.extend(outbox)
         guard !isCurrent else { return }
         self.isComplete = false
         if self.fetch?.allRecords != true { self.startFetch(allRecords: true, voters, &outbox) }
-    }
-
-    /// Responds to the waiting clients if all records have arrived.
-    mutating func respondIfComplete(_ outbox: inout Outbox) {
-        guard self.isComplete else { return }
-        for request in self.requests { outbox.add(.respond(request.id, .synced)) }
-        self.requests = []
     }
 
     private mutating func startFetch(allRecords: Bool, _ voters: [HostName], _ outbox: inout Outbox)
@@ -127,10 +115,6 @@ struct NonVoterCacheSubscription: Sendable {
 
     /// Repeats an unanswered page request, and switches to another voter after several attempts.
     mutating func retry(_ voters: [HostName], _ outbox: inout Outbox) {
-        for request in self.requests where outbox.hasExpired(request.expires) {
-            outbox.add(.respond(request.id, .noQuorum))
-        }
-        self.requests.removeAll { outbox.hasExpired($0.expires) }
         guard let fetch = self.fetch else { return }
         if fetch.cursor == nil, let next = voters.first(where: { !fetch.contacted.contains($0) }) {
             self.fetch?.voter = next
@@ -178,13 +162,10 @@ struct NonVoterCacheSubscription: Sendable {
     }
 
     /// Cancels the fetch and the subscription, because this host has become a voter.
-    ///
-    /// - Returns: The client requests that are still waiting.
-    mutating func cancel() -> [RequestID] {
-        let (requests, deadline) = (self.requests, self.deadlineNanoseconds)
-        self = NonVoterCacheSubscription()
+    mutating func cancel() {
         // Watchers need all records again if this host stops voting.
+        let deadline = self.deadlineNanoseconds
+        self = NonVoterCacheSubscription()
         self.deadlineNanoseconds = deadline
-        return requests.map(\.id)
     }
 }

@@ -1,12 +1,10 @@
 import HoldfastCore
 import HoldfastPaxos
 
-/// A voter's record of the updates that it owes to non-voters (P10, C6), and of the clients that
-/// wait for its cache.
+/// A voter's record of the updates that it owes to non-voters (P10, C6), and any host's record of
+/// the clients that wait for its cache.
 struct NonVoterUpdateFeed: Sendable {
-    /// The maximum time that a client waits for this voter to fill its cache.
-    private static let warmUpTimeout = Duration.seconds(2)
-    private static let warmUpPollInterval = Duration.milliseconds(50)
+    private static let pollInterval = Duration.milliseconds(10)
 
     /// The hosts that subscribe to all records, with the expiry of each subscription in monotonic
     /// nanoseconds.
@@ -17,7 +15,7 @@ struct NonVoterUpdateFeed: Sendable {
     ///
     /// A host's guard assigns these numbers.
     private var agentNumbers: [HostName: UInt64] = [:]
-    /// The requests that wait for this voter to fill its cache, with their deadlines in monotonic
+    /// The requests that wait for this host to fill its cache, with their deadlines in monotonic
     /// nanoseconds.
     private var waiting: [RequestID: Int64] = [:]
     /// The last register that was compared with each host whose registers need several inventory
@@ -26,29 +24,23 @@ struct NonVoterUpdateFeed: Sendable {
 
     // MARK: Waiting clients
 
-    /// Defers a request until this voter has filled its cache.
-    mutating func deferRequest(_ id: RequestID, _ outbox: inout Outbox) {
-        self.waiting[id] = outbox.deadline(after: Self.warmUpTimeout)
-        outbox.setTimer(.waitingReaders, within: Self.warmUpPollInterval)
+    var hasWaitingRequests: Bool { !self.waiting.isEmpty }
+
+    /// Defers a request until this host has filled its cache.
+    mutating func deferRequest(_ id: RequestID, for timeout: Duration, _ outbox: inout Outbox) {
+        self.waiting[id] = outbox.deadline(after: timeout)
+        outbox.setTimer(.waitingReaders, within: Self.pollInterval)
     }
 
-    /// Responds to the waiting requests if the cache is warm, and otherwise to those that have
+    /// Responds to the waiting requests if the cache is complete, and otherwise fails those that have
     /// timed out.
-    mutating func respondToWaiting(isCacheWarm: Bool, hasQuorum: Bool, _ outbox: inout Outbox) {
-        for (id, deadline) in self.waiting.sorted(by: { $0.key < $1.key })
-        where isCacheWarm || outbox.hasExpired(deadline) {
+    mutating func respondToWaiting(isCacheComplete: Bool, _ outbox: inout Outbox) {
+        let due = self.waiting.filter { isCacheComplete || outbox.hasExpired($0.value) }
+        for id in due.keys.sorted() {
             self.waiting[id] = nil
-            // Without a quorum, a voter that has just started knows no chosen records.
-            outbox.add(.respond(id, isCacheWarm || hasQuorum ? .synced : .noQuorum))
+            outbox.add(.respond(id, isCacheComplete ? .synced : .noQuorum))
         }
-        guard !self.waiting.isEmpty else { return }
-        outbox.setTimer(.waitingReaders, after: Self.warmUpPollInterval)
-    }
-
-    /// Removes and returns the waiting requests, oldest first.
-    mutating func popWaiting() -> [RequestID] {
-        defer { self.waiting = [:] }
-        return self.waiting.keys.sorted()
+        if self.hasWaitingRequests { outbox.setTimer(.waitingReaders, after: Self.pollInterval) }
     }
 
     // MARK: Subscribers

@@ -148,6 +148,7 @@ extension Node {
         guard let configuration = self.configuration else { return }
         guard self.isListed(in: configuration.voters) else {
             self.observerFeed.withdrawOffers()
+            self.antiEntropy.invalidate(isVoter: false)
             self.subscription.start(configuration.voters.map(\.host), &self.outbox)
             self.reconfiguration.endTransfer()
             self.outbox.timers.cancel(.stateTransfer)
@@ -428,11 +429,10 @@ extension Node {
         for host in self.hosts {
             self.outbox.send(self.activationMessage, to: host)
         }
-        let waiting = self.subscription.cancel()
+        self.subscription.cancel()
         // If another tombstone collection follows within seconds, it restarts the scan anyway.
         self.startBallotScan(
             pageDelay: Self.ballotScanDelay * (self.tombstoneGC.hasBacklog ? 25 : 1))
-        for id in waiting { self.syncAll(id) }
         self.checkExpiredSessions()
         self.removeLostHosts()
         self.appointReplicaIfNeeded()

@@ -158,6 +158,7 @@ extension Node {
     ///   - accepted: The chosen record, or `nil` if a majority has none.
     ///   - cached: The ballot of the record that was cached when the read started.
     mutating func didRead(_ register: RegisterID, _ accepted: Accepted?, cached: Ballot?) {
+        self.antiEntropy.didResolve(register)
         self.compareCache(of: register, cached, with: accepted)
         if let accepted {
             self.learn(register, accepted)

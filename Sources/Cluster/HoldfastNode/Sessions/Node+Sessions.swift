@@ -124,8 +124,10 @@ extension Node {
 
     private mutating func recordResponse(from voter: HostName) {
         guard let configuration = self.configuration else { return }
-        if self.quorumContact.isLost(at: self.now.clocks) { self.recordInterruptionIfAny() }
+        let wasLost = self.quorumContact.isLost(at: self.now.clocks)
+        if wasLost { self.recordInterruptionIfAny() }
         self.quorumContact.recordResponse(from: voter, configuration, at: self.now.clocks)
+        if wasLost, !self.quorumContact.isLost(at: self.now.clocks) { self.didRegainQuorum() }
     }
 
     /// Probes the voters while this voter sends no heartbeats, so that it keeps track of quorum

@@ -34,8 +34,8 @@ package struct NodeHealth: Sendable {
     package var unresponsive: Set<HostName> = []
     /// The hosts whose response or heartbeat is overdue by more than half a second (P14).
     package var down: Set<HostName> = []
-    /// Whether this host has learned the chosen records since it started or became a voter.
-    package var isCacheWarm = true
+    /// Whether the cache has all chosen records (P10).
+    package var isCacheComplete = true
     /// The reason why the queried recovery or admission would be rejected.
     ///
     /// It is set only on request.
@@ -81,7 +81,7 @@ extension Node {
             at: now, status: self.status(at: now), clusterTime: self.clusterTime(at: now),
             openSession: self.localSessionID)
         health.isMajorityActive = self.isMajorityActive
-        health.isCacheWarm = self.isCacheWarm
+        health.isCacheComplete = self.isCacheComplete
         health.knowsPeerLiveness = self.knowsPeerLiveness
         // Loops instead of `filter`, whose closures would each copy the whole node several times.
         for host in self.otherVoters where self.isUnresponsive(host, at: now) {
@@ -120,7 +120,7 @@ extension NodeHealth {
     /// This is a best-effort leader election. Two hosts can both get `true` for a while, so use it
     /// only to avoid duplicate work.
     package func isFirstVoter(_ host: HostName, isUp: (HostName) -> Bool) -> Bool {
-        guard self.isCacheWarm, self.status.quorum.isAvailable, self.openSession != nil else {
+        guard self.isCacheComplete, self.status.quorum.isAvailable, self.openSession != nil else {
             return false
         }
         let voters = self.status.configuration?.voters.map(\.host).sorted()

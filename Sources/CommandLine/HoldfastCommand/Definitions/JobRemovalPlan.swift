@@ -83,7 +83,7 @@ struct JobRemovalPlan {
         }
     }
 
-    /// Deletes the jobs, except those that another client has changed in the meantime.
+    /// Deletes the jobs, except those that were changed or have got a task in the meantime.
     ///
     /// The key of each deleted job is added to `deleted`, even if a later request fails.
     func execute(
@@ -93,7 +93,7 @@ struct JobRemovalPlan {
         for start in stride(from: 0, to: self.deleted.count, by: Self.batchSize) {
             let batch = self.deleted[start...].prefix(Self.batchSize)
             let request = BulkJobDeletionRequest(
-                keys: batch.map(\.key), ifRevisions: batch.map(\.revision))
+                keys: batch.map(\.key), ifRevisions: batch.map(\.revision), ifIdle: true)
             let part = try client.send(try EndpointRequest(.deleteJobs, body: request))
             let others = Set(
                 (part.failures.map(\.key) + part.unknownKeys).map(ByteEqualString.init))

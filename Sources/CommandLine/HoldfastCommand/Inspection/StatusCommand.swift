@@ -41,7 +41,9 @@ struct StatusCommand: ParsableCommand {
         } else {
             Self.lines(status, at: client.address, .standardOutput).forEach(Output.wrappedLine)
         }
-        guard status.quorum.ok else { throw ExitCode(ExitStatusCode.unavailable.rawValue) }
+        guard status.quorum.ok, status.loading != true else {
+            throw ExitCode(ExitStatusCode.unavailable.rawValue)
+        }
         guard status.problems.isEmpty else { throw ExitCode(ExitStatusCode.negative.rawValue) }
     }
 

@@ -104,6 +104,11 @@ final class DeploymentTests {
             #expect(text.contains("db is not pruned: 'web' depends on it"))
         }
         #expect(try self.keys() == ["busy", "db", "web"])
+
+        // The agent checks again, in case the client's list was out of date.
+        let request = BulkJobDeletionRequest(keys: ["busy"], ifRevisions: [1], ifIdle: true)
+        let result = try self.server.call(EndpointRequest(.deleteJobs, body: request))
+        #expect(result.failures.map(\.error.cause) == ["the queue has unfinished tasks"])
     }
 
     @Test("Conflicts between files name both files")

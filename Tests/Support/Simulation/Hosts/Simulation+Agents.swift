@@ -24,7 +24,7 @@ extension Simulation {
             words: self.random.next(), self.random.next(), self.random.next(), 1)
         self.hosts[host].agentIncarnation += 1
         self.hosts[host].isStallReported = false
-        self.hosts[host].watcher = SimulatedWatcher()
+        self.startWatcher(on: host)
         self.hosts[host].acceptedSessions = self.hosts[host].disk.durable.registers.filter {
             $0.key.bucket == RegisterID.sessionBucket
         }
@@ -37,6 +37,8 @@ extension Simulation {
         self.log(host, "agent", "starts")
         self.deliverToAgent(host, .started)
         self.scheduleConnect(host)
+        // A client lists all records at once after every other restart (I30).
+        if self.hosts[host].agentIncarnation % 4 == 3 { self.subscribe(on: host) }
     }
 
     /// Kills an agent with SIGKILL.
@@ -220,6 +222,7 @@ extension Simulation {
         self.statistics.responses += 1
         self.responses[id] = response
         self.log(host, "client", "receives the response to request \(id): \(Self.text(response))")
+        self.checkListing(id, response, on: host)
         self.responseChecker.checkResponse(id, response, &self.checker)
         self.jobHistory.recordResponse(id, response, at: self.now - .zero)
         self.entryHistory.recordResponse(id, response, at: self.now - .zero)

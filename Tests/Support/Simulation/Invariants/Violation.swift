@@ -46,6 +46,8 @@ package struct Violation: Error, Hashable, Sendable, CustomStringConvertible {
         case truthfulSupervision = "I28"
         /// A job is launched only after its dependencies were met.
         case dependenciesAreMet = "I29"
+        /// A listing has every record that was chosen before its host started.
+        case listingIsComplete = "I30"
         /// A view allocates each sequence number once, and none that a member knows to be in use.
         case allocatedOnce = "N3"
         /// A returned sequence number is durable on all members of the view.

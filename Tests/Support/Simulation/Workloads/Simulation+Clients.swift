@@ -49,6 +49,7 @@ extension Simulation {
             to: InvariantChecker.AgentProcess(
                 host: host, incarnation: self.hosts[host].agentIncarnation),
             self.checker)
+        if case .syncAll = request { self.recordListing(id, on: host) }
         self.jobHistory.recordRequest(id, request, at: self.now - .zero)
         self.entryHistory.recordRequest(id, request, at: self.now - .zero)
         if case .changeEntry(_, .put(let put), _) = request { self.pendingPuts[id] = put.value }

@@ -13,6 +13,10 @@ package struct SimulatedWatcher: Sendable {
     package fileprivate(set) var gapCount = 0
     /// Whether a client has requested all records from the agent since the last gap.
     fileprivate var isSubscribed = false
+    /// The newest chosen ballot of each key and entry when the agent started.
+    fileprivate var chosenAtStart: [(register: RegisterID, ballot: Ballot)] = []
+    /// The requests for all records that have no response yet.
+    fileprivate var listings: Set<RequestID> = []
 }
 
 /// Checks that hosts and their watchers learn of deletions (I19).
@@ -24,6 +28,42 @@ extension Simulation {
         guard self.hosts[host].node?.isInCluster == true, self.request(.syncAll, on: host) != nil
         else { return }
         self.hosts[host].watcher.isSubscribed = true
+    }
+
+    /// Gives a host's new agent a new watcher.
+    mutating func startWatcher(on host: Int) {
+        self.hosts[host].watcher = SimulatedWatcher()
+        self.hosts[host].watcher.chosenAtStart = self.checker.registers.compactMap {
+            register, history in
+            register.isEntry || register.bucket == RegisterID.keyBucket
+                ? history.newest.map { (register, $0.ballot) } : nil
+        }.sorted { $0.0 < $1.0 }
+    }
+
+    mutating func recordListing(_ id: RequestID, on host: Int) {
+        self.hosts[host].watcher.listings.insert(id)
+    }
+
+    /// Checks that a successful listing lacks no record from before its host started (I30).
+    mutating func checkListing(_ id: RequestID, _ response: NodeResponse, on host: Int) {
+        guard self.hosts[host].watcher.listings.remove(id) != nil, response == .synced else {
+            return
+        }
+        // A recovery may lose a chosen value.
+        guard let node = self.hosts[host].node, node.isInCluster,
+            self.chosenConfiguration?.origin == nil
+        else { return }
+        for (register, ballot) in self.hosts[host].watcher.chosenAtStart {
+            let cached =
+                EntryID(register).map { node.cache.entries[$0]?.ballot }
+                ?? (try? Key(register.key)).flatMap { node.cache.keys[$0]?.ballot }
+            guard cached.map({ $0 < ballot }) ?? true,
+                self.checker.registers[register]?.wasTombstone(register, since: ballot) == false
+            else { continue }
+            return self.checker.fail(
+                .listingIsComplete,
+                "\(self.names[host]) lists its records without \(register) at \(ballot)")
+        }
     }
 
     /// Occasionally subscribes a random host, in simulations with membership changes.
