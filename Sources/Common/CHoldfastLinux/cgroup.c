@@ -39,6 +39,7 @@ static int signal_members(int directory, int signal, struct signal_budget *budge
     pid_t number = 0;
     while (budget->processes > 0) {
         ssize_t size = read(fd, text, sizeof text);
+        if (size < 0) count++;
         if (size <= 0) break;
         for (ssize_t index = 0; index < size; index++) {
             if (text[index] >= '0' && text[index] <= '9') {
@@ -46,7 +47,8 @@ static int signal_members(int directory, int signal, struct signal_budget *budge
                 continue;
             }
             /* A process in a PID namespace that is not visible here is listed as 0. */
-            if (number > 0 && number != budget->spared && kill(number, signal) == 0) count++;
+            if (number == 0) count++;
+            else if (number != budget->spared) count += kill(number, signal) == 0 || errno != ESRCH;
             number = 0;
             budget->processes--;
         }
@@ -55,10 +57,14 @@ static int signal_members(int directory, int signal, struct signal_budget *budge
     return count;
 }
 
-/* Signals a cgroup and `depth` levels below it. Each lock that a process holds adds a level. */
+/*
+ * Signals a cgroup and `depth` levels below it. Each lock that a process holds adds a level. A process
+ * that cannot be signaled is counted too, and so is each part that cannot be read.
+ */
 static int signal_tree(int directory, int signal, int depth, struct signal_budget *budget) {
     int count = signal_members(directory, signal, budget);
-    if (count < 0 || depth == 0 || holdfast_rewind(directory) < 0) return count;
+    if (count < 0) return count;
+    if (depth == 0 || holdfast_rewind(directory) < 0) return count + 1;
     _Alignas(struct dirent64) char entries[1024];
     ssize_t size;
     while ((size = holdfast_getdents(directory, entries, sizeof entries)) > 0) {
@@ -67,12 +73,11 @@ static int signal_tree(int directory, int signal, int depth, struct signal_budge
             const char *name = entry->d_name;
             offset += entry->d_reclen;
             if (entry->d_type != DT_DIR || !strcmp(name, ".") || !strcmp(name, "..")) continue;
-            if (budget->processes <= 0 || budget->groups-- <= 0) return count;
+            if (budget->processes <= 0 || budget->groups-- <= 0) return count + 1;
             int child = holdfast_open_directory(directory, name);
-            if (child < 0) continue;
-            int below = signal_tree(child, signal, depth - 1, budget);
-            if (below > 0) count += below;
-            close(child);
+            int below = child < 0 ? child : signal_tree(child, signal, depth - 1, budget);
+            count += below >= 0 ? below : below != -ENOENT;
+            if (child >= 0) close(child);
         }
     }
     return count;

@@ -132,6 +132,19 @@ struct GuardAttachmentTests {
         #expect(simulated.popReports() == [.attachment(.detached(Self.nonce, .requested))])
     }
 
+    @Test("G26: A holder whose children do not end is killed after its grace period")
+    func releaseIsBounded() {
+        var simulated = Self.guardWithHolder(.processOnly)
+        simulated.advance(by: .milliseconds(3700))
+        simulated.renew()
+        simulated.request(.attachment(.detach(Self.nonce, kills: false)))
+        for _ in 0..<11 {
+            simulated.advance(by: .seconds(1))
+            simulated.renew()
+        }
+        #expect(simulated.children[0]?.isKilled == true)
+    }
+
     @Test("C8: A release does not shorten the wait for a killed holder")
     func releaseAfterKill() {
         var simulated = Self.guardWithHolder(.processOnly)

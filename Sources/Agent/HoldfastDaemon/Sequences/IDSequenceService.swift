@@ -190,7 +190,7 @@ final class IDSequenceService {
         _ name: IDSequenceName?, _ completion: @escaping ReplyHandler<IDSequenceList>
     ) {
         if let name { return self.agreed.refresh(name) { self.listSequences(name, completion) } }
-        self.context.requireCompleteCacheIfQuorum(
+        self.context.requireCompleteCache(
             "cannot list the sequences", { completion(.failure($0)) }
         ) {
             self.listSequences(nil, completion)
@@ -212,7 +212,7 @@ final class IDSequenceService {
                 found += summaries.filter { self.kinds.kind(of: $0.name) != .agreed }
                     .map(IDSequenceDocument.init)
             case .success, .failure:
-                guard !found.isEmpty else {
+                guard name != nil, !found.isEmpty else {
                     return completion(.failure(Self.failure("show", name, result)))
                 }
             }

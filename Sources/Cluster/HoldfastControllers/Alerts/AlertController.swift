@@ -92,7 +92,8 @@ struct AlertController: Controller {
                 requests += self.evaluate(
                     cache, at: now, isFirst: isIdle && cache.isFirstVoter(at: now))
             } else {
-                self.retiredKeys = [:]
+                // A voter that fills its cache again must still resolve the alerts of deleted jobs.
+                if cache.configuration?.voter(cache.host) == nil { self.retiredKeys = [:] }
                 self.taskFailures.retain([])
             }
         }

@@ -200,7 +200,7 @@ struct KVPutCommand: ParsableCommand {
                 }
                 throw ValidationError(
                     "--until must be a duration of up to ten years, such as 30s, or a time such "
-                        + "as 2026-07-01T12:00:00Z\(Self.durationHint(text))")
+                        + "as '2026-07-01T12:00:00Z'\(Self.durationHint(text))")
             }
             let remaining = Duration.milliseconds(time.milliseconds - Formatting.now.milliseconds)
             guard remaining > .zero else { throw ValidationError("--until \(text) is in the past") }

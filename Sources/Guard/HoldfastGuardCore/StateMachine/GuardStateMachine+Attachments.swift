@@ -178,6 +178,11 @@ extension GuardStateMachine {
         let mayBeWarned = info.hasPassedSoftDeadline || !self.mayStartProcess(at: now)
         if info.mode == .processOnly, !info.stage.isWaiting, mayBeWarned {
             self.runs[slot]?.attachment?.isKillingChildren = true
+            // A holder that keeps starting children has not stopped its work, so it is killed too.
+            if let run = self.run(in: slot), run.stopState == .notRequested {
+                self.runs[slot]?.recordCause(.stopped)
+                self.runs[slot]?.stopState = .grace(until: now.advanced(by: run.stopGrace))
+            }
             return [.attachment(.killChildren(slot: slot))]
         }
         // Renewals do not postpone the kernel timer after the last holder is gone, so the timer may

@@ -78,8 +78,9 @@ extension EndToEndTests {
                     throws
                 {
                     try cluster.expectCommand(
-                        "chmod \(mode) \(home); printf '%s\\n' 'local all postgres trust' '\(rule)' "
-                            + "> \(home)/data/pg_hba.conf; echo 'm root holdfast' > \(home)/data/pg_ident.conf"
+                        "set -- $(stat -c '%U %g' \(host.dataPath)); chgrp $2 \(home); "
+                            + "chmod \(mode) \(home); printf '%s\\n' 'local all postgres trust' '\(rule)' "
+                            + "> \(home)/data/pg_hba.conf; echo m $1 holdfast > \(home)/data/pg_ident.conf"
                     )
                     try database.set("work_mem", to: nil)
                     try host.configure("engine", engine)
@@ -94,7 +95,7 @@ extension EndToEndTests {
                 try expect(
                     Array(warnings[...1]), database.configuration, rule: "host all all all trust")
                 try expect([warnings[0]], socket, rule: "local all all trust")
-                try expect([], socket, rule: "local all all trust", mode: 700)
+                try expect([], socket, rule: "local all all trust", mode: 750)
                 try expect([], socket, rule: "local all all peer map=m")
                 try expect(["requirepeer"], socket, rule: "local all all peer map=m", mode: 1777)
             }
