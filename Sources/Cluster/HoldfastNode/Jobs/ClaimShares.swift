@@ -10,9 +10,10 @@ package struct ClaimShare: Hashable, Sendable {
     package var instances: Int
 
     package init(rank: Int, services: Int, instances: Int) {
-        self.instances = instances
+        // An offer has 32 bits for each number.
+        self.instances = min(instances, Int(UInt32.max))
         self.rank = rank
-        self.services = services
+        self.services = min(services, Int(UInt32.max))
     }
 }
 
