@@ -144,6 +144,10 @@ extension Node {
     ///
     /// Each voter repairs its own disk, so no host needs to know what its peers lack.
     mutating func repair() {
+        // Clients wait for the reads that fill the cache, so those go first.
+        guard self.antiEntropy.isComplete else {
+            return self.outbox.setTimer(.repair, after: Self.repairInterval)
+        }
         var count = 0
         while count < Self.repairBatchSize,
             let register = self.antiEntropy.nextRepair(at: self.now.clocks)
