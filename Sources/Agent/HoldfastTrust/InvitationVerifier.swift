@@ -1,7 +1,9 @@
 package import HoldfastAddresses
 import HoldfastCore
 
-/// The data that a cluster stores for an invitation. It can check a request to join, but cannot
+/// The data that a cluster stores for an invitation.
+///
+/// It can check a request to join, but cannot
 /// make one.
 ///
 /// It corresponds to `StoredKey` and `ServerKey` of SCRAM (RFC 5802, section 3). With SCRAM, the

@@ -27,7 +27,9 @@ final class StoredBytesMeter {
     private static let interval = TimeAmount.milliseconds(250)
 
     private let node: APILoopNodeClient
-    /// The count of each scope. The host configuration and the accounts bound their number.
+    /// The count of each scope.
+    ///
+    /// The host configuration and the accounts bound their number.
     private var counts: [Scope: Count] = [:]
     private var lastQuery = UInt64.random(in: 0...Limits.counter)
 

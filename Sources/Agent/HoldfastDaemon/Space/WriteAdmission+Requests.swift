@@ -58,7 +58,9 @@ extension WriteAdmission.Write {
     /// The first use of a free sequence, which must not wait for a count by other hosts (N9).
     static var freeSequence: Self { Self(cost: Self.overhead, isEssential: true) }
 
-    /// Defining jobs, which only operators can do. Existing jobs can be changed during a shortage.
+    /// Defining jobs, which only operators can do.
+    ///
+    /// Existing jobs can be changed during a shortage.
     static func jobs(_ keys: [Key], in cache: ClusterCache) -> Self {
         let isNew = keys.contains { cache.keys[$0]?.record.job == nil }
         return Self(cost: keys.count * 4 * Self.overhead, isEssential: !isNew, isNew: isNew)

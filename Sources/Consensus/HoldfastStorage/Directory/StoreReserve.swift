@@ -21,7 +21,9 @@ package struct StoreReserve: Sendable {
         self.log = try? FileDescriptor.openFile(directory + "/store.db-wal", .writeOnly)
     }
 
-    /// Replaces the blocks that the store has used up, if the disk has any. It may block.
+    /// Replaces the blocks that the store has used up, if the disk has any.
+    ///
+    /// It may block.
     ///
     /// `diskBytes` is the size of the file system, of which each file reserves at most an eighth.
     package func renew(diskBytes: UInt64) {

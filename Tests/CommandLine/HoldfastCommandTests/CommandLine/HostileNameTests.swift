@@ -4,7 +4,9 @@ import HoldfastAPISupport
 import HoldfastCore
 import Testing
 
-/// Checks in real shells that a name never runs. Each name would create the file `proof`.
+/// Checks in real shells that a name never runs.
+///
+/// Each name would create the file `proof`.
 @Suite("Names that contain shell syntax")
 struct HostileNameTests {
     private static let hostile = [
