@@ -41,7 +41,7 @@ struct ImportFixture {
         }
         var host = ImportHostFacts.current
         (host.userName, host.timeZone) = ("alice", "Europe/Berlin")
-        // The other files count as root's, whoever runs the test.
+        // The other files count as root's, for any user who runs the test.
         host.read = { path throws(Errno) in
             if path.hasSuffix("private") { chmod(path, 0o600) }
             var file = try ImportedFile(reading: path, isNamed: false)

@@ -110,7 +110,7 @@ package final class SpaceMonitor {
     // MARK: Reporting
 
     private func publish(repeats: Bool) {
-        // A host that can no longer write has failed, and the others go on without it.
+        // A host that can no longer write has failed, and the others continue without it.
         let isWorking = self.keepsData && !self.node.cache.health.status.isDiskStalled
         let own = (isWorking ? [self.disk, self.store] : []).compactMap(\.self)
             .max { $0.rank < $1.rank }

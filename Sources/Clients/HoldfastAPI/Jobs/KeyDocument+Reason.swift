@@ -4,7 +4,7 @@ extension KeyDocument {
     /// The end of `reason` for a job that has reached its restart limit.
     package static let restartLimitReason = "restart limit reached; use 'holdfast start' to retry"
 
-    /// What a job whose last run has failed is waiting for, without a description of that failure.
+    /// The condition that a job waits for after a failed run, without a description of that failure.
     ///
     /// Output that already describes the last run uses this property, so that the failure appears
     /// only once.

@@ -92,7 +92,7 @@ public struct KeyDocument: Codable, Sendable {
         case cached
     }
 
-    /// What a job without a process is waiting for.
+    /// The condition that a job without a process waits for.
     public enum WaitCause: String, Codable, Hashable, Sendable, CaseIterable {
         /// The next tick of its schedule.
         case nextTick = "next-tick"
@@ -130,7 +130,7 @@ public struct KeyDocument: Codable, Sendable {
     }
     /// A human-readable explanation of the state.
     public var reason: String?
-    /// What the job is waiting for, if it is enabled and has no run.
+    /// The condition that the job waits for, if it is enabled and has no run.
     public var waitCause: WaitCause?
     /// The host that runs the job or holds the lock.
     public var host: String?

@@ -132,7 +132,7 @@ final class WriteQuotaTests {
         #expect(try admitted(on: granted) >= 10)
     }
 
-    @Test("Near the end of a disk, users and then everyone can add nothing, but can go on")
+    @Test("Near the end of a disk, users and then everyone can add nothing, but keep working")
     func shortage() throws {
         let (server, user) = try self.start()
         func leave(mebibytes: UInt64) throws {

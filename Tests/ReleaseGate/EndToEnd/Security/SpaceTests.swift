@@ -67,7 +67,7 @@ extension EndToEndTests {
             }
         }
 
-        @Test("Voters whose disks another program has filled go on with failovers and locks")
+        @Test("Voters whose disks another program has filled still support failovers and locks")
         func filledByOthers() throws {
             try self.withSmallDisks { cluster in
                 for host in cluster.hosts {
