@@ -511,6 +511,16 @@ struct CommandTests {
         }
     }
 
+    @Test("get does not print an empty list without a quorum")
+    func getNothingWithoutQuorum() throws {
+        try Self.withServer { server in
+            let empty = try CommandOutput.runCLI(["get"], socket: server.socket)
+            server.loseQuorum(for: .getKey)
+            let noQuorum = try CommandOutput.runCLI(["get"], socket: server.socket)
+            #expect(empty.status == 0 && noQuorum.status == 69)
+        }
+    }
+
     @Test("get needs a quorum unless --stale is given, and does not treat a lock as a job")
     func getWithoutQuorum() throws {
         try Self.withServer { server in

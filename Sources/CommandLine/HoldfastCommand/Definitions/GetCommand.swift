@@ -103,10 +103,11 @@ struct GetCommand: ParsableCommand {
             }
         }
         guard !self.stale else { return cached }
-        // A job may have been deleted since it was listed.
-        return try cached.compactMap { document throws in
+        // A job may have been deleted since it was listed. An empty list needs a quorum too.
+        let keys = cached.isEmpty ? [ClusterAlerts.key.text] : cached.map(\.key)
+        return try keys.compactMap { key throws in
             do throws(APIFailure) {
-                let current = try client.wait { try await $0.describe(document.key) }
+                let current = try client.wait { try await $0.describe(key) }
                 return current.job == nil ? nil : current
             } catch  where error.exitStatus == .unknownKey {
                 return nil
