@@ -115,8 +115,7 @@ let package = Package(
         module("Common/HoldfastSystem", ["HoldfastCore", system]),
         module(
             "Common/HoldfastProcesses", ["HoldfastLinux", "HoldfastSystem", subprocess, system]),
-        module(
-            "Common/HoldfastLinux", ["CCap", "CHoldfastLinux", "HoldfastCore", "HoldfastGuardCore"]),
+        module("Common/HoldfastLinux", ["CCap", "CHoldfastLinux", "HoldfastCore"]),
         cModule("Common/CHoldfastLinux"),
         systemLibrary("Common/CCap", pkgConfig: "libcap", apt: "libcap-dev"),
 
@@ -132,13 +131,15 @@ let package = Package(
         cModule("Consensus/CHoldfastStorage"),
         systemLibrary("Consensus/CSQLite", pkgConfig: "sqlite3", apt: "libsqlite3-dev"),
         module("Consensus/HoldfastEngine"),
+        module("Consensus/HoldfastStoreSettings", ["HoldfastAddresses"]),
         module(
             "Consensus/HoldfastPostgreSQL",
-            ["HoldfastEngine", "HoldfastSpec", "HoldfastSystem", system]),
+            ["HoldfastEngine", "HoldfastStoreSettings", "HoldfastSystem", system]),
         module(
             "Consensus/HoldfastEtcd",
             [
-                "HoldfastEngine", "HoldfastJSON", "HoldfastSpec", "HoldfastSystem", nioCore,
+                "HoldfastAddresses", "HoldfastEngine", "HoldfastJSON", "HoldfastStoreSettings",
+                "HoldfastSystem", nioCore,
                 nioHTTP, nioPosix, nioSSL, system,
             ]),
 
@@ -166,13 +167,14 @@ let package = Package(
             [
                 "CHoldfastLinux", "CSystemd", "HoldfastAddresses", "HoldfastAPI",
                 "HoldfastCalendar", "HoldfastControllers", "HoldfastCore", "HoldfastDashboard",
-                "HoldfastEngine", "HoldfastEtcd", "HoldfastGuardCore", "HoldfastJSON",
+                "HoldfastEngine", "HoldfastEtcd", "HoldfastGuardClient", "HoldfastGuardCore",
+                "HoldfastJSON",
                 "HoldfastLinux", "HoldfastListeners", "HoldfastNode", "HoldfastPaxos",
                 "HoldfastPostgreSQL", "HoldfastProcesses", "HoldfastRecords", "HoldfastRunCore",
                 "HoldfastSequences",
                 "HoldfastServer", "HoldfastSessions", "HoldfastShell", "HoldfastSpec",
-                "HoldfastStorage", "HoldfastSystem", "HoldfastTransport", "HoldfastTrust",
-                argumentParser, logging, nioCore, nioPosix, system,
+                "HoldfastStorage", "HoldfastStoreSettings", "HoldfastSystem", "HoldfastTransport",
+                "HoldfastTrust", argumentParser, logging, nioCore, nioPosix, system,
             ]),
         // Without pkg-config, whose library path would hide the tarball's static libraries.
         systemLibrary("Agent/CSystemd", apt: "libsystemd-dev"),
@@ -181,7 +183,7 @@ let package = Package(
             [
                 "CCap", "CYAML", "HoldfastAddresses", "HoldfastAPI", "HoldfastCalendar",
                 "HoldfastCore", "HoldfastJSON", "HoldfastRecords", "HoldfastSessions",
-                "HoldfastShell", "HoldfastSystem", system,
+                "HoldfastShell", "HoldfastStoreSettings", "HoldfastSystem", system,
             ]),
         systemLibrary("Agent/CYAML", pkgConfig: "yaml-0.1", apt: "libyaml-dev"),
         module(
@@ -215,7 +217,11 @@ let package = Package(
             "Guard/holdfast-guard", ["HoldfastGuard", "HoldfastLinux"],
             releaseLinkerFlags: ["-static-executable", "-Xlinker", "--gc-sections"]),
         module(
-            "Guard/HoldfastGuard", ["CCap", "HoldfastCore", "HoldfastGuardCore", "HoldfastLinux"]),
+            "Guard/HoldfastGuard",
+            ["CCap", "CHoldfastLinux", "HoldfastCore", "HoldfastGuardCore", "HoldfastLinux"]),
+        module(
+            "Guard/HoldfastGuardClient",
+            ["CHoldfastLinux", "HoldfastCore", "HoldfastGuardCore", "HoldfastLinux"]),
         module("Guard/HoldfastGuardCore", ["HoldfastCore"]),
 
         // Runner: holdfast-run, which prepares and probes one job.
@@ -302,8 +308,7 @@ let package = Package(
             "Consensus/HoldfastEngineTests",
             [
                 "ClusterHarness", "HoldfastEngine", "HoldfastEtcd", "HoldfastPostgreSQL",
-                "HoldfastSpec", "MemoryStore",
-                nioPosix,
+                "HoldfastStoreSettings", "MemoryStore", nioPosix,
             ]),
         tests("Cluster/HoldfastRecordsTests", ["HoldfastCore", "HoldfastRecords"]),
         tests(
@@ -331,7 +336,8 @@ let package = Package(
             [
                 "Holdfast", "HoldfastAddresses", "HoldfastAPI", "HoldfastAPISupport",
                 "HoldfastCalendar", "HoldfastControllers", "HoldfastCore", "HoldfastDaemon",
-                "HoldfastGuardCore", "HoldfastJSON", "HoldfastLinux", "HoldfastNode",
+                "HoldfastGuardClient", "HoldfastGuardCore", "HoldfastJSON", "HoldfastLinux",
+                "HoldfastNode",
                 "HoldfastPaxos", "HoldfastRecords", "HoldfastRunCore", "HoldfastSequences",
                 "HoldfastServer", "HoldfastSessions", "HoldfastSpec", "HoldfastStorage", logging,
                 nioCore, nioPosix,
@@ -341,6 +347,7 @@ let package = Package(
             [
                 "HoldfastAddresses", "HoldfastAPI", "HoldfastCore", "HoldfastJSON",
                 "HoldfastRecords", "HoldfastSessions", "HoldfastShell", "HoldfastSpec",
+                "HoldfastStoreSettings",
             ]),
         tests(
             "Agent/HoldfastListenersTests",
@@ -432,8 +439,8 @@ let package = Package(
         module(
             "GuardTestSupport",
             [
-                "HoldfastCore", "HoldfastGuardCore", "HoldfastLinux", "HoldfastRunCore",
-                "TestSupport",
+                "HoldfastCore", "HoldfastGuardClient", "HoldfastGuardCore", "HoldfastLinux",
+                "HoldfastRunCore", "TestSupport",
             ],
             path: "Tests/Support/Guard"),
         module(
@@ -512,8 +519,9 @@ if Context.environment["HOLDFAST_GATE"] != nil {
         tool(
             "holdfast-benchmark",
             [
-                "Holdfast", "HoldfastAPI", "HoldfastCommand", "HoldfastCore", "HoldfastGuardCore",
-                "HoldfastJSON", "HoldfastLinux", "HoldfastRunCore", "HoldfastSpec",
+                "Holdfast", "HoldfastAPI", "HoldfastCommand", "HoldfastCore", "HoldfastGuardClient",
+                "HoldfastGuardCore", "HoldfastJSON", "HoldfastLinux", "HoldfastRunCore",
+                "HoldfastSpec",
             ], path: "Tests/Benchmark", exclude: ["README.md"]),
     ]
 }

@@ -143,6 +143,26 @@ struct TidyTests {
         }
     }
 
+    @Test("A module imports only from its own group and from earlier ones")
+    func groupOrder() throws {
+        let readme = try SourceFile.text(of: "Sources/README.md")
+        let order = try #require(readme.firstMatch(of: /For imports, the order is ([^.]*)/)?.1)
+            .split { !$0.isLetter }
+        let modules = try SourceFile.modules()
+        let ranks = try modules.mapValues {
+            try #require(order.firstIndex(of: $0.split(separator: "/")[1]), "\($0)")
+        }
+        for (module, path) in modules {
+            let hasSwift = try SourceFile.names(in: path, recursively: true)
+                .contains { $0.hasSuffix(".swift") }
+            for file in hasSwift ? try SourceFile.all(in: path) : [] {
+                for (number, name) in file.imports where ranks[name] ?? 0 > ranks[module] ?? 0 {
+                    Issue.record("\(file.path):\(number): import \(name)")
+                }
+            }
+        }
+    }
+
     /// The files whose code runs on the event loop that renews the lease.
     ///
     /// The API runs on a separate loop (`APILoopNodeClient`), because users control how long it takes to

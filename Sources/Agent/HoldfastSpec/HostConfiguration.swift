@@ -3,6 +3,7 @@ package import HoldfastAddresses
 package import HoldfastCore
 package import HoldfastRecords
 package import HoldfastSessions
+package import HoldfastStoreSettings
 
 /// The validated configuration of one host, with all defaults applied.
 ///

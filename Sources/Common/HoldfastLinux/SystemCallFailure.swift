@@ -28,7 +28,7 @@ package struct SystemCallFailure: UserFacingError, Equatable {
     /// Converts the `-errno` convention of `CHoldfastLinux` to a thrown error, and returns any
     /// other result.
     @discardableResult
-    static func check(
+    package static func check(
         _ call: StaticString, _ result: Int32
     ) throws(SystemCallFailure) -> Int32 {
         guard result >= 0 else { throw SystemCallFailure(call: call, errorNumber: -result) }

@@ -2,7 +2,7 @@ import Glibc
 import HoldfastAddresses
 package import HoldfastEngine
 import HoldfastJSON
-import HoldfastSpec
+import HoldfastStoreSettings
 import HoldfastSystem
 import NIOCore
 

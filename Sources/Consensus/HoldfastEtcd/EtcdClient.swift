@@ -1,6 +1,6 @@
 package import HoldfastEngine
 import HoldfastJSON
-package import HoldfastSpec
+package import HoldfastStoreSettings
 package import NIOCore
 
 /// A client of etcd's JSON gateway, for etcd 3.4 and later.

@@ -1,6 +1,6 @@
 import HoldfastAddresses
 import HoldfastEngine
-import HoldfastSpec
+import HoldfastStoreSettings
 import HoldfastSystem
 import NIOCore
 import NIOHTTP1

@@ -1,7 +1,7 @@
 import Dispatch
 import Glibc
 package import HoldfastEngine
-import HoldfastSpec
+import HoldfastStoreSettings
 
 /// The checks that `holdfast init` and `holdfast doctor` make (V8).
 extension PostgreSQLClient {

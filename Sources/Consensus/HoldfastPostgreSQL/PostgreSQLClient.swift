@@ -1,6 +1,6 @@
 import Dispatch
 package import HoldfastEngine
-package import HoldfastSpec
+package import HoldfastStoreSettings
 
 /// A client of PostgreSQL 12 and later.
 ///

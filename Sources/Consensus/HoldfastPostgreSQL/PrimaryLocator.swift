@@ -1,7 +1,7 @@
 import Dispatch
 import Glibc
 import HoldfastEngine
-import HoldfastSpec
+import HoldfastStoreSettings
 import HoldfastSystem
 import Synchronization
 import SystemPackage

@@ -1,4 +1,5 @@
 import HoldfastSpec
+import HoldfastStoreSettings
 import Testing
 
 @Suite("The engine in the host configuration")

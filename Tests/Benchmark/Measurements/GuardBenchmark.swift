@@ -1,5 +1,6 @@
 import Glibc
 import HoldfastCore
+import HoldfastGuardClient
 import HoldfastGuardCore
 import HoldfastLinux
 

@@ -1,7 +1,7 @@
 import HoldfastEngine
 import HoldfastEtcd
 import HoldfastPostgreSQL
-import HoldfastSpec
+import HoldfastStoreSettings
 import MemoryStore
 import NIOPosix
 import Testing

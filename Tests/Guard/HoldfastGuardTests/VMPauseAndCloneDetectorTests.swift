@@ -1,6 +1,7 @@
 import Foundation
 import GuardTestSupport
 import HoldfastCore
+import HoldfastGuard
 import HoldfastLinux
 import Testing
 

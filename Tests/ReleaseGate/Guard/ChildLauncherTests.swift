@@ -1,6 +1,7 @@
 import Foundation
 import GuardTestSupport
 import HoldfastCore
+import HoldfastGuard
 import HoldfastGuardCore
 import HoldfastLinux
 import TestSupport

@@ -1,8 +1,9 @@
 import Foundation
 import Glibc
 package import HoldfastCore
+package import HoldfastGuardClient
 package import HoldfastGuardCore
-package import HoldfastLinux
+import HoldfastLinux
 import Synchronization
 import Testing
 

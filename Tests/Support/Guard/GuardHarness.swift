@@ -1,5 +1,6 @@
 import Foundation
 import HoldfastCore
+import HoldfastGuardClient
 import HoldfastGuardCore
 import HoldfastLinux
 import Synchronization

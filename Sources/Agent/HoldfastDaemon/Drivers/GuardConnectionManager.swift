@@ -1,5 +1,6 @@
 import Glibc
 import HoldfastCore
+import HoldfastGuardClient
 package import HoldfastGuardCore
 package import HoldfastLinux
 package import Logging

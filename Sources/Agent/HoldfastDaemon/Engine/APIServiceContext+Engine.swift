@@ -45,14 +45,14 @@ extension APIServiceContext {
         guard case .store(let engine, .foreign) = refusal, let store = self.hostInfo.store else {
             return MembershipFormatter.failure(refusal, summary, in: cluster, self.node.cache.hosts)
         }
-        let location = store.location(of: cluster)
+        let location = store.layout.location(of: cluster)
         return APIFailure(
             status: 409, summary: summary,
             why: "\(engine) already has another cluster under \(location.text)",
             next: (name == nil
                 ? "" : "to add this host to that cluster, use 'holdfast join'. Otherwise, ")
                 + "\(location.alternative). Only if that cluster "
-                + "no longer exists, delete its data with \(store.deleteCommand(for: cluster))",
+                + "no longer exists, delete its data with \(store.layout.deleteCommand(for: cluster))",
             exit: .configuration)
     }
 
@@ -67,7 +67,7 @@ extension APIServiceContext {
                 isErased
                     ? nil
                     : "\(warning); once no host uses it, delete it with "
-                        + store.deleteCommand(for: cluster.name))
+                        + store.layout.deleteCommand(for: cluster.name))
         }
     }
 }

@@ -1,11 +1,10 @@
 import HoldfastCore
 import HoldfastEngine
-import HoldfastEtcd
 import HoldfastLinux
 import HoldfastNode
 import HoldfastPaxos
-import HoldfastPostgreSQL
 import HoldfastSpec
+import HoldfastStoreSettings
 import NIOCore
 import NIOPosix
 import Synchronization
@@ -20,13 +19,13 @@ final class StoreDriver: Sendable {
         private let client = Mutex<(any StoreClient)?>(nil)
         private let makeClient: @Sendable () -> sending any StoreClient
 
-        init(isUrgent: Bool, _ settings: StoreSettings) {
-            switch settings {
-            case .etcd(let etcd):
-                let loop = MultiThreadedEventLoopGroup(numberOfThreads: 1).next()
-                if isUrgent { loop.execute { CurrentThread.enableRealtimePriority() } }
-                self.makeClient = { EtcdClient(etcd, on: loop) }
-            case .postgresql(let database): self.makeClient = { PostgreSQLClient(database) }
+        init(isUrgent: Bool, _ backend: StoreBackend) {
+            self.makeClient = {
+                backend.makeClient {
+                    let loop = MultiThreadedEventLoopGroup(numberOfThreads: 1).next()
+                    if isUrgent { loop.execute { CurrentThread.enableRealtimePriority() } }
+                    return loop
+                }
             }
             self.thread.start()
             if isUrgent { self.thread.submit { _ in CurrentThread.enableRealtimePriority() } }
@@ -43,41 +42,19 @@ final class StoreDriver: Sendable {
         }
     }
 
-    private let settings: StoreSettings
+    let engine: Engine
+    let layout: any StoreLayout
     private let head: Lane
     private let rows: Lane
     private let requests: Lane
 
     /// Starts the threads, or returns `nil` if the configuration names no external store.
     init?(_ configuration: HostConfiguration) {
-        guard let settings = configuration.store else { return nil }
-        self.settings = settings
-        self.head = Lane(isUrgent: true, settings)
-        self.rows = Lane(isUrgent: false, settings)
-        self.requests = Lane(isUrgent: false, settings)
-    }
-
-    var engine: Engine { if case .etcd = self.settings { .etcd } else { .postgresql } }
-
-    /// Returns the place of a cluster's data and the way to choose another, for messages.
-    func location(of cluster: String) -> (text: String, alternative: String) {
-        guard case .etcd(let etcd) = self.settings else {
-            return ("the name \(cluster)", "use another name, or another database in 'engine'")
-        }
-        return (
-            etcd.prefix(of: cluster), "set another 'prefix' under 'engine' and restart the agent"
-        )
-    }
-
-    /// Returns the quoted commands that delete a cluster's data, and nothing else.
-    func deleteCommand(for cluster: String) -> String {
-        guard case .etcd(let etcd) = self.settings else {
-            let condition = "WHERE cluster = '\(cluster.replacing("'", with: "''"))'"
-            return
-                "\"DELETE FROM holdfast_heads \(condition); DELETE FROM holdfast_rows \(condition)\""
-        }
-        let prefix = etcd.prefix(of: cluster)
-        return "'etcdctl del \(prefix)head' and 'etcdctl del --prefix \(prefix).rows/'"
+        guard let backend = configuration.store.map(StoreBackend.init) else { return nil }
+        (self.engine, self.layout) = (backend.engine, backend.layout)
+        self.head = Lane(isUrgent: true, backend)
+        self.rows = Lane(isUrgent: false, backend)
+        self.requests = Lane(isUrgent: false, backend)
     }
 
     /// Performs a node's call, and passes the resulting event to `completion` on another thread.

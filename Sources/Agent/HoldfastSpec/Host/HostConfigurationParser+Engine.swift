@@ -1,4 +1,5 @@
 internal import HoldfastCore
+internal import HoldfastStoreSettings
 
 /// Parses the `engine` section. No error quotes a value, because it may contain a password.
 extension HostConfigurationParser {

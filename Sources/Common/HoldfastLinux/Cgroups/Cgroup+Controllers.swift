@@ -1,8 +1,7 @@
 import CHoldfastLinux
 import Glibc
-package import HoldfastGuardCore
 
-/// The resource controllers of a cgroup, and their accounting.
+/// The resource controllers of a cgroup.
 extension Cgroup {
     package enum Controller: String, CaseIterable, Sendable {
         case memory, pids, cpu
@@ -27,19 +26,6 @@ extension Cgroup {
     /// Writes an optional setting, and ignores errors.
     package func write(_ value: String, to file: String) {
         _ = holdfast_write_file(self.directory, file, value)
-    }
-
-    /// The resource use of the cgroup and its descendants since its creation.
-    ///
-    /// The peak memory requires the memory controller and Linux 5.19. It includes the page cache.
-    package var usage: RunUsage {
-        func number(_ file: String, _ label: String) -> UInt64? {
-            UInt64(exactly: holdfast_read_number(self.directory, file, label))
-        }
-        return RunUsage(
-            cpuMicroseconds: number("cpu.stat", "usage_usec "),
-            peakMemoryBytes: number("memory.peak", ""),
-            ranOutOfMemory: number("memory.events", "oom_kill ") ?? 0 > 0)
     }
 
     /// The maximum number of processes and threads on this host or in this container, if known.

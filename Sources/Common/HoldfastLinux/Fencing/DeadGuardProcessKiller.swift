@@ -72,7 +72,7 @@ package struct DeadGuardProcessKiller: Sendable {
     ///   - limit: The maximum time to wait.
     ///   - onKillFailure: Called if the cgroup of the runs cannot be killed.
     /// - Returns: Whether it is proven that no process remains (S10). The proof requires a cgroup.
-    func killAndVerify(
+    package func killAndVerify(
         guardUser: UInt32, within limit: Duration, onKillFailure: (SystemCallFailure) -> Void
     ) -> Bool {
         guard let table = try? ProcessTable() else { return false }

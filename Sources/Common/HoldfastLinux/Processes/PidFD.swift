@@ -21,7 +21,7 @@ package struct PidFD: ~Copyable, Sendable {
     /// Linux 6.5 and later return the exact process that connected or listened. On older kernels
     /// the peer's PID is used, which is safe only while the peer is alive. Call this soon after
     /// connecting.
-    init(peerOf socket: Int32) throws(SystemCallFailure) {
+    package init(peerOf socket: Int32) throws(SystemCallFailure) {
         let direct = holdfast_peer_pidfd(socket)
         if direct >= 0 {
             self.fileDescriptor = direct

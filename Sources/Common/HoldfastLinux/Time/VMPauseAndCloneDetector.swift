@@ -29,7 +29,7 @@ package final class VMPauseAndCloneDetector: @unchecked Sendable {
         case cloned
     }
 
-    let page: UnsafeRawPointer
+    package let page: UnsafeRawPointer
     /// The reading from the previous call of `pollChange`.
     package private(set) var last: Reading
 
@@ -86,13 +86,5 @@ package final class VMPauseAndCloneDetector: @unchecked Sendable {
         let isSettled = holdfast_vmclock_read(page, &raw)
         let generation = raw.has_generation ? raw.generation : nil
         return (Reading(disruptionMarker: raw.marker, generation: generation), isSettled)
-    }
-}
-
-extension VMPauseAndCloneDetector.Reading {
-    var raw: holdfast_vmclock {
-        holdfast_vmclock(
-            marker: self.disruptionMarker, generation: self.generation ?? 0,
-            has_generation: self.generation != nil)
     }
 }

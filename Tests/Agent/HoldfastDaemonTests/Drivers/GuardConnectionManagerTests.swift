@@ -1,6 +1,7 @@
 import Glibc
 import HoldfastCore
 import HoldfastDaemon
+import HoldfastGuardClient
 import HoldfastGuardCore
 import HoldfastLinux
 import Logging

@@ -1,5 +1,6 @@
 import CHoldfastLinux
 import Glibc
+package import HoldfastLinux
 
 /// A short-lived child process whose standard output is collected in memory.
 ///

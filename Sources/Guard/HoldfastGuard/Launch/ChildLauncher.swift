@@ -2,6 +2,7 @@ import CHoldfastLinux
 import Glibc
 package import HoldfastCore
 package import HoldfastGuardCore
+package import HoldfastLinux
 
 /// Starts child processes with clone3(2).
 ///
@@ -136,7 +137,11 @@ package final class ChildLauncher {
         var plan = self.plan(spec, in: placement, before: deadline)
         plan.rlimit_tag = rlimitTag
         plan.vmclock = clock?.page
-        if let clock { plan.vmclock_seen = clock.last.raw }
+        if let seen = clock?.last {
+            plan.vmclock_seen = holdfast_vmclock(
+                marker: seen.disruptionMarker, generation: seen.generation ?? 0,
+                has_generation: seen.generation != nil)
+        }
         plan.output = output.rawValue ?? -1
         let attributes = spec.attributes.sorted { $0.key < $1.key }
             .map { holdfast_attribute(number: $0.key, value: $0.value) }

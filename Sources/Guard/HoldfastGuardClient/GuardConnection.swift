@@ -2,6 +2,7 @@ import CHoldfastLinux
 import Glibc
 package import HoldfastCore
 package import HoldfastGuardCore
+package import HoldfastLinux
 import Synchronization
 
 /// The agent's end of its connection to the guard.

@@ -1,6 +1,7 @@
 import CHoldfastLinux
 import Glibc
 package import HoldfastGuardCore
+package import HoldfastLinux
 
 /// The guard's end of the connection to a runner, which never blocks (G12).
 ///

@@ -1,5 +1,6 @@
 import CHoldfastLinux
 package import HoldfastGuardCore
+package import HoldfastLinux
 
 /// Signals and reaps child processes.
 package enum ChildReaper {
