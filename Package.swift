@@ -1,14 +1,18 @@
 // swift-tools-version: 6.2
 import PackageDescription
 
-let settings: [SwiftSetting] = [
-    .enableUpcomingFeature("ExistentialAny"),
-    .enableUpcomingFeature("InternalImportsByDefault"),
-    .treatAllWarnings(as: .error),
-    // Copies of large values are compiled inline. By default they look up type metadata at run
-    // time, and then call the value witness of each field.
-    .unsafeFlags(["-Xfrontend", "-disable-type-layout"], .when(configuration: .release)),
-]
+/// Whether `Tests/Scripts/build` makes a build for tests, in which warnings are errors.
+let isStrict = Context.environment["HOLDFAST_STRICT"] != nil
+
+let settings: [SwiftSetting] =
+    [
+        .enableUpcomingFeature("ExistentialAny"),
+        .enableUpcomingFeature("InternalImportsByDefault"),
+    ] + (isStrict ? [.treatAllWarnings(as: .error)] : []) + [
+        // Copies of large values are compiled inline. By default they look up type metadata at run
+        // time, and then call the value witness of each field.
+        .unsafeFlags(["-Xfrontend", "-disable-type-layout"], .when(configuration: .release))
+    ]
 
 /// Returns the name of the target at a location such as `Guard/HoldfastGuardCore`.
 func name(at location: String) -> String { String(location.split(separator: "/").last ?? "") }
@@ -434,7 +438,7 @@ let package = Package(
                 "HoldfastServer", "HoldfastSessions", "HoldfastSpec", "HoldfastStorage", logging,
                 nioCore, nioEmbedded, nioPosix,
             ], path: "Tests/Support/API"),
-        tool("holdfast-witness", path: "Tests/Support/holdfast-witness"),
+        tool("holdfast-recorder", path: "Tests/Support/holdfast-recorder"),
         module("TestSupport", path: "Tests/Support/Common"),
         module(
             "GuardTestSupport",
@@ -530,11 +534,11 @@ if Context.environment["HOLDFAST_GATE"] != nil {
 // they remain, with their dependencies and the programs that they start. No target changes, so a
 // different list recompiles nothing.
 if let selection = Context.environment["HOLDFAST_TESTS"] {
-    let cluster = ["HoldfastPrograms", "holdfast-witness"]
+    let cluster = ["HoldfastPrograms", "holdfast-recorder"]
     let startedPrograms = [
         "GoldenTests": ["HoldfastPrograms"],
         "HoldfastCommandTests": ["HoldfastPrograms"],
-        "HoldfastGuardTests": ["holdfast-witness"],
+        "HoldfastGuardTests": ["holdfast-recorder"],
         "GuardGateTests": ["holdfast-guard", "holdfast-run", "holdfastd"],
         "SmokeTests": cluster,
         "EndToEndTests": cluster + [

@@ -18,17 +18,17 @@ struct SmokeTests {
     /// How long to wait for a condition before the test fails, in seconds.
     private static let timeout = 90.0
 
-    /// A running witness job, whose log shows whether two copies ever ran at once.
-    private struct WitnessService {
+    /// A running recorder job, whose log shows whether two copies ever ran at once.
+    private struct RecorderService {
         let cluster: Cluster
         let first: KeyDocument
         let holder: TestHost
         let other: TestHost
-        private var log: WitnessLog
+        private var log: RecorderLog
 
         /// Declares the job `web` with `holdfast apply`, and waits until it runs.
         init(_ cluster: Cluster) throws {
-            var (command, log) = cluster.witness("web")
+            var (command, log) = cluster.recorder("web")
             try TestFile.write(
                 "version: 1\njobs:\n  web: {command: \(command)}\n",
                 to: cluster.scratch.path + "/jobs.yaml")
@@ -96,7 +96,7 @@ struct SmokeTests {
     @Test("Every host locates a job, and it fails over with a higher token when its host is killed")
     func failover() throws {
         try Cluster.runFormed(Self.options) { cluster in
-            var service = try WitnessService(cluster)
+            var service = try RecorderService(cluster)
             let pid = try #require(service.first.pid)
             for host in cluster.hosts {
                 let location = try cluster.expectCommand("holdfast whereis web", at: host)
@@ -113,7 +113,7 @@ struct SmokeTests {
     @Test("A host whose agent hangs stops its job before another host starts it")
     func fencing() throws {
         try Cluster.runFormed(Self.options) { cluster in
-            var service = try WitnessService(cluster)
+            var service = try RecorderService(cluster)
             let pid = try #require(service.first.pid)
             service.holder.agent?.signal(SIGSTOP)
             let second = try service.waitForFailover()
@@ -128,7 +128,7 @@ struct SmokeTests {
     @Test("A job keeps running while its agent is killed and restarted")
     func agentRestart() throws {
         try Cluster.runFormed(Self.options) { cluster in
-            var service = try WitnessService(cluster)
+            var service = try RecorderService(cluster)
             service.holder.killAgent()
             try service.holder.startAgent()
             try cluster.waitUntilServing()
@@ -141,7 +141,7 @@ struct SmokeTests {
     @Test("A job keeps running while its guard re-executes, and the new guard can stop it")
     func guardReexec() throws {
         try Cluster.runFormed(Self.options) { cluster in
-            var service = try WitnessService(cluster)
+            var service = try RecorderService(cluster)
             let pid = try #require(service.first.pid)
             service.holder.guardProcess?.signal(SIGHUP)
             try MonotonicClock.wait(Self.timeout, until: "the new guard to take over") {

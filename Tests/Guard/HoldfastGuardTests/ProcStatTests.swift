@@ -37,7 +37,7 @@ struct ProcStatTests {
     @Test("A process whose main thread has exited is alive while another thread runs")
     func processOutlivesMainThread() throws {
         let process = Process()
-        process.executableURL = URL(filePath: ProgramDirectory.build + "/holdfast-witness")
+        process.executableURL = URL(filePath: ProgramDirectory.build + "/holdfast-recorder")
         process.arguments = ["/dev/null", "--headless"]
         let tag = RunEnvironmentTag(name: "headless", incarnation: 7)
         let text = tag.environmentEntry(launch: 3).split(separator: "=", maxSplits: 1).map(

@@ -338,12 +338,12 @@ final class Cluster {
         }
     }
 
-    /// Returns the command of a witness job as a YAML list, and a reader for the log that the job
+    /// Returns the command of a recorder job as a YAML list, and a reader for the log that the job
     /// writes.
-    func witness(_ name: String, _ options: String = "") -> (command: String, log: WitnessLog) {
-        let path = self.scratch.path + "/" + name + ".witness"
+    func recorder(_ name: String, _ options: String = "") -> (command: String, log: RecorderLog) {
+        let path = self.scratch.path + "/" + name + ".recorder"
         let arguments =
-            [TestPrograms.witness, path] + options.split(separator: " ").map(String.init)
-        return ("[\(arguments.joined(separator: ", "))]", WitnessLog(path))
+            [TestPrograms.recorder, path] + options.split(separator: " ").map(String.init)
+        return ("[\(arguments.joined(separator: ", "))]", RecorderLog(path))
     }
 }

@@ -16,7 +16,7 @@ enum TestPrograms {
     static var swiftActor: String { self.directory + "/conformance-actor" }
     static var pythonActor: String { self.directory + "/python/actor.py" }
     static var laterAgent: String { self.directory + "/python/later-agent" }
-    static var witness: String { self.directory + "/holdfast-witness" }
+    static var recorder: String { self.directory + "/holdfast-recorder" }
     /// The path of the server and client program that the tests of job ports run.
     static var peer: String { self.directory + "/peer" }
     static var examples: String { self.directory + "/examples" }
@@ -55,7 +55,7 @@ enum TestPrograms {
         for name in holdfast holdfast-cli holdfastd holdfast-guard holdfast-run; do
             install "${shipped:-$build}/$name" "$3"
         done
-        for name in holdfast-witness holdfast-locker conformance-actor example-billing example-migration; do
+        for name in holdfast-recorder holdfast-locker conformance-actor example-billing example-migration; do
             [ ! -e "$build/$name" ] || install "$build/$name" "$3"
         done
         ldd "$3"/holdfast* $(ls "$3"/example-* 2>/dev/null) | awk '$3 ~ /swift/ { print $3 }' | sort -u | xargs install -t "$3"

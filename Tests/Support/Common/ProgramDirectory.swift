@@ -2,7 +2,7 @@ import Foundation
 
 /// The locations of the programs that tests start.
 package enum ProgramDirectory {
-    /// The directory of the test binary, which also holds test programs such as `holdfast-witness`.
+    /// The directory of the test binary, which also holds test programs such as `holdfast-recorder`.
     package static let build =
         URL(filePath: "/proc/self/exe").resolvingSymlinksInPath().deletingLastPathComponent().path
 

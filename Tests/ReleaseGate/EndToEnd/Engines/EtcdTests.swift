@@ -23,7 +23,7 @@ extension EndToEndTests {
         @Test("Two hosts fail over in both directions, with TLS, a client certificate and a login")
         func twoHosts() throws {
             try Cluster.runFormed(Self.options(2, .init(size: 3, isSecured: true))) { cluster in
-                var (command, log) = cluster.witness("web")
+                var (command, log) = cluster.recorder("web")
                 try cluster.apply("  web: {command: \(command), hosts: {prefer: {host: h1}}}")
                 var run = try cluster.waitUntilRunning("web", preferring: "h1")
                 var output = try cluster.expectCommand(

@@ -14,7 +14,7 @@ extension EndToEndTests {
             .timeLimit(.minutes(3)))
         func jobSurvivesAgentRestarts() throws {
             try Cluster.runFormed { cluster in
-                var (command, log) = cluster.witness("web")
+                var (command, log) = cluster.recorder("web")
                 try cluster.apply("  web: {command: \(command)}\n")
                 let run = try cluster.waitUntilRunning("web")
                 let holder = try cluster[run.host ?? ""]
@@ -46,10 +46,10 @@ extension EndToEndTests {
             .timeLimit(.minutes(3)))
         func exitWhileAgentIsDown() throws {
             try Cluster.runFormed { cluster in
-                var (command, log) = cluster.witness("web")
+                var (command, log) = cluster.recorder("web")
                 try cluster.apply("  web: {command: \(command), restart: never}\n")
                 let run = try cluster.waitUntilRunning("web")
-                // Until the witness has logged its first line, SIGUSR1 would kill it instead of
+                // Until the recorder has logged its first line, SIGUSR1 would kill it instead of
                 // making it exit.
                 try log.wait(for: run.token)
                 let holder = try cluster[run.host ?? ""]
@@ -73,7 +73,7 @@ extension EndToEndTests {
             .timeLimit(.minutes(3)))
         func stopWhileAgentIsDown() throws {
             try Cluster.runFormed { cluster in
-                let (command, _) = cluster.witness("web")
+                let (command, _) = cluster.recorder("web")
                 try cluster.apply("  web: {command: \(command)}\n")
                 let run = try cluster.waitUntilRunning("web")
                 let holder = try cluster[run.host ?? ""]

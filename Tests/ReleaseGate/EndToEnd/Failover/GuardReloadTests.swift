@@ -15,7 +15,7 @@ extension EndToEndTests {
             .timeLimit(.minutes(3)), arguments: ["cgroup", "subreaper", "group"])
         func jobSurvivesReloads(_ containment: String) throws {
             try Cluster.runFormed(.init(leaseSeconds: 3, containment: containment)) { cluster in
-                var (command, log) = cluster.witness("web")
+                var (command, log) = cluster.recorder("web")
                 try cluster.apply("  web: {command: \(command)}\n")
                 let run = try cluster.waitUntilRunning("web")
                 let holder = try cluster[run.host ?? ""]

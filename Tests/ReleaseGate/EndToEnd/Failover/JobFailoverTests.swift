@@ -16,7 +16,7 @@ extension EndToEndTests {
             .timeLimit(.minutes(3)))
         func failoverAfterHostCrash() throws {
             try Cluster.runFormed { cluster in
-                var (command, log) = cluster.witness("web")
+                var (command, log) = cluster.recorder("web")
                 try cluster.apply("  web: {command: \(command)}\n")
                 let first = try cluster.waitUntilRunning("web")
                 for host in cluster.hosts {
@@ -53,7 +53,7 @@ extension EndToEndTests {
             .timeLimit(.minutes(3)))
         func immediateRestart() throws {
             try Cluster.runFormed { cluster in
-                var (command, log) = cluster.witness("web", "--every 1")
+                var (command, log) = cluster.recorder("web", "--every 1")
                 try cluster.apply("  web: {command: \(command), restart: {delay: 0s}}\n")
                 let timing = TimeLimit()
                 var gaps: [Double] = []

@@ -13,7 +13,7 @@ extension EndToEndTests {
         func jobAcrossRestarts() throws {
             try Cluster.runFormed(Cluster.Options(size: 1)) { cluster in
                 let host = cluster.hosts[0]
-                var (command, log) = cluster.witness("web")
+                var (command, log) = cluster.recorder("web")
                 try cluster.apply("  web: {command: \(command)}\n")
                 let first = try cluster.waitUntilRunning("web")
                 host.killAgent()

@@ -35,13 +35,13 @@ extension EndToEndTests {
             var generator = TestRandom()
             print("load: HOLDFAST_SEED=\(generator.seed) HOLDFAST_LOAD_SECONDS=\(Self.seconds)")
             try Cluster.runFormed { cluster in
-                var logs: [Key: WitnessLog] = [:]
+                var logs: [Key: RecorderLog] = [:]
                 var workers: [LoadWorker] = []
                 for number in 0..<Self.workerCount {
                     var keys: [(key: Key, job: JobDocument)] = []
                     for index in 0..<Self.keysPerWorker {
                         let name = "key\(number).\(index)"
-                        let (command, log) = cluster.witness(name, "--every 20")
+                        let (command, log) = cluster.recorder(name, "--every 20")
                         let file = try JobsFile.parse(
                             text:
                                 "version: 1\njobs:\n  j: {command: \(command), restart: {delay: 10ms}}\n",
@@ -90,7 +90,7 @@ extension EndToEndTests {
         }
 
         private static func verifyFinalState(
-            _ reports: [LoadWorker.Report], _ logs: inout [Key: WitnessLog], _ cluster: Cluster
+            _ reports: [LoadWorker.Report], _ logs: inout [Key: RecorderLog], _ cluster: Cluster
         ) throws {
             try #require(reports.flatMap(\.violations) == [])
             let client = cluster.hosts[0].api

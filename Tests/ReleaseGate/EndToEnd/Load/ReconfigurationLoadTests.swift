@@ -71,7 +71,7 @@ extension EndToEndTests {
             try Cluster.runFormed(Cluster.Options(size: 5)) { cluster in
                 let first = cluster.hosts[0]
                 try first.api.send(EndpointRequest(.setVoterCount).with(.voterCount, 3))
-                var (command, log) = cluster.witness("web")
+                var (command, log) = cluster.recorder("web")
                 try cluster.apply(
                     "  web: {command: \(command), hosts: {require: {host: h1}}}\n")
                 let run = try cluster.waitUntilRunning("web")

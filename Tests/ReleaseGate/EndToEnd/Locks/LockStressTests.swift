@@ -26,7 +26,7 @@ extension EndToEndTests {
             try Cluster.runFormed { cluster in
                 var generator = TestRandom()
                 let directory = cluster.scratch.path
-                let counterFile = directory + "/witness"
+                let counterFile = directory + "/recorder"
                 let log = directory + "/log"
                 try TestFile.write("0", to: counterFile)
                 let script = """

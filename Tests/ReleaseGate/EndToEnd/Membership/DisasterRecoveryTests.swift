@@ -55,7 +55,7 @@ extension EndToEndTests {
         func backupAndRestore() throws {
             try Cluster.runFormed { cluster in
                 let first = cluster.hosts[0]
-                var (command, log) = cluster.witness("job")
+                var (command, log) = cluster.recorder("job")
                 try cluster.apply("  job: {command: \(command)}\n")
                 let old = try cluster.waitUntilRunning("job")
                 try self.putValues(100, at: first)
@@ -120,7 +120,7 @@ extension EndToEndTests {
             try Cluster.runFormed { cluster in
                 let (first, second, third) = (cluster.hosts[0], cluster.hosts[1], cluster.hosts[2])
                 let path = cluster.scratch.path
-                var (command, log) = cluster.witness("job")
+                var (command, log) = cluster.recorder("job")
                 try cluster.apply(
                     """
                       job: {command: \(command), hosts: {prefer: {host: h1}}}
@@ -250,7 +250,7 @@ extension EndToEndTests {
         func recoverOnLastVoter() throws {
             try Cluster.runFormed { cluster in
                 let (first, second, third) = (cluster.hosts[0], cluster.hosts[1], cluster.hosts[2])
-                var (command, log) = cluster.witness("job")
+                var (command, log) = cluster.recorder("job")
                 try cluster.apply("  job: {command: \(command)}\n")
                 let old = try cluster.waitUntilRunning("job")
                 try self.putValues(20, at: first)

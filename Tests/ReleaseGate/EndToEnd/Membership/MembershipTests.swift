@@ -15,7 +15,7 @@ extension EndToEndTests {
             .timeLimit(.minutes(3)))
         func leaveAndRejoin() throws {
             try Cluster.runFormed(Cluster.Options(size: 4)) { cluster in
-                var (command, log) = cluster.witness("web")
+                var (command, log) = cluster.recorder("web")
                 try cluster.apply("  web: {command: \(command)}\n")
                 let run = try cluster.waitUntilRunning("web")
                 let holder = try cluster[run.host ?? ""]

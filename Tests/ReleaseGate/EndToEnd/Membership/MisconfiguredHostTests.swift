@@ -16,7 +16,7 @@ extension EndToEndTests {
             .timeLimit(.minutes(3)))
         func duplicateHostName() throws {
             try Cluster.runFormed(Cluster.Options(leaseSeconds: 3)) { cluster in
-                var (command, log) = cluster.witness("web")
+                var (command, log) = cluster.recorder("web")
                 try cluster.apply("  web: {command: \(command), hosts: {require: {zone: z1}}}\n")
                 let run = try cluster.waitUntilRunning("web")
                 let first = cluster.hosts[0]
@@ -165,7 +165,7 @@ extension EndToEndTests {
                     umount2(data, Int32(MNT_DETACH))
                 }
                 try cluster.start()
-                var (command, log) = cluster.witness("web")
+                var (command, log) = cluster.recorder("web")
                 try cluster.apply("  web: {command: \(command), hosts: {require: {zone: z1}}}\n")
                 let run = try cluster.waitUntilRunning("web")
 

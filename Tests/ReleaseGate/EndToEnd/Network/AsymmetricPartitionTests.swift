@@ -30,7 +30,7 @@ extension EndToEndTests.NetworkTests {
         func oneWayPartition(_ direction: BlockedDirection) throws {
             try Cluster.runFormed(Network.options()) { cluster in
                 let holder = cluster.hosts[0]
-                var jobs = try WitnessedJobs(cluster, ["web", "mail"], on: holder)
+                var jobs = try RecordedJobs(cluster, ["web", "mail"], on: holder)
                 let before = jobs.newest
                 let timing = TimeLimit()
                 let start = MonotonicClock.now()
@@ -89,7 +89,7 @@ extension EndToEndTests.NetworkTests {
             try Cluster.runFormed(Network.options()) { cluster in
                 let (holder, third) = (cluster.hosts[0], cluster.hosts[2])
                 let timing = TimeLimit()
-                var jobs = try WitnessedJobs(cluster, ["web", "mail"], on: holder)
+                var jobs = try RecordedJobs(cluster, ["web", "mail"], on: holder)
                 let before = jobs.newest
                 try cluster.network.cut(holder.name, third.name)
                 MonotonicClock.sleep(Network.leaseSeconds * 2.5)

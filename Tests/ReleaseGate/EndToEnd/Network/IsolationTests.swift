@@ -28,7 +28,7 @@ extension EndToEndTests.NetworkTests {
         func isolatedHolderFailsOver(_ cut: PartitionKind) throws {
             try Cluster.runFormed(Network.options()) { cluster in
                 let (holder, other) = (cluster.hosts[0], cluster.hosts[1])
-                var jobs = try WitnessedJobs(cluster, ["web", "mail"], on: holder)
+                var jobs = try RecordedJobs(cluster, ["web", "mail"], on: holder)
                 let before = jobs.newest
                 let timing = TimeLimit()
                 let start = MonotonicClock.now()
@@ -76,8 +76,8 @@ extension EndToEndTests.NetworkTests {
         }
 
         private func healAndVerify(
-            _ cluster: Cluster, _ holder: TestHost, _ jobs: inout WitnessedJobs,
-            _ before: [WitnessLog.Run], _ cut: PartitionKind
+            _ cluster: Cluster, _ holder: TestHost, _ jobs: inout RecordedJobs,
+            _ before: [RecorderLog.Run], _ cut: PartitionKind
         ) throws {
             let start = MonotonicClock.now()
             try cluster.network.heal()
@@ -100,10 +100,10 @@ extension EndToEndTests.NetworkTests {
             .timeLimit(.minutes(3)))
         func resumeAfterTotalOutage() throws {
             try Cluster.runFormed(Network.options()) { cluster in
-                var jobs = try WitnessedJobs(cluster, ["web", "mail"], on: cluster.hosts[2])
-                var log = cluster.witness("lock").log
+                var jobs = try RecordedJobs(cluster, ["web", "mail"], on: cluster.hosts[2])
+                var log = cluster.recorder("lock").log
                 let holder = try EndToEndTests.LockTests.LockProcess(
-                    ["k", "--on-lost", "freeze", "--", TestPrograms.witness, log.path],
+                    ["k", "--on-lost", "freeze", "--", TestPrograms.recorder, log.path],
                     at: cluster.hosts[2], cluster)
                 try MonotonicClock.wait(10, until: "the lock holder to start") {
                     log.readNewLines()
@@ -154,7 +154,7 @@ extension EndToEndTests.NetworkTests {
             .timeLimit(.minutes(3)))
         func resumeAfterShortPartition() throws {
             try Cluster.runFormed(Network.longLeaseOptions) { cluster in
-                var jobs = try WitnessedJobs(cluster, ["web"], on: cluster.hosts[0])
+                var jobs = try RecordedJobs(cluster, ["web"], on: cluster.hosts[0])
                 let before = jobs.newest
                 try cluster.network.isolate(cluster.hosts.map(\.name))
                 let start = MonotonicClock.now()

@@ -117,8 +117,8 @@ extension EndToEndTests.NetworkTests {
                       away: {command: [sleep, '1000'], hosts: {require: {host: h2}}}
                     """)
                 _ = try cluster.waitUntilRunning("away")
-                var jobs = try WitnessedJobs(cluster, ["web", "mail"], on: host)
-                var brief = try WitnessedJobs(
+                var jobs = try RecordedJobs(cluster, ["web", "mail"], on: host)
+                var brief = try RecordedJobs(
                     cluster, ["brief"], on: host, ["on_quorum_loss: kill"])
                 let file = scratch.path + "/jobs.yaml"
                 try TestFile.write(

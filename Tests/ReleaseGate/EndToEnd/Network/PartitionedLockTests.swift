@@ -16,10 +16,10 @@ extension EndToEndTests.NetworkTests {
         struct LockLossCase: Sendable, CustomTestStringConvertible {
             /// The value of the `--on-lost` option.
             var onLost: String
-            /// Extra options for the witness program.
+            /// Extra options for the recorder program.
             ///
-            /// The witness exits on SIGUSR1, and ignores SIGTERM if given `--ignore-term`.
-            var witness = ""
+            /// The recorder exits on SIGUSR1, and ignores SIGTERM if given `--ignore-term`.
+            var recorder = ""
             /// The expected exit status of `holdfast lock`.
             ///
             /// It is 74 unless the command exits by itself with its own status.
@@ -27,13 +27,13 @@ extension EndToEndTests.NetworkTests {
             var testDescription: String { self.onLost }
         }
 
-        /// Returns the arguments for a `holdfast lock` command that runs the witness program under
+        /// Returns the arguments for a `holdfast lock` command that runs the recorder program under
         /// the lock `key`.
         private static func lockArguments(
-            _ key: String, _ log: WitnessLog, _ options: [String] = [], witness: String = ""
+            _ key: String, _ log: RecorderLog, _ options: [String] = [], recorder: String = ""
         ) -> [String] {
-            [key] + options + ["--", TestPrograms.witness, log.path]
-                + witness.split(separator: " ").map(String.init)
+            [key] + options + ["--", TestPrograms.recorder, log.path]
+                + recorder.split(separator: " ").map(String.init)
         }
 
         @Test(
@@ -41,23 +41,23 @@ extension EndToEndTests.NetworkTests {
             .timeLimit(.minutes(3)),
             arguments: [
                 LockLossCase(onLost: "kill"), LockLossCase(onLost: "freeze"),
-                LockLossCase(onLost: "signal:TERM", witness: "--ignore-term"),
+                LockLossCase(onLost: "signal:TERM", recorder: "--ignore-term"),
                 LockLossCase(onLost: "signal:USR1", status: 42),
             ])
         func holderIsFenced(_ loss: LockLossCase) throws {
             try Cluster.runFormed(Network.options()) { cluster in
                 let (host, other) = (cluster.hosts[0], cluster.hosts[1])
-                var log = cluster.witness("lock").log
+                var log = cluster.recorder("lock").log
                 let holder = try LockProcess(
                     Self.lockArguments(
-                        "k", log, ["--on-lost", loss.onLost], witness: loss.witness),
+                        "k", log, ["--on-lost", loss.onLost], recorder: loss.recorder),
                     at: host, cluster)
                 try MonotonicClock.wait(10, until: "the holder to start") {
                     log.readNewLines()
                     return log.newest != nil
                 }
                 let next = try LockProcess(
-                    Self.lockArguments("k", log, witness: "--for 500"), at: other, cluster)
+                    Self.lockArguments("k", log, recorder: "--for 500"), at: other, cluster)
                 try MonotonicClock.wait(10, until: "one waiter") {
                     try cluster.whereis("k", at: host).lock?.waiters.count == 1
                 }
@@ -102,9 +102,9 @@ extension EndToEndTests.NetworkTests {
             .timeLimit(.minutes(3)))
         func frozenHolderResumes() throws {
             try Cluster.runFormed(Network.longLeaseOptions) { cluster in
-                var log = cluster.witness("lock").log
+                var log = cluster.recorder("lock").log
                 let holder = try LockProcess(
-                    Self.lockArguments("f", log, ["--on-lost", "freeze"], witness: "--for 5000"),
+                    Self.lockArguments("f", log, ["--on-lost", "freeze"], recorder: "--for 5000"),
                     at: cluster.hosts[0], cluster)
                 try MonotonicClock.wait(10, until: "the holder to start") {
                     log.readNewLines()

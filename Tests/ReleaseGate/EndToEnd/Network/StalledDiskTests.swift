@@ -19,7 +19,7 @@ extension EndToEndTests.NetworkTests {
         func holderDiskStalls() throws {
             try Cluster.runFormed(Network.options(canStall: true)) { cluster in
                 let holder = cluster.hosts[0]
-                var jobs = try WitnessedJobs(cluster, ["web", "mail"], on: holder)
+                var jobs = try RecordedJobs(cluster, ["web", "mail"], on: holder)
                 let before = jobs.newest
                 let disk = try #require(holder.disk)
                 let timing = TimeLimit()
@@ -68,7 +68,7 @@ extension EndToEndTests.NetworkTests {
         func minorityDiskStalls() throws {
             try Cluster.runFormed(Network.options(canStall: true)) { cluster in
                 let timing = TimeLimit()
-                var jobs = try WitnessedJobs(cluster, ["web", "mail"], on: cluster.hosts[0])
+                var jobs = try RecordedJobs(cluster, ["web", "mail"], on: cluster.hosts[0])
                 let before = jobs.newest
                 try cluster.hosts[2].disk?.stall()
                 try cluster.apply("  more: {command: [sleep, '1000']}\n")
@@ -94,7 +94,7 @@ extension EndToEndTests.NetworkTests {
         func majorityDisksStall() throws {
             try Cluster.runFormed(Network.options(canStall: true)) { cluster in
                 let holder = cluster.hosts[0]
-                var jobs = try WitnessedJobs(cluster, ["web", "mail"], on: holder)
+                var jobs = try RecordedJobs(cluster, ["web", "mail"], on: holder)
                 try cluster.apply("  lazy: {command: [sleep, '1000'], start: on-demand}\n")
                 for host in cluster.hosts[1...] { try host.disk?.stall() }
                 let failure = #expect(throws: APIFailure.self) {

@@ -19,7 +19,7 @@ extension EndToEndTests.NetworkTests {
             var generator = TestRandom()
             print("flapping: HOLDFAST_SEED=\(generator.seed)")
             try Cluster.runFormed(Network.options()) { cluster in
-                var jobs = try WitnessedJobs(cluster, ["web", "mail"], on: cluster.hosts[0])
+                var jobs = try RecordedJobs(cluster, ["web", "mail"], on: cluster.hosts[0])
                 let names = cluster.hosts.map(\.name)
                 let end = MonotonicClock.now() + Network.leaseSeconds * 2.5
                 while MonotonicClock.now() < end {
@@ -49,7 +49,7 @@ extension EndToEndTests.NetworkTests {
             .timeLimit(.minutes(3)))
         func lossyLinks() throws {
             try Cluster.runFormed(Network.options()) { cluster in
-                var jobs = try WitnessedJobs(cluster, ["web", "mail"], on: cluster.hosts[0])
+                var jobs = try RecordedJobs(cluster, ["web", "mail"], on: cluster.hosts[0])
                 try cluster.apply("  lazy: {command: [sleep, '1000'], start: on-demand}\n")
                 let before = jobs.newest
                 try cluster.network.set { _, _ in LinkConditions(loss: 0.2, delay: 0.05...0.2) }

@@ -17,7 +17,7 @@ extension EndToEndTests {
                 let status = try cluster.hosts[0].api.send(.status)
                 print("ordinary user: containment \(status.containment)")
                 #expect(status.containment == "cgroup" || !status.warnings.isEmpty)
-                var (command, log) = cluster.witness("web")
+                var (command, log) = cluster.recorder("web")
                 try cluster.apply("  web: {command: \(command), restart: {delay: 0s}}\n")
                 let first = try cluster.waitUntilRunning("web")
                 kill(try #require(first.pid), SIGKILL)

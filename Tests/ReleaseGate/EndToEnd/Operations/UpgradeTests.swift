@@ -21,7 +21,7 @@ extension EndToEndTests {
                 let new = try Release(version: Version.text, in: cluster.scratch)
                 for host in cluster.hosts { try old.install(on: host) }
                 try cluster.start()
-                var (command, log) = cluster.witness("web")
+                var (command, log) = cluster.recorder("web")
                 try cluster.apply("  web: {command: \(command)}\n")
                 let run = try cluster.waitUntilRunning("web")
                 try log.wait(for: run.token)

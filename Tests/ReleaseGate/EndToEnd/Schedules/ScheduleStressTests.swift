@@ -95,9 +95,9 @@ extension EndToEndTests {
             throws
         {
             let history = try cluster.hosts[0].api.send(EndpointRequest(.tickHistory, key))
-            let witness = TickLog(TestFile.read("\(directory)/\(key).ticks"))
-            #expect(witness.violations.isEmpty, "\(key): \(witness.violations)")
-            let runs = Dictionary(grouping: witness.runs) { $0.tick }
+            let recorder = TickLog(TestFile.read("\(directory)/\(key).ticks"))
+            #expect(recorder.violations.isEmpty, "\(key): \(recorder.violations)")
+            let runs = Dictionary(grouping: recorder.runs) { $0.tick }
             var counts: [String: UInt32] = [:]
             for tick in history.ticks {
                 counts[tick.outcome.rawValue, default: 0] += tick.count

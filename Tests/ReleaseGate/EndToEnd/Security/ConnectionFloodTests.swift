@@ -13,7 +13,7 @@ extension EndToEndTests {
             .timeLimit(.minutes(3)))
         func clusterSurvivesFlood() throws {
             try Cluster.runFormed { cluster in
-                var (command, log) = cluster.witness("web")
+                var (command, log) = cluster.recorder("web")
                 try cluster.apply("  web: {command: \(command)}\n")
                 let run = try cluster.waitUntilRunning("web")
                 try log.wait(for: run.token)

@@ -269,7 +269,7 @@ extension EndToEndTests {
                 func voterChangeCount() throws -> Int {
                     try first.api.send(.listEvents).events.count { $0.kind == "voters-changed" }
                 }
-                var jobs = try WitnessedJobs(cluster, ["w"], on: first)
+                var jobs = try RecordedJobs(cluster, ["w"], on: first)
                 let before = try voterChangeCount()
                 let invitation = try first.api.send(EndpointRequest(.invite).with(.uses, count))
                     .invitation

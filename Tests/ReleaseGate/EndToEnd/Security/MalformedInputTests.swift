@@ -40,7 +40,7 @@ extension EndToEndTests {
             let garbage = Self.malformedPayloads(&generator)
             // Each connection to the guard displaces the agent, which reconnects a second later.
             try Cluster.runFormed(Cluster.Options(leaseSeconds: 8)) { cluster in
-                var (command, log) = cluster.witness("web")
+                var (command, log) = cluster.recorder("web")
                 try cluster.apply("  web: {command: \(command)}\n")
                 let run = try cluster.waitUntilRunning("web")
                 let host = try cluster[run.host ?? ""]

@@ -10,7 +10,7 @@ import Testing
 extension EndToEndTests.NetworkTests {
     /// Runs the attacks and failures that an administrator would try before trusting a cluster.
     ///
-    /// The test uses CLI commands on hosts in separate network namespaces. A witness job runs
+    /// The test uses CLI commands on hosts in separate network namespaces. A recorder job runs
     /// throughout to detect overlapping runs.
     @Suite("Security scenario")
     struct SecurityScenarioTests {
@@ -21,7 +21,7 @@ extension EndToEndTests.NetworkTests {
             try Cluster.run(Cluster.Options(size: 4, leaseSeconds: 6, isNetworked: true)) {
                 cluster in
                 let first = try cluster.startUnjoined()
-                var jobs = try WitnessedJobs(cluster, ["w"], on: first)
+                var jobs = try RecordedJobs(cluster, ["w"], on: first)
                 let tokens = jobs.newest.map(\.token)
                 for step in [
                     Self.joinHosts, Self.tryBadInvitations, Self.tryBadKeys, Self.skewClocks,
@@ -196,8 +196,8 @@ extension EndToEndTests.NetworkTests {
             try move(cluster.hosts[1...1], to: 1)
             try Self.waitForAllVoters(cluster)
             try move(cluster.hosts[0...2], to: 2)
-            try MonotonicClock.wait(20, until: "the witness to be frozen") {
-                var log = cluster.witness("w").log
+            try MonotonicClock.wait(20, until: "the recorder to be frozen") {
+                var log = cluster.recorder("w").log
                 log.readNewLines()
                 return MonotonicClock.now() - (log.newest?.lastSeconds ?? 0) > 0.5
             }

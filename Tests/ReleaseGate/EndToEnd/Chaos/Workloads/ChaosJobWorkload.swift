@@ -9,11 +9,11 @@ import HoldfastAPI
 /// restart no job.
 final class ChaosJobWorkload: ChaosWorkload {
     private static let actions = ["freeze", "kill", "stop", ChaosJobWorkload.tree]
-    /// The key of a job whose witness is a child of the main process and runs in its own session.
+    /// The key of a job whose recorder is a child of the main process and runs in its own session.
     private static let tree = "tree"
 
     private let cluster: Cluster
-    private var logs: [String: WitnessLog] = [:]
+    private var logs: [String: RecorderLog] = [:]
     private var recoveryStartTime = 0.0
     /// The token of each job's newest run at the previous verification.
     private var lastTokens: [String: UInt64] = [:]
@@ -21,11 +21,11 @@ final class ChaosJobWorkload: ChaosWorkload {
     init(_ cluster: Cluster) throws {
         self.cluster = cluster
         for (index, action) in Self.actions.enumerated() {
-            let (command, log) = cluster.witness(action, "--every 20")
+            let (command, log) = cluster.recorder(action, "--every 20")
             self.logs[action] = log
             let preferredHost = cluster.hosts[index % cluster.hosts.count].name
             let isTree = action == Self.tree
-            let script = "setsid \(TestPrograms.witness) \(log.path) --every 20 & wait"
+            let script = "setsid \(TestPrograms.recorder) \(log.path) --every 20 & wait"
             try cluster.apply(
                 """
                   \(action):

@@ -3,11 +3,11 @@ import Testing
 @testable import ClusterHarness
 
 extension EndToEndTests {
-    /// Tests that `WitnessLog` detects each kind of violation, because other tests rely on it to
+    /// Tests that `RecorderLog` detects each kind of violation, because other tests rely on it to
     /// find overlapping runs.
-    @Suite("Witness log")
-    struct WitnessLogTests {
-        /// The lines of a witness log, and the number of violations that they contain.
+    @Suite("Recorder log")
+    struct RecorderLogTests {
+        /// The lines of a recorder log, and the number of violations that they contain.
         struct SampleLog: CustomTestStringConvertible {
             let title: String
             let lines: [String]
@@ -41,14 +41,14 @@ extension EndToEndTests {
         ]
 
         @Test(
-            "The witness log reports every sign of overlapping runs as a violation",
+            "The recorder log reports every sign of overlapping runs as a violation",
             arguments: Self.all)
         func detectsViolations(sample: SampleLog) throws {
             let scratch = try ScratchDirectory()
             defer { scratch.remove() }
-            let path = scratch.path + "/witness"
+            let path = scratch.path + "/recorder"
             try TestFile.write(sample.lines.joined(separator: "\n") + "\n", to: path)
-            var log = WitnessLog(path)
+            var log = RecorderLog(path)
             log.readNewLines()
             #expect(log.violations.count == sample.violations, "\(log.violations)")
             // Polling again does not count any line twice.

@@ -1,10 +1,10 @@
 import Glibc
 
-/// Reads the log that the witness jobs of one key append to, and detects runs that overlapped.
+/// Reads the log that the recorder jobs of one key append to, and detects runs that overlapped.
 ///
 /// Lines appear in the order in which they were written, across all processes. If two runs execute
 /// concurrently, a line with a lower token therefore follows a line with a higher token.
-struct WitnessLog {
+struct RecorderLog {
     struct Run: Equatable {
         var token: UInt64
         var host: String
@@ -15,7 +15,7 @@ struct WitnessLog {
         var lineCount: Int
         /// The longest interval between two lines of the run, in seconds.
         var longestGapSeconds = 0.0
-        /// The number of lines that the run wrote while an older witness still held the file lock.
+        /// The number of lines that the run wrote while an older recorder still held the file lock.
         var unlockedCount: Int
     }
 
@@ -50,7 +50,7 @@ struct WitnessLog {
     ///
     /// A run can be reported as running before it has written a line.
     mutating func wait(for token: UInt64?) throws {
-        try MonotonicClock.wait(15, until: "the witness of token \(token ?? 0) to begin") {
+        try MonotonicClock.wait(15, until: "the recorder of token \(token ?? 0) to begin") {
             self.readNewLines()
             return self.newest?.token ?? 0 >= token ?? 0
         }
@@ -61,7 +61,7 @@ struct WitnessLog {
         guard fields.count == 5, let token = UInt64(fields[0]), let process = Int32(fields[2]),
             let time = Int(fields[4])
         else {
-            self.violations.append("a line that no witness writes: '\(line)'")
+            self.violations.append("a line that no recorder writes: '\(line)'")
             return
         }
         let host = String(fields[1])

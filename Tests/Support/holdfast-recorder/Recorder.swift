@@ -3,21 +3,21 @@ import Glibc
 /// A test job that appends a line to a shared file every few milliseconds, so that tests can detect
 /// overlapping runs.
 ///
-///     witness FILE [--for MILLISECONDS] [--code N] [--every MILLISECONDS]
+///     recorder FILE [--for MILLISECONDS] [--code N] [--every MILLISECONDS]
 ///         [--ignore-term] [--headless]
 ///
 /// Each line has the form `TOKEN HOST PID WORD MICROSECONDS`, where the last field is
 /// `CLOCK_MONOTONIC`. Each line is appended with one write(2), so the file shows the order in which
-/// the lines were written. If two witnesses execute concurrently, a line with a lower token follows
+/// the lines were written. If two recorders execute concurrently, a line with a lower token follows
 /// a line with a higher token.
 ///
-/// The witness also tries to lock the file. It logs `unlocked` while the lock is held by an older
-/// witness that is frozen but not yet killed.
+/// The recorder also tries to lock the file. It logs `unlocked` while the lock is held by an older
+/// recorder that is frozen but not yet killed.
 ///
 /// With `--headless`, the main thread exits and a second thread does the work. SIGUSR1 makes the
 /// process exit with status 42.
 @main
-enum Witness {
+enum Recorder {
     static func main() {
         guard CommandLine.arguments.contains("--headless") else { return self.run() }
         var thread = pthread_t()
@@ -26,7 +26,7 @@ enum Witness {
         pthread_create(
             &thread, nil,
             { @Sendable _ in
-                Witness.run()
+                Recorder.run()
                 return nil
             }, nil)
         pthread_exit(nil)

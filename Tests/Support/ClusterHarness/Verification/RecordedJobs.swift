@@ -1,14 +1,14 @@
 import HoldfastAPI
 
-/// A set of witness jobs and their logs.
+/// A set of recorder jobs and their logs.
 ///
 /// Tests use it to check that no two runs of a key overlap while faults are injected.
-struct WitnessedJobs {
+struct RecordedJobs {
     let cluster: Cluster
     let keys: [String]
-    private var logs: [String: WitnessLog] = [:]
+    private var logs: [String: RecorderLog] = [:]
 
-    /// Applies one witness job for each key, and waits until all of them are running.
+    /// Applies one recorder job for each key, and waits until all of them are running.
     ///
     /// - Parameters:
     ///   - cluster: A cluster that has been formed.
@@ -22,7 +22,7 @@ struct WitnessedJobs {
         self.cluster = cluster
         self.keys = keys
         for key in keys {
-            let (command, log) = cluster.witness(key)
+            let (command, log) = cluster.recorder(key)
             self.logs[key] = log
             try cluster.apply(
                 """
@@ -36,24 +36,24 @@ struct WitnessedJobs {
         let tokens = try keys.compactMap { key in
             try cluster.waitUntilRunning(key, preferring: host.name).token
         }
-        try MonotonicClock.wait(15, until: "the witnesses to write their first lines") {
+        try MonotonicClock.wait(15, until: "the recorders to write their first lines") {
             try self.checkLogs()
             return self.newest.map(\.token) == tokens
         }
     }
 
     /// The latest run of each key, in the order of the keys.
-    var newest: [WitnessLog.Run] { self.keys.compactMap { self.logs[$0]?.newest } }
+    var newest: [RecorderLog.Run] { self.keys.compactMap { self.logs[$0]?.newest } }
 
     /// Returns, for each key, the first run with a higher token than its run in `earlier`.
-    func successors(of earlier: [WitnessLog.Run]) -> [WitnessLog.Run] {
+    func successors(of earlier: [RecorderLog.Run]) -> [RecorderLog.Run] {
         zip(self.keys, earlier).compactMap { key, run in
             self.logs[key]?.runs.first { $0.token > run.token }
         }
     }
 
     /// Returns the current state of the runs in `earlier`, in the order of the keys.
-    func currentState(of earlier: [WitnessLog.Run]) -> [WitnessLog.Run] {
+    func currentState(of earlier: [RecorderLog.Run]) -> [RecorderLog.Run] {
         zip(self.keys, earlier).compactMap { key, run in
             self.logs[key]?.runs.first { $0.token == run.token }
         }
