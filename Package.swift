@@ -505,7 +505,8 @@ if Context.environment["HOLDFAST_GATE"] != nil {
             "holdfast-mutants",
             [
                 "HoldfastCore", "HoldfastGuardCore", "HoldfastModelChecking", "HoldfastNode",
-                "HoldfastPaxos", "HoldfastRecords", "HoldfastSessions", "HoldfastSimulation",
+                "HoldfastPaxos", "HoldfastRecords", "HoldfastSequences", "HoldfastSessions",
+                "HoldfastSimulation",
             ], path: "Tests/ReleaseGate/Mutants"),
         .executableTarget(
             name: "holdfast-fuzz",

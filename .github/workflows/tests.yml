@@ -18,3 +18,17 @@ jobs:
     steps:
       - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
       - run: Tests/run
+
+  # These parts of the gate need no privileges, and are the first to go stale.
+  protocol:
+    runs-on: ubuntu-latest
+    timeout-minutes: 60
+    container:
+      image: swift:6.3-bookworm@sha256:b9e0e29363c4463ea1726ccc9d9b6a0b37ade2c8794dcec6e2c8fdcf1eef7a99
+      options: --init
+    steps:
+      - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
+      - run: Tests/Scripts/install-dependencies
+      - name: Compile the targets of the gate
+        run: HOLDFAST_GATE=1 Tests/Scripts/build --build-tests
+      - run: Tests/gate mutants models simulation

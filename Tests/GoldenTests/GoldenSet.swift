@@ -3,6 +3,8 @@ import Testing
 
 /// A file or directory in `Tests/Golden` that one test generates completely.
 enum GoldenSet: String, CaseIterable {
+    /// The gate's phase `models` generates this set.
+    case models
     case openAPI = "openapi.json"
     case records
     case simulator

@@ -33,7 +33,7 @@ extension MutationTest {
     private static var minorityDownTests: [MutationTest] {
         [
             Self.randomized(
-                .crashes, .p14BallotSkipsSilent, violates: [.boundedLatency], maxSeeds: 20),
+                .crashes, .p14BallotSkipsSilent, violates: [.boundedLatency]),
             Self.scenario(
                 .p14ReadSkipsSilent, "one voter lacks a value, and another is down",
                 configure: { $0.entryCount = 1 }

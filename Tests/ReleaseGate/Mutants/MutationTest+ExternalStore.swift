@@ -2,7 +2,7 @@ import HoldfastCore
 import HoldfastPaxos
 import HoldfastSimulation
 
-/// Mutation tests that run random simulations on an external store.
+/// Mutation tests that run simulations on an external store.
 extension MutationTest {
     static let externalStoreTests: [MutationTest] = [
         Self.onStore(
@@ -18,7 +18,9 @@ extension MutationTest {
         Self.onStore(.crashes, .v4PageFollowsSwap, violates: Self.lostRowInvariants),
         Self.onStore(.crashes, .v4RowsAreLoaded, violates: Self.lostRowInvariants),
         Self.onStore(.crashes, .v4LocalRowsNeverCount, violates: Self.lostRowInvariants),
-        Self.onStore(.members, .v5VersionRisesByTwo, violates: [.oneConfiguration]),
+        MutationTest(
+            .v5VersionRisesByTwo, .scenario("the voter dies as it starts to collect tombstones"),
+            violates: [.oneConfiguration], maxSeeds: 1, Self.takeOverDuringCollection(_:)),
         Self.onStore(
             .partitions, .v5TakeoverStartsQuarantine,
             violates: [.noExecutionAfterClose, .mutualExclusion]),
@@ -30,11 +32,25 @@ extension MutationTest {
         .durableBeforeReply, .oneConfiguration,
     ])
 
+    private static func takeOverDuringCollection(_ seed: UInt64) -> Violation? {
+        let configure = { (settings: inout SimulationSettings) in
+            settings = settings.on(.etcd)
+            settings.tombstoneThreshold = 3
+        }
+        return MutationScenario.run(seed, configure: configure) { scenario in
+            let voter = scenario.simulation.chosenConfiguration?.voters.first?.host
+            let host = scenario.simulation.names.firstIndex { $0 == voter } ?? 0
+            scenario.simulation.triggerTombstoneGC(on: host, thenWait: .zero)
+            scenario.simulation.killAgent(host)
+            scenario.simulation.run(for: .seconds(5))
+        }
+    }
+
     private static func onStore(
         _ profile: FaultProfile, _ mutant: Mutant, violates: Set<Violation.Rule>
     ) -> MutationTest {
         let kind = Kind.scenario("profile \(profile.rawValue) on a store")
-        return MutationTest(mutant, kind, violates: violates, maxSeeds: 1000) { seed in
+        return MutationTest(mutant, kind, violates: violates, maxSeeds: Self.searchLimit) { seed in
             var simulation = Simulation(profile.settings(seed: seed).on(.etcd))
             simulation.runToEnd()
             return simulation.violation

@@ -11,21 +11,21 @@ extension MutationTest {
     private static let lockProfileTests: [MutationTest] = [
         Self.randomized(.locks, .c4NoMoreThanPermits, violates: [.mutualExclusion]),
         Self.randomized(.locks, .c4FirstComeFirstServed, violates: [.linearizable]),
-        Self.randomized(.locks, .c4StalledLockAdvances, violates: [.liveness], maxSeeds: 40),
+        Self.randomized(.locks, .c4StalledLockAdvances, violates: [.liveness]),
         Self.randomized(
             .locks, .c8HolderExitsBeforeRelease,
-            violates: [.noExecutionAfterClose, .mutualExclusion], maxSeeds: 60),
+            violates: [.noExecutionAfterClose, .mutualExclusion]),
         Self.randomized(.locks, .c29NestedHolderKeepsLock, violates: [.noExecutionAfterClose]),
         Self.randomized(
-            .locks, .c29AdoptedHolderKeepsLock, violates: [.noExecutionAfterClose], maxSeeds: 200),
+            .locks, .c29AdoptedHolderKeepsLock, violates: [.noExecutionAfterClose]),
     ]
 
     /// Creates a mutation test that runs random simulations with the fault profile `profile`.
     static func randomized(
-        _ profile: FaultProfile, _ mutant: Mutant, violates: Set<Violation.Rule>,
-        maxSeeds limit: UInt64 = 10
+        _ profile: FaultProfile, _ mutant: Mutant, violates: Set<Violation.Rule>
     ) -> MutationTest {
-        MutationTest(mutant, .randomized(profile), violates: violates, maxSeeds: limit) { seed in
+        MutationTest(mutant, .randomized(profile), violates: violates, maxSeeds: Self.searchLimit) {
+            seed in
             var simulation = Simulation(profile.settings(seed: seed))
             simulation.runToEnd()
             return simulation.violation
@@ -44,7 +44,7 @@ extension MutationTest {
         Self.randomized(.crowd, .p1HighestRecord, violates: Self.lostWriteInvariants),
         Self.randomized(.crowd, .p2IncarnationInBallot, violates: [.oneBallotOneValue]),
         Self.randomized(
-            .crowd, .p2CachedBallotOnce, violates: Self.lostWriteInvariants, maxSeeds: 120),
+            .crowd, .p2CachedBallotOnce, violates: Self.lostWriteInvariants),
         Self.randomized(.crowd, .p3PrepareAbovePromise, violates: Self.lostWriteInvariants),
         Self.randomized(.crowd, .p3AcceptRespectsPromise, violates: Self.lostWriteInvariants),
         Self.randomized(.crowd, .p3RejectionIsNotAVote, violates: [.linearizable]),
@@ -54,13 +54,13 @@ extension MutationTest {
         Self.randomized(.crowd, .p5CeilingBeforePromise, violates: [.durableBeforeReply]),
         Self.randomized(.crashes, .p5CeilingBeforeNext, violates: [.durableBeforeReply]),
         Self.randomized(
-            .crashes, .p5CeilingAtStart, violates: Self.lostWriteInvariants, maxSeeds: 60),
+            .crashes, .p5CeilingAtStart, violates: Self.lostWriteInvariants),
         Self.randomized(
-            .crowd, .p6NextIsPromised, violates: Self.lostWriteInvariants, maxSeeds: 60),
+            .crowd, .p6NextIsPromised, violates: Self.lostWriteInvariants),
         Self.randomized(.crashes, .p7RetryAboveRejection, violates: [.liveness, .boundedLatency]),
-        Self.randomized(.crowd, .p7ForwardHasCounterLimit, violates: [.linearizable], maxSeeds: 60),
+        Self.randomized(.crowd, .p7ForwardHasCounterLimit, violates: [.linearizable]),
         Self.randomized(.crowd, .p8SameBallot, violates: [.linearizable]),
-        Self.randomized(.crowd, .p8RejectionBypassesCache, violates: [.linearizable], maxSeeds: 80),
+        Self.randomized(.crowd, .p8RejectionBypassesCache, violates: [.linearizable]),
         Self.randomized(.crowd, .p8RejectionNeedsChosenRecord, violates: [.linearizable]),
         Self.randomized(
             .crowd, .p9ReleaseByNonce,
@@ -75,18 +75,18 @@ extension MutationTest {
             .partitions, .s2CloseBlocksHeartbeats, violates: [.noAcknowledgmentAfterClose]),
         Self.randomized(.partitions, .s4HeartbeatArmsTimer, violates: [.noExecutionAfterClose]),
         Self.randomized(
-            .partitions, .s5MajorityAcknowledged, violates: [.noExecutionAfterClose], maxSeeds: 200),
+            .partitions, .s5MajorityAcknowledged, violates: [.noExecutionAfterClose]),
         Self.randomized(
             .partitions, .c1HolderIsClosed, violates: [.mutualExclusion, .noExecutionAfterClose]),
         Self.randomized(.partitions, .c2UnknownHoldingIsFreed, violates: [.liveness]),
-        Self.randomized(.partitions, .c2RecordsAreScanned, violates: [.liveness], maxSeeds: 60),
+        Self.randomized(.partitions, .c2RecordsAreScanned, violates: [.liveness]),
     ]
 
     private static let guardProfileTests: [MutationTest] = [
         Self.randomized(
-            .guards, .s10RetiredIsEmpty, violates: [.noExecutionAfterClose], maxSeeds: 200),
+            .guards, .s10RetiredIsEmpty, violates: [.noExecutionAfterClose]),
         Self.randomized(.guards, .g6WholeTree, violates: [.noExecutionAfterClose]),
         Self.randomized(
-            .guards, .g8OrphansAreKilled, violates: [.noExecutionAfterClose], maxSeeds: 120),
+            .guards, .g8OrphansAreKilled, violates: [.noExecutionAfterClose]),
     ]
 }

@@ -6,19 +6,18 @@ import HoldfastSimulation
 /// Mutation tests for membership changes and the selection of voters.
 extension MutationTest {
     static let membershipTests: [MutationTest] = [
+        MutationTest(
+            .m1FirstSuccessorStays, .scenario("a proposer dies before it learns its successor"),
+            violates: [.oneConfiguration], maxSeeds: 1, Self.proposeSecondSuccessor(_:)),
         Self.randomized(
-            .members, .m1FirstSuccessorStays, violates: [.oneConfiguration], maxSeeds: 200),
-        Self.randomized(
-            .members, .m4SealedIsSilent, violates: Self.lostWriteInvariants, maxSeeds: 60),
+            .members, .m4SealedIsSilent, violates: Self.lostWriteInvariants),
         Self.randomized(
             .members, .m5MajorityOfSources,
-            violates: Self.lostWriteInvariants.union([.replicaIsComplete]),
-            maxSeeds: 60),
+            violates: Self.lostWriteInvariants.union([.replicaIsComplete])),
         Self.randomized(
             .members, .m6CopyIsNotAVote,
-            violates: Self.lostWriteInvariants.union([.launchRequiresClaim]),
-            maxSeeds: 60),
-        Self.randomized(.members, .m7OneVersion, violates: Self.lostWriteInvariants, maxSeeds: 60),
+            violates: Self.lostWriteInvariants.union([.launchRequiresClaim])),
+        Self.randomized(.members, .m7OneVersion, violates: Self.lostWriteInvariants),
         MutationTest(
             .m11PrefetchIsComplete, .scenario("two hosts without disks are selected as voters"),
             violates: [.liveness], maxSeeds: 1, Self.promoteHostsWithoutDisks(_:)),
@@ -33,6 +32,20 @@ extension MutationTest {
             .scenario("a replaced voter returns, and its successor is selected"),
             violates: [.liveness], maxSeeds: 1, Self.promoteAbsentSuccessor(_:)),
     ]
+
+    private static func proposeSecondSuccessor(_ seed: UInt64) -> Violation? {
+        MutationScenario.run(seed, configure: { $0.initialMemberCount = 3 }) { scenario in
+            let names = scenario.simulation.names
+            let version = scenario.simulation.chosenConfiguration?.version
+            scenario.simulation.request(.setVoters(1, [names[2]]), on: 0)
+            scenario.require("a successor is chosen", within: .seconds(10)) {
+                $0.chosenConfiguration?.version != version
+            }
+            scenario.simulation.killAgent(0)
+            scenario.simulation.request(.setVoters(1, [names[1]]), on: 1)
+            scenario.simulation.run(for: .seconds(5))
+        }
+    }
 
     private static func readmitReplacedDirectory(_ seed: UInt64) -> Violation? {
         MutationScenario.run(seed, hosts: 4, configure: { $0.initialMemberCount = 3 }) { scenario in

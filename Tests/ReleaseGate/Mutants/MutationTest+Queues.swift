@@ -13,7 +13,7 @@ extension MutationTest {
             .c11AtMostOnceIsHeld, .c11AboveLastRun, .c12LossesAreBounded, .c28DependentsWait,
         ]
         return randomizedMutants.map {
-            Self.randomized(.queues, $0, violates: taskInvariants, maxSeeds: 60)
+            Self.randomized(.queues, $0, violates: taskInvariants)
         }
             + Self.slotTests + Self.stagingTests + Self.hostLossTests + Self.runTests
             + Self.pacingTests + Self.dependencyTests

@@ -20,19 +20,18 @@ extension MutationTest {
             .r8DueTicksAreUnknown, .r8SequencesAreHeld, .r8InvitationsAreRevoked, .r8JobsAreHeld,
         ]
         return repeating.map {
-            Self.randomized(.recovery, $0, violates: [.noRepeatAfterRecovery], maxSeeds: 60)
+            Self.randomized(.recovery, $0, violates: [.noRepeatAfterRecovery])
         }
             + [
                 Self.randomized(
-                    .recovery, .r8TasksAreHeld, violates: [.noRepeatAfterRecovery, .queuePolicy],
-                    maxSeeds: 60),
+                    .recovery, .r8TasksAreHeld, violates: [.noRepeatAfterRecovery, .queuePolicy]),
                 Self.randomized(
                     .recovery, .r6SessionsAreClosed,
-                    violates: [.noRunSurvivesRecovery, .noExecutionAfterClose], maxSeeds: 60),
+                    violates: [.noRunSurvivesRecovery, .noExecutionAfterClose]),
                 Self.randomized(
-                    .recovery, .r7BaseFromClock, violates: [.tokensIncrease], maxSeeds: 60),
+                    .recovery, .r7BaseFromClock, violates: [.tokensIncrease]),
                 Self.randomized(
-                    .recovery, .r7OperatorTokenIsObeyed, violates: [.tokensIncrease], maxSeeds: 60),
+                    .recovery, .r7OperatorTokenIsObeyed, violates: [.tokensIncrease]),
                 Self.randomized(
                     .recovery, .r5AllPagesOfOneSnapshot, violates: [.backupIsPointInTime]),
             ]

@@ -30,7 +30,7 @@ extension MutationTest {
                 return !host.storesValue
             },
             Self.randomized(
-                .members, .r10GapIsNoticed, violates: [.replicaIsComplete], maxSeeds: 60),
+                .members, .r10GapIsNoticed, violates: [.replicaIsComplete]),
             Self.unit(
                 .r10OldRowsStay, "a state transfer starts without clearing the disk", .linearizable
             ) {

@@ -10,7 +10,7 @@ extension MutationTest {
             Self.scenario(
                 .p7ForwardIsDeduplicated, "contention with duplicated messages",
                 violates: Self.lostWriteInvariants,
-                maxSeeds: 20
+                maxSeeds: Self.searchLimit
             ) {
                 $0.simulation.plan.duplication = 0.9
                 $0.simulation.plan.longDelay = .seconds(40)
@@ -19,7 +19,7 @@ extension MutationTest {
             Self.scenario(
                 .p7ForwardChecksIncarnation,
                 "contention with agent crashes and duplicated messages",
-                violates: Self.lostWriteInvariants, maxSeeds: 20
+                violates: Self.lostWriteInvariants, maxSeeds: Self.searchLimit
             ) {
                 $0.simulation.plan.duplication = 0.9
                 $0.simulation.plan.longDelay = .seconds(5)
@@ -39,7 +39,7 @@ extension MutationTest {
             },
             Self.scenario(
                 .p8ReadPrecedesPrepare, "contention with delayed messages",
-                violates: Self.lostWriteInvariants, maxSeeds: 60
+                violates: Self.lostWriteInvariants, maxSeeds: Self.searchLimit
             ) {
                 $0.simulation.plan.longDelays = 0.2
                 $0.simulation.plan.longDelay = .milliseconds(300)

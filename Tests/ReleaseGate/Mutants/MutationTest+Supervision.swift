@@ -16,10 +16,10 @@ extension MutationTest {
             $0.simulation.run(for: .seconds(16))
         },
         Self.randomized(
-            .supervision, .g3FrozenJobIsNotJudged, violates: [.truthfulSupervision], maxSeeds: 60),
+            .supervision, .g3FrozenJobIsNotJudged, violates: [.truthfulSupervision]),
         Self.randomized(.supervision, .c16ReadyIsReported, violates: [.truthfulSupervision]),
         Self.randomized(
-            .supervision, .c30JobCannotDenyItsStart, violates: [.truthfulSupervision], maxSeeds: 60),
+            .supervision, .c30JobCannotDenyItsStart, violates: [.truthfulSupervision]),
         Self.randomized(.supervision, .c17StartWaits, violates: [.dependenciesAreMet]),
         Self.supervised(.c15FailingJobMoves, "a job fails on its preferred host", .jobFindsHost) {
             $0.declare(1, on: 0, .init(.exits, on: [0]))

@@ -9,7 +9,7 @@ extension MutationTest {
             Self.randomized(.schedules, .c7TickAfterLast, violates: [.oneOutcomePerTick]),
             Self.randomized(.schedules, .c7MissedTickIsRecorded, violates: [.oneOutcomePerTick]),
             Self.randomized(
-                .schedules, .c7LostTickObeysPolicy, violates: [.oneOutcomePerTick], maxSeeds: 40),
+                .schedules, .c7LostTickObeysPolicy, violates: [.oneOutcomePerTick]),
             Self.tickScenario(
                 .c7PauseHolds, "a job is paused at the moment of a tick",
                 Self.pauseRacesWithTick(_:)),

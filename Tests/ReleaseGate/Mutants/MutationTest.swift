@@ -41,6 +41,12 @@ struct MutationTest: Sendable {
         let violation: Violation
     }
 
+    /// The number of seeds for a random search.
+    ///
+    /// Any change of the protocol moves the seeds that detect a mutant, so this is far above the
+    /// usual need. Only a mutant that survives pays for it.
+    static let searchLimit: UInt64 = 500
+
     let mutant: Mutant
     let kind: Kind
     /// The invariants that may detect the mutant.
@@ -62,17 +68,6 @@ struct MutationTest: Sendable {
         self.trial = trial
     }
 
-    /// Seeds that detected a mutant after a long search, and are therefore tried first.
-    ///
-    /// An outdated entry costs only one extra simulation.
-    private static let likelySeeds: [Mutant: UInt64] = [
-        .c2RecordsAreScanned: 11, .g8OrphansAreKilled: 15, .m1FirstSuccessorStays: 182,
-        .n2HigherBallot: 194, .n4HostNumberIsReplicated: 13, .n6LostIsNotReturned: 13,
-        .n9ReachableBothWays: 38,
-        .p2CachedBallotOnce: 14, .p8ReadPrecedesPrepare: 19, .p8RejectionBypassesCache: 29,
-        .v5VersionRisesByTwo: 637,
-    ]
-
     /// Runs the trial with the mutant enabled, seed by seed, until an invariant is violated.
     ///
     /// - Returns: The first violation, or `nil` if no seed up to `maxSeeds` produces one.
@@ -80,7 +75,7 @@ struct MutationTest: Sendable {
     /// A run ends at its first violation, which may hide the expected one. The search then continues.
     func detectMutant() -> Detection? {
         var unexpected: Detection?
-        for seed in [Self.likelySeeds[self.mutant]].compactMap(\.self) + (1...self.maxSeeds) {
+        for seed in 1...self.maxSeeds {
             guard let violation = self.runWithMutant(seed) else { continue }
             let detection = Detection(seed: seed, violation: violation)
             if self.expectedInvariants.contains(violation.rule) { return detection }

@@ -1,29 +1,31 @@
+import Foundation
 import HoldfastModelChecking
 import HoldfastSessions
 import Testing
 
 /// Checks the invariants of the production state machines in every state of small finite models.
 ///
-/// The tests assert each model's state count and maximum depth, so that a model cannot shrink
-/// unnoticed. These numbers change when a state machine gains or loses states, or when a model
-/// gains or loses steps. The failure message shows the new numbers. Before you update them,
-/// determine the cause. If a number decreased, explain in the commit message why no coverage was
-/// lost.
+/// `Tests/Golden/models` records each model's state count and maximum depth, so that a model cannot
+/// shrink unnoticed. These numbers change when a state machine gains or loses states, or when a model
+/// gains or loses steps. If a number decreased, explain in the commit message why no coverage was lost.
 @Suite("Model checks of the protocol")
 struct ProtocolModelTests {
-    struct StateSpaceSize: Equatable, CustomStringConvertible {
-        let states: Int
-        let depth: Int
-
-        var description: String { "\(self.states) states, depth \(self.depth)" }
-    }
-
-    private static func verify<Model: FiniteModel>(_ model: Model) -> StateSpaceSize {
-        var checker = ModelChecker(model)
-        let result = checker.search(stateLimit: 1_000_000)
-        #expect(result.violation == nil)
-        #expect(result.isComplete)
-        return StateSpaceSize(states: result.states, depth: result.depth)
+    /// Checks the models, and compares their sizes with the golden file `name` or updates it.
+    private static func verify(_ name: String, _ models: [(String, some FiniteModel)]) throws {
+        var text = ""
+        for (label, model) in models {
+            var checker = ModelChecker(model)
+            let result = checker.search(stateLimit: 1_000_000)
+            #expect(result.violation == nil)
+            try #require(result.isComplete)
+            text += "\(label): \(result.states) states, depth \(result.depth)\n"
+        }
+        let file = URL(filePath: #filePath + "/../../../../Golden/models/\(name).txt").standardized
+        if ProcessInfo.processInfo.environment["HOLDFAST_UPDATE_GOLDEN"] == "1" {
+            try Data(text.utf8).write(to: file)
+        }
+        let stored = try String(contentsOf: file, encoding: .utf8)
+        #expect(text == stored, "If this is intended, run 'Tests/gate models --update-golden'.")
     }
 
     private static func findViolation<Model: FiniteModel>(_ model: Model) -> ModelCheckResult
@@ -34,52 +36,32 @@ struct ProtocolModelTests {
     }
 
     @Test("Registers satisfy I3, I4 and I5 under message loss, duplication and restarts")
-    func registers() {
-        let sizes = PaxosModel.Bounds.small.map { Self.verify(PaxosModel($0.bounds)) }
-        #expect(
-            sizes == [
-                StateSpaceSize(states: 60_131, depth: 25),
-                StateSpaceSize(states: 138_105, depth: 29),
-            ])
+    func registers() throws {
+        try Self.verify(
+            "registers", PaxosModel.Bounds.small.map { ($0.name, PaxosModel($0.bounds)) })
     }
 
     @Test("Reconfiguration satisfies I3 and I4 under delays and restarts")
-    func reconfiguration() {
-        let sizes = ReconfigurationModel.Bounds.small.map {
-            Self.verify(ReconfigurationModel($0.bounds))
-        }
-        #expect(
-            sizes == [
-                StateSpaceSize(states: 16_807, depth: 16),
-                StateSpaceSize(states: 55_079, depth: 29),
-                StateSpaceSize(states: 3831, depth: 14), StateSpaceSize(states: 41_311, depth: 16),
-            ])
+    func reconfiguration() throws {
+        try Self.verify(
+            "reconfiguration",
+            ReconfigurationModel.Bounds.small.map { ($0.name, ReconfigurationModel($0.bounds)) })
     }
 
     @Test("Sessions satisfy I6 and I7 under delays, closes, write-backs and lost timers")
-    func sessions() {
-        let sizes = SessionModel.Bounds.small.map { Self.verify(SessionModel($0.bounds)) }
-        #expect(
-            sizes == [
-                StateSpaceSize(states: 64_653, depth: 20),
-                StateSpaceSize(states: 76_904, depth: 24),
-                StateSpaceSize(states: 74_046, depth: 20),
-            ])
+    func sessions() throws {
+        try Self.verify(
+            "sessions", SessionModel.Bounds.small.map { ($0.name, SessionModel($0.bounds)) })
     }
 
     @Test("Claims satisfy I1, I2, I6 and I8 under delays, session closes and restarts")
-    func claims() {
-        let sizes = ClaimModel.Bounds.small.map { Self.verify(ClaimModel($0.bounds)) }
-        #expect(
-            sizes == [
-                StateSpaceSize(states: 128_467, depth: 32),
-                StateSpaceSize(states: 14_050, depth: 25),
-            ])
+    func claims() throws {
+        try Self.verify("claims", ClaimModel.Bounds.small.map { ($0.name, ClaimModel($0.bounds)) })
     }
 
     @Test("Sequence views satisfy N3, N4 and N6 when three hosts split and merge")
-    func views() {
-        #expect(Self.verify(SequenceModel.split) == StateSpaceSize(states: 148_153, depth: 32))
+    func views() throws {
+        try Self.verify("sequences", [("one split", SequenceModel.split)])
     }
 
     // MARK: - Bugs that the checker must detect

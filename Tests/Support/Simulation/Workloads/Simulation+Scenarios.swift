@@ -27,7 +27,9 @@ extension Simulation {
     ///
     /// The settings need a small `tombstoneThreshold` and `tombstoneGCInterval`. The simulation
     /// fails if no collection occurs.
-    package mutating func triggerTombstoneGC(on host: Int) {
+    package mutating func triggerTombstoneGC(
+        on host: Int, thenWait pause: Duration = .milliseconds(500)
+    ) {
         let version = self.chosenConfiguration?.version ?? 0
         for _ in 0..<max(self.settings.tombstoneThreshold + 1, 2 * self.names.count) {
             let entry = Self.entry(1000 + self.uniqueCounter)
@@ -39,6 +41,6 @@ extension Simulation {
             $0.chosenConfiguration?.version ?? 0 > version
         }
         if !isCollected, self.violation == nil { self.fail("no tombstone collection occurred") }
-        self.run(for: .milliseconds(500))
+        self.run(for: pause)
     }
 }
