@@ -30,7 +30,7 @@ func module(
 func cModule(_ location: String, exclude: [String] = []) -> Target {
     .target(
         name: name(at: location), path: "Sources/\(location)", exclude: exclude,
-        cSettings: [.unsafeFlags(["-Wall", "-Wextra", "-Werror"])])
+        cSettings: [.unsafeFlags(["-Wall", "-Wextra"] + (isStrict ? ["-Werror"] : []))])
 }
 
 func systemLibrary(_ location: String, pkgConfig: String? = nil, apt package: String) -> Target {
@@ -562,4 +562,8 @@ if let selection = Context.environment["HOLDFAST_TESTS"] {
         let targets = (product as? Product.Executable)?.targets ?? [product.name]
         return !needed.isSuperset(of: targets)
     }
+}
+
+if isStrict, package.targets.contains(where: \.isTest) {
+    package.targets.append(.testTarget(name: "Anchor", path: "Tests/Support/EntryPoint/Anchor"))
 }
