@@ -241,7 +241,7 @@ extension TransportTests {
             try await a.stop()
         }
 
-        @Test("Reconnection attempts back off, but happen at least once per second")
+        @Test("Reconnection attempts back off, but happen at least once per second", .timed)
         func backoff() async throws {
             let timeLimit = TimeLimit()
             let listener = try RawSocket(listeningAt: 0)
@@ -263,7 +263,7 @@ extension TransportTests {
             try await a.stop()
         }
 
-        @Test("A peer that connects is dialed back immediately, regardless of the backoff")
+        @Test("A peer that connects is dialed back immediately, regardless of the backoff", .timed)
         func immediateDialBack() async throws {
             let timeLimit = TimeLimit()
             // The extra rounds exist only to check the time limit, which only the release gate

@@ -267,7 +267,7 @@ struct ClientLockTests {
         }
     }
 
-    @Test("A zero or elapsed timeout throws a busy error and leaves no waiter behind")
+    @Test("A zero or elapsed timeout throws a busy error and leaves no waiter behind", .timed)
     func busy() async throws {
         try await Self.withClient { server, holdfast in
             let (isHeld, mayFinish) = (AsyncLatch(), AsyncLatch())

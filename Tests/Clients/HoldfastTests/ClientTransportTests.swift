@@ -29,7 +29,8 @@ struct ClientTransportTests {
     }
 
     @Test(
-        "A call's timeout applies if the agent hangs, regardless of the client's timeout", .gateOnly
+        "A call's timeout applies if the agent hangs, regardless of the client's timeout", .timed,
+        .gateOnly
     )
     func perCallTimeout() async throws {
         let timeLimit = TimeLimit()
@@ -78,7 +79,7 @@ struct ClientTransportTests {
         #expect(outcomeCounts == ["503": 500])
     }
 
-    @Test("Connecting to a full listen backlog respects timeouts and cancellation")
+    @Test("Connecting to a full listen backlog respects timeouts and cancellation", .timed)
     func fullListenBacklog() async throws {
         let timeLimit = TimeLimit()
         let server = try UnresponsiveServer(backlog: 0)

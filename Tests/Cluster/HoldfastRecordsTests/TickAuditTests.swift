@@ -186,7 +186,7 @@ struct TickAuditTests {
         #expect(audit.findings.isEmpty && audit.uncomputed == 1)
     }
 
-    @Test("A year of missed ticks is audited quickly, and later ticks are still checked")
+    @Test("A year of missed ticks is audited quickly, and later ticks are still checked", .timed)
     func largeRanges() throws {
         let timeLimit = TimeLimit()
         let year: Int64 = 31_536_000

@@ -13,7 +13,7 @@ import Testing
 @Suite("Guard smoke tests", .serialized)
 struct GuardSmokeTests: GuardSuite {
     @Test(
-        "The guard runs a child and reports its output, exit status and run time",
+        "The guard runs a child and reports its output, exit status and run time", .timed,
         arguments: containmentClasses)
     func childOutputAndExitAreReported(_ containment: Containment) throws {
         let timeLimit = TimeLimit()
@@ -142,6 +142,7 @@ struct GuardSmokeTests: GuardSuite {
 
     @Test(
         "G3: Without a renewal a run is frozen at the deadline, and the next renewal thaws it",
+        .timed,
         arguments: containmentClasses)
     func runIsFrozenAndThawed(_ containment: Containment) throws {
         let timeLimit = TimeLimit()
@@ -171,7 +172,7 @@ struct GuardSmokeTests: GuardSuite {
     }
 
     @Test(
-        "G3: A run with the action `kill` or `stop` is dead soon after the deadline",
+        "G3: A run with the action `kill` or `stop` is dead soon after the deadline", .timed,
         arguments: containmentClasses, [LeaseDeadlinePolicy.kill, .stop])
     func runIsKilledAtDeadline(_ containment: Containment, _ action: LeaseDeadlinePolicy) throws {
         let timeLimit = TimeLimit()

@@ -2,6 +2,6 @@ import Testing
 
 /// The parent suite of all tests that run agents, guards and jobs as real processes.
 ///
-/// The tests run serially, because they measure durations and each one keeps three hosts busy.
+/// The tests of one process run serially, because they block their threads and share its network.
 @Suite("End to end", .serialized)
 enum EndToEndTests {}

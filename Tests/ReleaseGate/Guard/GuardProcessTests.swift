@@ -204,7 +204,7 @@ struct GuardProcessTests: GuardSuite {
     // MARK: - Stopping
 
     @Test(
-        "A child that ignores SIGTERM is killed after its grace period",
+        "A child that ignores SIGTERM is killed after its grace period", .timed,
         arguments: containmentClasses)
     func childIgnoringSIGTERMIsKilled(_ containment: Containment) throws {
         let timeLimit = TimeLimit()

@@ -245,7 +245,7 @@ struct GuardReexecTests: GuardSuite {
     // MARK: - Deadlines
 
     @Test(
-        "G3: The re-executed guard enforces the deadline, even immediately after the exec",
+        "G3: The re-executed guard enforces the deadline, even immediately after the exec", .timed,
         arguments: containmentClasses, [400, 130, 60])
     func deadlineIsEnforcedAfterReexec(_ containment: Containment, _ remainingMilliseconds: Int)
         throws

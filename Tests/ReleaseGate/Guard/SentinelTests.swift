@@ -87,7 +87,7 @@ struct SentinelTests {
         #expect(!harness.log.contains("starting a new one"), "\(harness.log)")
     }
 
-    @Test("G3: The guard waits for a sentinel that does not read only until the timeout")
+    @Test("G3: The guard waits for a sentinel that does not read only until the timeout", .timed)
     func sendToStoppedSentinelTimesOut() throws {
         let sentinel = try Sentinel(killing: Self.noProcesses)
         defer { sentinel.stop() }

@@ -24,8 +24,13 @@ package struct TimeLimit {
 
     /// Starts to observe the machine's load.
     ///
-    /// Create the value just before the timed operation.
-    package init() {}
+    /// Create the value just before the timed operation, in a test that has the trait `.timed`.
+    package init(sourceLocation: SourceLocation = #_sourceLocation) {
+        if Test.current?.traits.contains(where: { $0 is TimedTrait }) != true {
+            Issue.record(
+                "a test with a time limit needs the trait .timed", sourceLocation: sourceLocation)
+        }
+    }
 
     /// Records an issue unless `seconds` is below `limit`, which is also in seconds.
     package func expect(

@@ -70,7 +70,7 @@ struct GuardConnectionManagerTests {
 
     private struct AcceptTimeout: Error {}
 
-    @Test("G7: The agent reconnects at once if the guard re-executes just after connecting")
+    @Test("G7: The agent reconnects at once if the guard re-executes just after connecting", .timed)
     func immediateReconnect() throws {
         // Waiting to confirm that the guard is dead would exceed this time limit.
         let timing = TimeLimit()

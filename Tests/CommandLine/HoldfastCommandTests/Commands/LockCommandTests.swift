@@ -274,7 +274,8 @@ struct LockCommandTests {
     // MARK: - Unresponsive agent
 
     @Test(
-        "A timeout applies even if the agent hangs, and an unknown outcome is reported", .gateOnly,
+        "A timeout applies even if the agent hangs, and an unknown outcome is reported", .timed,
+        .gateOnly,
         arguments: [
             (["kv", "get", "k", "--timeout", "300ms"], Int32(69), "timed out after"),
             (["kv", "put", "k", "v", "--timeout", "300ms"], 75, "the agent may still carry out"),
@@ -296,7 +297,7 @@ struct LockCommandTests {
         #expect(result.errorOutput.contains(text), "\(result.errorOutput)")
     }
 
-    @Test("A timeout applies even if the agent's listen backlog is full")
+    @Test("A timeout applies even if the agent's listen backlog is full", .timed)
     func timeoutWithFullBacklog() throws {
         let timeLimit = TimeLimit()
         let server = try UnresponsiveServer(backlog: 0)

@@ -55,7 +55,7 @@ struct TimeoutTests {
         case hungTLS
     }
 
-    @Test("Every command ends soon after its timeout", .gateOnly, arguments: Fault.allCases)
+    @Test("Every command ends soon after its timeout", .timed, .gateOnly, arguments: Fault.allCases)
     func timeoutHolds(fault: Fault) throws {
         let directory = "/tmp/holdfast-timeout-\(getpid())"
         try FileManager.default.createDirectory(

@@ -94,16 +94,14 @@ struct ChaosRunner {
         // fault has stalled.
         for undo in reverts.reversed() { try undo() }
         if losesData { for workload in self.workloads { workload.dataLossEnded() } }
-        let timing = TimeLimit()
+        let timing = self.settings.checksTiming ? TimeLimit() : nil
         let recovery = try self.waitForRecovery(mayLoseVoter: plan.mayLoseVoter)
         let isUndisturbed = plan.isHarmless && self.settings.checksTiming
         for workload in self.workloads { try workload.verify(isUndisturbed: isUndisturbed) }
         report.finishRound(recovery, limit: Self.recoveryLimitSeconds)
-        if self.settings.checksTiming {
-            timing.expect(
-                recovery.seconds, below: Self.recoveryLimitSeconds,
-                "recovery in \(report.currentRound) (HOLDFAST_SEED=\(self.settings.seed))")
-        }
+        timing?.expect(
+            recovery.seconds, below: Self.recoveryLimitSeconds,
+            "recovery in \(report.currentRound) (HOLDFAST_SEED=\(self.settings.seed))")
         return recovery.hasLostVoter
     }
 

@@ -21,17 +21,24 @@ extension EndToEndTests {
             On an idle machine, all guarantees hold and hosts recover within T + 2 s (C1, C3, \
             C7, D2, D4, G3, G8, P1, S6)
             """,
-            arguments: [3, 1])
+            .timed, arguments: [3, 1])
         func idle(hostCount: Int) throws {
             try Self.run(hostCount: hostCount, checksTiming: ReleaseGate.enforcesLimits)
         }
 
         @Test("On an overloaded machine, all safety guarantees hold", arguments: [3, 1])
         func underLoad(hostCount: Int) throws {
-            // Start two busy loops for each CPU. Each loop exits when this process does.
-            let loops = try (0..<2 * sysconf(Int32(_SC_NPROCESSORS_ONLN))).map { _ in
-                try ChildProcess(
-                    ["/bin/sh", "-c", "while kill -0 $PPID; do :; done"], output: "/dev/null")
+            // The loops keep at least two tasks runnable for each CPU, and rest while other work does
+            // that. Each loop exits when this process does.
+            let load = 2 * sysconf(Int32(_SC_NPROCESSORS_ONLN))
+            let script = """
+                while kill -0 $PPID; do
+                    read -r _ _ _ tasks _ </proc/loadavg
+                    [ "${tasks%/*}" -le \(load + 1) ] || sleep 0.1
+                done
+                """
+            let loops = try (0..<load).map { _ in
+                try ChildProcess(["/bin/sh", "-c", script], output: "/dev/null")
             }
             defer { for loop in loops { loop.kill() } }
             try Self.run(hostCount: hostCount, checksTiming: false)

@@ -13,7 +13,7 @@ extension EndToEndTests {
         }
 
         @Test(
-            "G10, S10: All processes of a job die before another host starts it",
+            "G10, S10: All processes of a job die before another host starts it", .timed,
             arguments: Victims.allCases)
         func failover(_ victims: Victims) throws {
             try Cluster.runFormed { cluster in

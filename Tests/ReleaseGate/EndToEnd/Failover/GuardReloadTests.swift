@@ -12,6 +12,7 @@ extension EndToEndTests {
     struct GuardReloadTests {
         @Test(
             "A guard re-executes on SIGHUP without restarting jobs or ending the session (G7)",
+            .timed,
             .timeLimit(.minutes(3)), arguments: ["cgroup", "subreaper", "group"])
         func jobSurvivesReloads(_ containment: String) throws {
             try Cluster.runFormed(.init(leaseSeconds: 3, containment: containment)) { cluster in

@@ -12,7 +12,7 @@ extension EndToEndTests {
             """
             All hosts agree where a job runs, and it fails over with a higher token (C1, P8, \
             P12, S2)
-            """,
+            """, .timed,
             .timeLimit(.minutes(3)))
         func failoverAfterHostCrash() throws {
             try Cluster.runFormed { cluster in
@@ -50,6 +50,7 @@ extension EndToEndTests {
 
         @Test(
             "A killed job restarts within milliseconds if its restart delay is zero (C3, G6)",
+            .timed,
             .timeLimit(.minutes(3)))
         func immediateRestart() throws {
             try Cluster.runFormed { cluster in

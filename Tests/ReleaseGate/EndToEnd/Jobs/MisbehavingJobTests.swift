@@ -72,7 +72,7 @@ extension EndToEndTests {
         }
 
         @Test(
-            "Stopping a job kills all its processes and records its exit (G6)",
+            "Stopping a job kills all its processes and records its exit (G6)", .timed,
             .timeLimit(.minutes(3)), arguments: ["cgroup", "subreaper"])
         func stopKillsProcessTree(_ containment: String) throws {
             try #require(containment != "cgroup" || Privileges.canCreateCgroups)
@@ -129,6 +129,7 @@ extension EndToEndTests {
 
         @Test(
             "A job that floods its output neither fills the disk nor blocks itself or the agent",
+            .timed,
             .timeLimit(.minutes(3)))
         func outputFlood() throws {
             try Cluster.runFormed(Cluster.Options(size: 1)) { cluster in

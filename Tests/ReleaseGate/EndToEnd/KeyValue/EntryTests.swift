@@ -289,6 +289,7 @@ extension EndToEndTests {
 
         @Test(
             "Without a quorum, each --no-quorum mode reports its outcome, and retry waits (P9)",
+            .timed,
             .timeLimit(.minutes(3)))
         func noQuorum() throws {
             try Cluster.runFormed { cluster in

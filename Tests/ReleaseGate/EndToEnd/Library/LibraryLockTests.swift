@@ -167,6 +167,7 @@ extension EndToEndTests {
 
         @Test(
             "G3: Without a quorum, the holder is killed at the deadline and no lock is granted",
+            .timed,
             .timeLimit(.minutes(3)))
         func quorumLoss() throws {
             try Cluster.runFormed { cluster in

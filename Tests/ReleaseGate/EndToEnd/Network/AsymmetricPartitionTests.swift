@@ -25,7 +25,7 @@ extension EndToEndTests.NetworkTests {
             """
             A host that can only send or only receive freezes its jobs, and they fail over (S5, \
             S9)
-            """,
+            """, .timed,
             .timeLimit(.minutes(3)), arguments: BlockedDirection.allCases)
         func oneWayPartition(_ direction: BlockedDirection) throws {
             try Cluster.runFormed(Network.options()) { cluster in
@@ -83,7 +83,7 @@ extension EndToEndTests.NetworkTests {
             """
             A holder that one peer can reach keeps its jobs, and the third host controls them \
             (S3, P10)
-            """,
+            """, .timed,
             .timeLimit(.minutes(3)))
         func partialPartition() throws {
             try Cluster.runFormed(Network.options()) { cluster in

@@ -23,7 +23,7 @@ extension EndToEndTests.NetworkTests {
             """
             An isolated host freezes its jobs in time, they fail over, and both sides report it \
             (S6, C1)
-            """,
+            """, .timed,
             .timeLimit(.minutes(3)), arguments: PartitionKind.allCases)
         func isolatedHolderFailsOver(_ cut: PartitionKind) throws {
             try Cluster.runFormed(Network.options()) { cluster in

@@ -102,6 +102,7 @@ extension EndToEndTests.NetworkTests {
 
         @Test(
             "Every command promptly reports the missing quorum in its output and exit status",
+            .timed,
             .timeLimit(.minutes(3)))
         func commandsReportNoQuorum() throws {
             // Use the same deadline as the other tests, but allow more time to kill a job before

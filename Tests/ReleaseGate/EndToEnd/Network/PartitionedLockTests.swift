@@ -38,6 +38,7 @@ extension EndToEndTests.NetworkTests {
 
         @Test(
             "S6, C1, C4: In every --on-lost mode, the holder stops first and the loss is reported",
+            .timed,
             .timeLimit(.minutes(3)),
             arguments: [
                 LockLossCase(onLost: "kill"), LockLossCase(onLost: "freeze"),

@@ -15,6 +15,7 @@ extension EndToEndTests.NetworkTests {
 
         @Test(
             "The jobs of a host with a stalled disk fail over, and the host reports why (S11)",
+            .timed,
             .timeLimit(.minutes(3)))
         func holderDiskStalls() throws {
             try Cluster.runFormed(Network.options(canStall: true)) { cluster in
@@ -64,6 +65,7 @@ extension EndToEndTests.NetworkTests {
 
         @Test(
             "With the disk of one of three voters stalled, no job pauses and writes succeed",
+            .timed,
             .timeLimit(.minutes(3)))
         func minorityDiskStalls() throws {
             try Cluster.runFormed(Network.options(canStall: true)) { cluster in

@@ -43,7 +43,7 @@ extension EndToEndTests.NetworkTests {
             """
             After a partition, hosts converge, renumber each duplicate once, and notify its \
             owner
-            """,
+            """, .timed,
             .timeLimit(.minutes(5)), arguments: PartitionLayout.allCases)
         func duplicatesAreRenumbered(_ split: PartitionLayout) throws {
             try Cluster.runFormed(Network.options()) { cluster in
