@@ -67,7 +67,7 @@ jobs:
           name: packages-${{ matrix.architecture }}
           path: ${{ runner.temp }}
       - run: tar -xf "$RUNNER_TEMP/${{ matrix.architecture }}.tar"
-      - run: Tests/gate ${{ matrix.phases }}
+      - run: Tests/gate --all ${{ matrix.phases }}
       - name: Check that the gate tested those packages, and built no others
         run: tar -df "$RUNNER_TEMP/${{ matrix.architecture }}.tar" .build/gate/package/sources
       - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2

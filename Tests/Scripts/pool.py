@@ -1,0 +1,147 @@
+"""Runs commands and built tests in a pool of processes, for Tests/run and Tests/gate."""
+
+import ctypes
+import dataclasses
+import fcntl
+import os
+import re
+import shutil
+import signal
+import socket
+import struct
+import subprocess
+import sys
+import tempfile
+import time
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parent.parent.parent
+SKIPPED = re.compile(r"^\S+ +(?:Test|Suite) .* skipped(?:\.$|: )", re.MULTILINE)
+
+
+@dataclasses.dataclass
+class Job:
+    name: str
+    command: list = dataclasses.field(default_factory=list)
+    environment: dict = dataclasses.field(default_factory=dict)
+    # The number of workers that the job stands for.
+    weight: int = 1
+    # If there are tests, the command is that of the test program, and it gets a network of its own.
+    tests: list = dataclasses.field(default_factory=list)
+    status: int | None = None
+    output: str = ""
+    seconds: float = 0
+
+    def failures(self):
+        """Returns the parts of the output that explain a failure."""
+        lines = self.output.splitlines()
+        starts = [number for number, line in enumerate(lines) if re.search("recorded an issue|[Ff]atal error", line)]
+        numbers = sorted({number for start in starts[:10] for number in range(start, min(start + 7, len(lines)))})
+        return "\n".join([lines[number] for number in numbers] or lines[-30:])
+
+
+class TestProgram:
+    """The built tests and the programs that they start.
+
+    They are hard links, so that a build during a long run does not replace them.
+    """
+
+    def __init__(self, known):
+        self.known = known
+
+    def __enter__(self):
+        self.directory = Path(tempfile.mkdtemp(prefix="run.", dir=ROOT / ".build"))
+        # Some tests run the programs as another user.
+        self.directory.chmod(0o755)
+        for file in (ROOT / ".build/debug").iterdir():
+            if file.is_file() and os.access(file, os.X_OK):
+                os.link(file, self.directory / file.name)
+        self.command = [self.directory / "holdfastPackageTests.xctest", "--testing-library", "swift-testing"]
+        built = subprocess.check_output([*self.command, "--list-tests"], text=True).split()
+        if missed := set(built) - {test.id for test in self.known}:
+            self.__exit__()
+            sys.exit("\n".join(["error: correct Tests/Scripts/testlist.py, which does not find these tests:", *missed]))
+        return self
+
+    def __exit__(self, *_):
+        shutil.rmtree(self.directory)
+
+    def command_for(self, tests):
+        """Returns a command that runs exactly these tests, one at a time. Each pattern slows down its start."""
+        wanted = [test.id for test in tests]
+        prefix = os.path.commonprefix(wanted)
+        others = [test.id for test in self.known if test.id.startswith(prefix) and test.id not in wanted]
+        filters, skips = ([prefix], others) if len(others) < len(wanted) else (wanted, [])
+        options = [("--filter", text) for text in filters] + [("--skip", text) for text in skips]
+        return [*self.command, "--no-parallel", *(f"{option}=^{re.escape(text)}" for option, text in options)]
+
+
+def isolate_network():
+    """Moves this process into a new network namespace with a loopback interface, if it is allowed to."""
+    clone_newnet, set_interface_flags, up = 0x40000000, 0x8914, 1
+    if ctypes.CDLL(None).unshare(clone_newnet) == 0:
+        with socket.socket() as control:
+            fcntl.ioctl(control, set_interface_flags, struct.pack("16sH22x", b"lo", up))
+
+
+class Worker:
+    def __init__(self, job):
+        def prepare():
+            # A shell's background jobs ignore these signals, and the programs under test would inherit that.
+            for number in (signal.SIGINT, signal.SIGQUIT):
+                signal.signal(number, signal.SIG_DFL)
+            if job.tests:
+                isolate_network()
+
+        self.job, self.began, self.unread = job, time.monotonic(), 0
+        self.file = tempfile.TemporaryFile("ab+")
+        self.process = subprocess.Popen(
+            job.command, cwd=ROOT, env=os.environ | job.environment, stdin=subprocess.DEVNULL,
+            stdout=self.file, stderr=subprocess.STDOUT, preexec_fn=prepare)
+
+    def read(self, start=0):
+        return os.pread(self.file.fileno(), os.fstat(self.file.fileno()).st_size, start)
+
+    def echo(self):
+        new = self.read(self.unread)
+        self.unread += len(new)
+        print(new.decode(errors="replace"), end="", flush=True)
+
+    def finish(self):
+        job = self.job
+        job.seconds, job.status = time.monotonic() - self.began, self.process.returncode
+        # Some arguments of tests are 100 kB long.
+        job.output = "".join(line[:4000] + "\n" for line in self.read().decode(errors="replace").splitlines())
+        self.file.close()
+        count = re.search(r" Test run with (\d+)", job.output)
+        if job.tests and (not count or int(count[1]) != len(job.tests)):
+            job.output += (f"error: {count[1]} tests ran instead of {len(job.tests)}\n" if count
+                           else "error: the test process ended before its last test\n")
+            job.status = job.status or 1
+        return job
+
+
+def run(jobs, capacity, echoes=False):
+    """Starts the jobs in order while their weights fit the capacity, and yields each one when it has ended."""
+    waiting, workers = list(jobs), []
+    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+        if signal.getsignal(number) != signal.SIG_IGN:
+            signal.signal(number, lambda number, _: sys.exit(128 + number))
+    try:
+        while waiting or workers:
+            while waiting and (not workers or sum(w.job.weight for w in workers) + waiting[0].weight <= capacity):
+                workers.append(Worker(waiting.pop(0)))
+            time.sleep(0.1)
+            for worker in list(workers):
+                has_ended = worker.process.poll() is not None
+                if echoes:
+                    worker.echo()
+                if has_ended:
+                    workers.remove(worker)
+                    yield worker.finish()
+    finally:
+        # The last lines show the test that hung.
+        for worker in workers:
+            worker.process.terminate()
+            last = worker.read().decode(errors="replace").splitlines()[-3:]
+            print(f"{worker.job.name} was interrupted after:", *(line[:300] for line in last), sep="\n  ")
