@@ -6,7 +6,7 @@ import Testing
 struct DeveloperDocumentationTests {
     static let protocolPage = "Sources/Documentation/internals/protocol.md"
     static let overviewPage = "Sources/Documentation/internals/README.md"
-    static let pages = [protocolPage, overviewPage, ".github/CONTRIBUTING.md"]
+    static let pages = [protocolPage, overviewPage, ".github/CONTRIBUTING.md", "Tests/README.md"]
 
     @Test("Every cited rule has a heading in protocol.md, and every heading is cited")
     func ruleCitations() throws {
