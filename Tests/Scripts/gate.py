@@ -25,7 +25,8 @@ STAGES = {"compute": 2, "pool": 2 * len(os.sched_getaffinity(0)) + 1, "quiet": 3
 
 # --- Inputs. A directory stands for the files in it.
 
-PROGRAMS = ["Package.swift", "units/dependencies.txt", "Tests/Scripts/build", "Tests/Support/Headers",
+PROGRAMS = ["Package.swift", "units/dependencies.txt", "units/package", "units/Programs",
+            "Tests/Scripts/build", "Tests/Support/Headers",
             *(str(path.relative_to(pool.ROOT)) for path in sorted(pool.ROOT.glob("Sources/*/"))
               if path.is_dir() and path.name != "Documentation")]
 PACKAGED = ["LICENSE", "Sources", "units", "examples"]
@@ -33,6 +34,8 @@ MACHINES = [*PACKAGED, "Tests/Scripts/systemd-machines.sh"]
 SIMULATOR = [f"Tests/Support/{name}"
              for name in ("Simulation", "Linearizability", "MemoryStore", "ModelChecking", "holdfast-simulate")]
 HARNESS = ["Tests/Support", "Tests/Golden", "Tests/Scripts/port-test-peer", "units", "examples"]
+EVERYDAY_TESTS = [str(path.relative_to(pool.ROOT)) for path in sorted(pool.ROOT.glob("Tests/*"))
+                  if path.name not in ("ReleaseGate", "Scripts")] + ["Tests/Scripts/testlist.py"]
 EVERYTHING = [*PACKAGED, "Tests", "README.md", ".github", ".ci"]
 
 
@@ -67,13 +70,14 @@ class Check(pool.Job):
     stage: str = "pool"
     builds: tuple = ()
     inputs: list = dataclasses.field(default_factory=list)
+    # Of the inputs when the gate started.
+    hash: str = ""
 
     @property
     def key(self):
         return f"{self.phase} {self.name}"
 
-    @functools.cached_property
-    def hash(self):
+    def hash_inputs(self):
         return digest(self.inputs, [test.id for test in self.tests] or self.command)
 
 
@@ -96,8 +100,9 @@ def script_phases():
                    [*SIMULATOR, "Tests/ReleaseGate/Slow", "Tests/Golden/models"], ("simulator", "slow tests"))],
         "simulation": [
             script("compute", "Tests/Scripts/check-seeds .build/release/holdfast-simulate", SIMULATOR, ("simulator",))],
-        "fuzz": [script("compute", "Tests/Scripts/run-fuzzer 15", ["Tests/ReleaseGate/Fuzz", "examples"], ())],
-        "swiftpm": [script("compute", "Tests/Scripts/check-swift-commands", [], ())],
+        "fuzz": [script("compute", "Tests/Scripts/run-fuzzer 15", ["Tests/ReleaseGate/Fuzz", "examples", "units"], ())],
+        "swiftpm": [
+            script("compute", "Tests/Scripts/check-swift-commands", EVERYDAY_TESTS, ())],
         "budgets": [script("compute", f"Tests/Scripts/check-budgets {programs}")],
         "install": [
             script("quiet", f"Tests/Scripts/check-package {deb}", MACHINES),
@@ -109,8 +114,10 @@ def script_phases():
         "limits": [script("compute", "Tests/Scripts/check-limits", ["Tests/Scripts/check-limits-guest", "units"])],
         "manual": [script("pool", f"Tests/Scripts/check-manual {deb}", [*MACHINES, "README.md"], weight=3)],
         "interfaces": [
-            script("quiet", f"Tests/Scripts/check-clients {programs}", ["Tests/Support/Conformance"]),
-            script("pool", f"Tests/Scripts/check-dashboard {programs}", ["Tests/Scripts/check-dashboard-browser"]),
+            script("pool", f"Tests/Scripts/check-clients {programs}", ["Tests/Support/Conformance"]),
+            script("quiet", f"Tests/Scripts/check-client-costs {programs}", ["Tests/Support/Conformance"]),
+            script("pool", f"Tests/Scripts/check-dashboard {programs}",
+                   ["Tests/Scripts/check-dashboard-browser", "examples"]),
             script("pool", f"Tests/Scripts/check-openapi {programs}", ["Tests/Golden/openapi.json"]),
             script("compute", "Tests/Scripts/check-library-docs", [], ("library",)),
             script("compute", "Tests/Scripts/check-library-example", ["examples/migration"], ())],
@@ -167,7 +174,11 @@ def test_checks(phase, known, selection, is_debug):
     for (name, stage), tests in groups.items():
         files = files_in(tests[0].directory)
         if tests[0].target == "EndToEndTests":
-            files = [file for file in files if file not in files_with_tests or file in {test.file for test in tests}]
+            # The file of another suite counts only if this suite names it, or if it extends the harness.
+            own = {test.file for test in tests}
+            text = "".join(file.read_text() for file in own)
+            files = [file for file in files if file in own or file not in files_with_tests or file.stem in text
+                     or re.search(r"^extension (?!EndToEndTests)", file.read_text(), re.MULTILINE)]
         inputs = HARNESS + [str(file.relative_to(pool.ROOT)) for file in files]
         if any(re.search(rb"Documentation|README", file.read_bytes()) for file in files):
             inputs += ["Sources/Documentation", "README.md"]
@@ -186,12 +197,13 @@ def build_commands(checks, builds_tools):
     targets = ",".join(sorted({test.target for check in checks for test in check.tests}))
     return {
         "package": f"""
-            [ {digest(PACKAGED)} != "$(cat {PACKAGE}/sources 2>/dev/null)" ] || exit 0
+            sources() {{ echo {digest(PACKAGED)} | cat - Package.resolved 2>/dev/null | sha256sum; }}
+            [ "$(sources)" != "$(cat {PACKAGE}/sources 2>/dev/null)" ] || exit 0
             rm -rf {PACKAGE}
             env -u HOLDFAST_GATE units/package {PACKAGE}
             dpkg-deb -x {PACKAGE}/*.deb {PACKAGE}/root
             install -D -t {PACKAGE}/programs {PACKAGE}/root/usr/{{bin,sbin}}/*
-            echo {digest(PACKAGED)} >{PACKAGE}/sources""",
+            sources >{PACKAGE}/sources""",
         "simulator": f"{release} holdfast-simulate",
         # The slow tests link dynamically, but the shared modules name two libraries that are only static.
         "slow tests": "LIBRARY_PATH=$(swiftc -print-target-info -static-stdlib | grep -o -m1 '/.*/swift_static/linux') "
@@ -212,7 +224,8 @@ def build(checks, builds_tools):
         print(f"Build: {name}", flush=True)
         [job] = pool.run([pool.Job(name, ["bash", "-ec", command])], 1, echoes=True)
         for check in dependents if job.status else []:
-            check.status, check.output = 1, f"{job.output}error: the build '{name}' failed\n"
+            check.output = job.output
+            check.fail(f"the build '{name}' failed")
 
 
 # --- Running
@@ -232,15 +245,14 @@ def wait_until_idle():
 
 
 def result_of(check):
-    if pool.SKIPPED.search(check.output) and check.status == 0:
-        check.output += "error: tests were skipped\n"
-        check.status = 1
-    issues = re.findall("recorded an issue.*", check.output)
-    # Every failure is a time limit that was missed under overload.
-    if issues and " Test run with " in check.output and all("INCONCLUSIVE" in issue for issue in issues):
-        check.status = INCONCLUSIVE
-    return {0: "passed", INCONCLUSIVE: "INCONCLUSIVE" if "INCONCLUSIVE" in check.output else "FAILED"}.get(
-        check.status, "FAILED")
+    if pool.SKIPPED.search(check.output):
+        check.fail("tests were skipped")
+    if check.status == 0:
+        return "passed"
+    # The result is open if every failure is a time limit that was missed under overload.
+    failures = re.findall("recorded an issue.*|^error: .*", check.output, re.MULTILINE)
+    is_open = all("INCONCLUSIVE" in line for line in failures) and "INCONCLUSIVE" in check.output
+    return "INCONCLUSIVE" if is_open and (failures or check.status == INCONCLUSIVE) else "FAILED"
 
 
 class Gate:
@@ -256,7 +268,8 @@ class Gate:
         self.known, scripts, self.checks = testlist.find(), script_phases(), []
         for phase in phases:
             for check in scripts.get(phase) or test_checks(phase, self.known, selection, self.is_debug):
-                check.phase = phase
+                check.phase, check.hash = phase, check.hash_inputs()
+                check.log = OUT / re.sub(r"[^\w.]+", "-", f"running {check.key}.log")
                 self.checks.append(check)
         # For each check, the hash of its inputs if it has passed, and its latest duration.
         self.path = OUT / "results.json"
@@ -276,7 +289,10 @@ class Gate:
         with open(OUT / f"{check.phase}.log", "a") as log:
             print(check.output + line, file=log)
         if self.is_regular:
-            self.history[check.key] = {"seconds": round(check.seconds), "passed": result == "passed" and check.hash}
+            # After an edit during the run, it is unknown which version has passed.
+            digest_of.cache_clear()
+            has_passed = result == "passed" and check.hash == check.hash_inputs()
+            self.history[check.key] = {"seconds": round(check.seconds), "passed": has_passed and check.hash}
         elif result == "FAILED":
             self.earlier(check).pop("passed", None)
         self.path.with_suffix(".new").write_text(json.dumps(self.history, indent=1, sort_keys=True))
@@ -300,6 +316,8 @@ class Gate:
 
     def run(self):
         began = time.monotonic()
+        for log in OUT.glob("running-*.log"):
+            log.unlink()
         for phase in {check.phase for check in self.due}:
             (OUT / f"{phase}.log").write_text("")
         packages = sorted({name for check in self.due for name in debian_packages(check.phase)})

@@ -1,5 +1,6 @@
 """Runs commands and built tests in a pool of processes, for Tests/run and Tests/gate."""
 
+import contextlib
 import ctypes
 import dataclasses
 import fcntl
@@ -16,6 +17,7 @@ import time
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent.parent
+STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 SKIPPED = re.compile(r"^\S+ +(?:Test|Suite) .* skipped(?:\.$|: )", re.MULTILINE)
 
 
@@ -28,14 +30,19 @@ class Job:
     weight: int = 1
     # If there are tests, the command is that of the test program, and it gets a network of its own.
     tests: list = dataclasses.field(default_factory=list)
+    # The file that has the output while the job runs, and stays if it is interrupted.
+    log: Path | None = None
     status: int | None = None
     output: str = ""
     seconds: float = 0
 
+    def fail(self, reason):
+        self.status, self.output = 1, f"{self.output}error: {reason}\n"
+
     def failures(self):
         """Returns the parts of the output that explain a failure."""
         lines = self.output.splitlines()
-        starts = [number for number, line in enumerate(lines) if re.search("recorded an issue|[Ff]atal error", line)]
+        starts = [number for number, line in enumerate(lines) if re.search("recorded an issue|[Ff]atal error|^FAIL|^error:", line)]
         numbers = sorted({number for start in starts[:10] for number in range(start, min(start + 7, len(lines)))})
         return "\n".join([lines[number] for number in numbers] or lines[-30:])
 
@@ -94,10 +101,11 @@ class Worker:
                 isolate_network()
 
         self.job, self.began, self.unread = job, time.monotonic(), 0
-        self.file = tempfile.TemporaryFile("ab+")
+        self.file = job.log.open("wb+") if job.log else tempfile.TemporaryFile()
+        fcntl.fcntl(self.file, fcntl.F_SETFL, os.O_APPEND)
         self.process = subprocess.Popen(
             job.command, cwd=ROOT, env=os.environ | job.environment, stdin=subprocess.DEVNULL,
-            stdout=self.file, stderr=subprocess.STDOUT, preexec_fn=prepare)
+            stdout=self.file, stderr=subprocess.STDOUT, preexec_fn=prepare, process_group=0)
 
     def read(self, start=0):
         return os.pread(self.file.fileno(), os.fstat(self.file.fileno()).st_size, start)
@@ -113,18 +121,41 @@ class Worker:
         # Some arguments of tests are 100 kB long.
         job.output = "".join(line[:4000] + "\n" for line in self.read().decode(errors="replace").splitlines())
         self.file.close()
+        if job.log:
+            job.log.unlink()
         count = re.search(r" Test run with (\d+)", job.output)
-        if job.tests and (not count or int(count[1]) != len(job.tests)):
-            job.output += (f"error: {count[1]} tests ran instead of {len(job.tests)}\n" if count
-                           else "error: the test process ended before its last test\n")
-            job.status = job.status or 1
+        if not count and (job.tests or " Test run started" in job.output):
+            job.fail("the test process ended before its last test")
+        elif job.tests and int(count[1]) != len(job.tests):
+            job.fail(f"{count[1]} tests ran instead of {len(job.tests)}")
         return job
+
+
+def stop(workers):
+    """Signals each process group once, and gives the scripts time to remove their machines and mounts."""
+    for number in STOP_SIGNALS:
+        signal.signal(number, signal.SIG_IGN)
+    for worker in workers:
+        with contextlib.suppress(ProcessLookupError):
+            os.killpg(worker.process.pid, signal.SIGTERM)
+        # The last lines show the test that hung.
+        last = worker.read().decode(errors="replace").splitlines()[-3:]
+        with contextlib.suppress(OSError):
+            print(f"{worker.job.name} was interrupted after:", *(line[:300] for line in last), sep="\n  ")
+    deadline = time.monotonic() + 30
+    for worker in workers:
+        with contextlib.suppress(ProcessLookupError):
+            while time.monotonic() < deadline:
+                worker.process.poll()
+                os.killpg(worker.process.pid, 0)
+                time.sleep(0.1)
+            os.killpg(worker.process.pid, signal.SIGKILL)
 
 
 def run(jobs, capacity, echoes=False):
     """Starts the jobs in order while their weights fit the capacity, and yields each one when it has ended."""
     waiting, workers = list(jobs), []
-    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+    for number in STOP_SIGNALS:
         if signal.getsignal(number) != signal.SIG_IGN:
             signal.signal(number, lambda number, _: sys.exit(128 + number))
     try:
@@ -140,8 +171,5 @@ def run(jobs, capacity, echoes=False):
                     workers.remove(worker)
                     yield worker.finish()
     finally:
-        # The last lines show the test that hung.
-        for worker in workers:
-            worker.process.terminate()
-            last = worker.read().decode(errors="replace").splitlines()[-3:]
-            print(f"{worker.job.name} was interrupted after:", *(line[:300] for line in last), sep="\n  ")
+        if workers:
+            stop(workers)

@@ -10,7 +10,7 @@ extension EndToEndTests {
         private static let drill = "holdfast drill --yes --freeze-time 1s --min-healthy-time 300ms"
         private let port = Int.random(in: 10_000..<11_990)
 
-        @Test("A program that one host lacks is found by status, check, apply and drill")
+        @Test("A program that one host lacks is found by status, check, apply and drill", .timed)
         func missingProgram() throws {
             try Cluster.run(.init(hasPorts: true)) { cluster in
                 let root = cluster.scratch.path

@@ -246,6 +246,7 @@ extension EndToEndTests {
 
         @Test(
             "S6: Without a quorum, the holder is killed at the deadline and reported as status 74",
+            .timed,
             .timeLimit(.minutes(3)))
         func holderKilledAtDeadline() throws {
             try Cluster.runFormed { cluster in
