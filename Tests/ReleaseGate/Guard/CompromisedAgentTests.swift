@@ -290,6 +290,13 @@ struct CompromisedAgentTests: GuardSuite {
             }
             #expect(try !isEntered(victim, []))
             #expect(try !isEntered(victim, Self.connection(from: nil)))
+            // Later tests would otherwise start their guards inside the cgroup of this lock.
+            let home = CgroupPath.directory()
+            defer {
+                try? "\(getpid())".write(
+                    toFile: "\(home ?? "/nonexistent")/cgroup.procs", atomically: false,
+                    encoding: .utf8)
+            }
             #expect(try isEntered(getpid(), Self.connection(from: nil)))
             // These peers are a service that the agent has connected to, and a client that requests
             // no lock.
