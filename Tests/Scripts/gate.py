@@ -148,7 +148,7 @@ def debian_packages(phase):
     return {
         "components": tests,
         "end-to-end": tests + "postgresql-15 redis-server celery python3-redis nginx-light iputils-arping podman crun "
-                              "slirp4netns uidmap catatonit busybox-static golang-go",
+                              "slirp4netns uidmap catatonit busybox-static golang-go openssh-server",
         "chaos": tests,
         "etcd": tests + "etcd-server etcd-client",
         "postgresql": tests + "postgresql-15 pgbouncer",

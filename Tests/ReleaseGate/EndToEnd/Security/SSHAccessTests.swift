@@ -8,26 +8,16 @@ extension EndToEndTests {
     /// Tests CLI commands that reach the agent over SSH, as they do from another machine.
     @Suite("Remote access over SSH", .enabled(if: Privileges.isRoot))
     struct SSHAccessTests {
-        /// A script that downloads, unpacks and runs Debian's OpenSSH server.
-        ///
-        /// It does not install the package, because that would start a system-wide listener.
+        /// A script that runs an OpenSSH server with its own keys and configuration.
         private static let serverScript = """
-            get() { apt-get download openssh-server libwrap0 >/dev/null 2>&1; }
             cd "$1" && chmod 755 . && mkdir -p /run/sshd keys &&
-            command -v ssh ssh-keygen >/dev/null && { get || { apt-get update -qq && get; }; } || {
-              echo 'cannot download openssh-server, or the ssh client is not installed'
-              exit 1
-            }
-            for package in *.deb; do dpkg -x "$package" .; done &&
-            { id sshd || useradd -r -M -d /run/sshd -s /usr/sbin/nologin sshd; } >/dev/null 2>&1 &&
             ssh-keygen -q -t ed25519 -N '' -f keys/host && ssh-keygen -q -t ed25519 -N '' -f keys/user &&
             printf '%s\\n' "Port $2" 'ListenAddress 127.0.0.1' "HostKey $1/keys/host" 'PidFile none' \
               "AuthorizedKeysFile $1/keys/user.pub" 'StrictModes no' >configuration &&
             printf '%s\\n' '#!/bin/sh' "exec /usr/bin/ssh -i $1/keys/user -o LogLevel=ERROR \
               -o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null \\"\\$@\\"" >keys/ssh &&
             chmod 755 keys/ssh &&
-            export LD_LIBRARY_PATH="$(dirname "$(find "$1" -name 'libwrap.so.0')")" &&
-            exec "$1/usr/sbin/sshd" -r -D -e -f configuration
+            exec /usr/sbin/sshd -r -D -e -f "$1/configuration"
             """
 
         @Test(
