@@ -74,7 +74,8 @@ func tests(
     .testTarget(
         name: name(at: location), dependencies: dependencies + ["TestSupport"],
         path: path ?? "Tests/\(location)", exclude: exclude,
-        swiftSettings: settings)
+        // Optimizing the tests themselves would take longer than it saves.
+        swiftSettings: settings + [.unsafeFlags(["-Onone"], .when(configuration: .release))])
 }
 
 let argumentParser = Target.Dependency.product(

@@ -127,6 +127,9 @@ def script_phases():
 # The chaos tests that judge only safety, and the engines' own tests.
 BESIDE_COMPUTE = r"ChaosTests/(underLoad|onEtcd|onPostgreSQL)"
 ON_ETCD, ON_POSTGRESQL = "EtcdTests|ChaosTests/onEtcd", "PostgreSQLTests|ChaosTests/onPostgreSQL"
+# The tests of these modules only compute, and the gate gives them many more seeds, so it optimizes the modules.
+OPTIMIZED = [f"Holdfast{name}Tests" for name in ("Calendar", "GuardCore", "Node", "Records", "Sequences", "Spec")]
+TEST_PROGRAMS = {"tests": ".build/debug", "optimized tests": ".build/optimized/release"}
 TEST_PHASES = {
     "components": r"^(?!EndToEndTests\.)",
     "end-to-end": rf"^EndToEndTests\.(?!.*({BESIDE_COMPUTE}|{ON_ETCD}|{ON_POSTGRESQL}))",
@@ -185,7 +188,8 @@ def test_checks(phase, known, selection, is_debug):
         checks.append(Check(
             name + (" (timed)" if stage == "quiet" else ""), tests=tests, stage=stage, weight=int(stage != "compute"),
             environment={"HOLDFAST_TEST_ENGINE": phase} if phase in ("etcd", "postgresql") else {},
-            builds=("tests",) if is_debug else ("package", "tests"),
+            builds=("tests",) if is_debug else ("optimized tests",) if name in OPTIMIZED and stage == "pool"
+            else ("package", "tests"),
             inputs=EVERYTHING if name == "TidyTests" else inputs))
     return checks
 
@@ -194,7 +198,7 @@ def test_checks(phase, known, selection, is_debug):
 
 def build_commands(checks, builds_tools):
     release = "Tests/Scripts/build -c release --static-swift-stdlib --product"
-    targets = ",".join(sorted({test.target for check in checks for test in check.tests}))
+    targets = ",".join(sorted({test.target for check in checks if "tests" in check.builds for test in check.tests}))
     return {
         "package": f"""
             sources() {{ echo {digest(PACKAGED)} | cat - Package.resolved 2>/dev/null | sha256sum; }}
@@ -212,6 +216,8 @@ def build_commands(checks, builds_tools):
         # The tests are not optimized, and share their build with Tests/run. Only a build of all targets
         # includes the benchmarks and the other tools that no test starts.
         "tests": ("" if builds_tools else f"HOLDFAST_TESTS={targets} ") + "Tests/Scripts/build --build-tests",
+        "optimized tests": f"HOLDFAST_TESTS={','.join(OPTIMIZED)} Tests/Scripts/build -c release --build-tests "
+                           "--scratch-path .build/optimized -Xswiftc -enable-testing",
     }
 
 
@@ -328,10 +334,12 @@ class Gate:
         for check in self.due:
             if check.status is not None:
                 self.record(check)
-        with_tests = [check for check in self.due if check.tests and check.status is None]
-        with pool.TestProgram(self.known) if with_tests else contextlib.nullcontext() as program:
-            for check in with_tests:
-                check.command = program.command_for(check.tests)
+        with contextlib.ExitStack() as programs:
+            for name, directory in TEST_PROGRAMS.items():
+                checks = [check for check in self.due if name in check.builds and check.status is None]
+                program = checks and programs.enter_context(pool.TestProgram(self.known, directory))
+                for check in checks:
+                    check.command = program.command_for(check.tests)
             for stage in STAGES:
                 began = time.monotonic()
                 self.run_stage(stage)

@@ -53,14 +53,14 @@ class TestProgram:
     They are hard links, so that a build during a long run does not replace them.
     """
 
-    def __init__(self, known):
-        self.known = known
+    def __init__(self, known, build=".build/debug"):
+        self.known, self.build = known, ROOT / build
 
     def __enter__(self):
         self.directory = Path(tempfile.mkdtemp(prefix="run.", dir=ROOT / ".build"))
         # Some tests run the programs as another user.
         self.directory.chmod(0o755)
-        for file in (ROOT / ".build/debug").iterdir():
+        for file in self.build.iterdir():
             if file.is_file() and os.access(file, os.X_OK):
                 os.link(file, self.directory / file.name)
         self.command = [self.directory / "holdfastPackageTests.xctest", "--testing-library", "swift-testing"]
