@@ -76,6 +76,40 @@ struct StuckJobTests: GuardSuite {
     }
 
     @Test(
+        "G26: A holder keeps its lock until a killed descendant has left its system call",
+        arguments: containmentClasses, [false, true])
+    func stuckDescendantKeepsLock(_ containment: Containment, killsHolder: Bool) throws {
+        try self.withGuard(containment) { harness, agent in
+            let hung = try HungFileSystem(in: harness.directory)
+            defer { hung.unmount() }
+            try agent.startSession()
+            let start = harness.directory + "/start"
+            try #require(mkfifo(start, 0o600) == 0)
+            let holder = try LockHolderProcess.start(
+                "read line <\(start); sh -c 'cat \(hung.path)/file; :' & exec sleep 60")
+            defer { holder.tearDown() }
+            let spec = holder.attachSpec("k", as: Nonce(high: 1, low: 1), .processOnly)
+            try holder.attach(spec, agent)
+            try agent.send(.attachment(.grant(spec.attachment, epoch: 1, 1)))
+            try agent.wait { if case .attachment(.granted) = $0 { true } else { false } }
+            close(open(start, O_WRONLY))
+            try hung.receiveRequest()
+            let now = Clocks.read()
+            let deadlines = GuardDeadlines(soft: now, hard: now.advanced(by: .seconds(50)))
+            try agent.send(.renew(epoch: 1, sequence: 2, deadlines))
+            try agent.renew(sequence: 3)
+            try agent.send(.attachment(.detach(spec.attachment, kills: killsHolder)))
+            func isDetached(_ report: GuardReport) -> Bool {
+                if case .attachment(.detached) = report { true } else { false }
+            }
+            #expect(!agent.connection.guardHasExited(within: 500))
+            #expect(agent.count(isDetached) == 0)
+            hung.unmount()
+            try agent.wait(isDetached)
+        }
+    }
+
+    @Test(
         "G11: The processes that a stuck job moved out of its cgroup are killed",
         .enabled(if: GuardHarness.canWriteCgroups, "needs writable control groups"))
     func escapedProcessOfStuckJobIsKilled() throws {

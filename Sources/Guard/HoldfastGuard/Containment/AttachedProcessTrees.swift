@@ -18,6 +18,11 @@ final class AttachedProcessTrees {
     /// It is allocated for the first attachment that needs it.
     private var table: ProcessTable?
     private var isScanCurrent = false
+    /// The generation of the tree in which each process was killed, by PID.
+    ///
+    /// A killed process leaves its tree if its parent exits first, and may still be in a system
+    /// call.
+    private var killed: [Int32: UInt32] = [:]
 
     /// Allocates the process table in advance, because it is large.
     func prepare() throws(SystemCallFailure) {
@@ -51,7 +56,17 @@ final class AttachedProcessTrees {
         let others = self.members(of: child, table).filter { index in
             !isStopSignal || table[index].processID != child.processID
         }
-        table.signal(tree: others, signalNumber)
+        self.signal(others, of: child, table, signalNumber)
+    }
+
+    private func signal(
+        _ members: [Int], of child: SupervisedProcessTree, _ table: ProcessTable,
+        _ signalNumber: Int32
+    ) {
+        table.signal(tree: members, signalNumber)
+        guard signalNumber == Self.sigkill else { return }
+        self.killed = self.killed.filter { table.index(of: $0.key) != nil }
+        for index in members { self.killed[table[index].processID] = child.generation }
     }
 
     func kill(_ child: SupervisedProcessTree) {
@@ -66,7 +81,7 @@ final class AttachedProcessTrees {
         let others = self.members(of: child, table).filter {
             table[$0].processID != child.processID && !table[$0].isDead
         }
-        table.signal(tree: others, Self.sigkill)
+        self.signal(others, of: child, table, Self.sigkill)
         return others.isEmpty
     }
 
@@ -105,11 +120,15 @@ final class AttachedProcessTrees {
         return table
     }
 
-    /// Returns the table indexes of the attached process, its descendants, and the process group
-    /// that it leads.
+    /// Returns the table indexes of the attached process, its descendants, the process group that
+    /// it leads, and the former members that were killed and still exist.
     private func members(of child: SupervisedProcessTree, _ table: ProcessTable) -> [Int] {
-        table.members(
+        let members = table.members(
             root: child.hasExited ? nil : child.processID,
             group: child.isGroupLeader ? child.processID : nil, upTo: ProcessTable.signalLimit + 1)
+        // A process that is not dying has only reused the PID.
+        let dying = self.killed.filter { $0.value == child.generation }.keys
+            .compactMap(table.index).filter { table[$0].isDying }
+        return members + Set(dying).subtracting(members)
     }
 }
