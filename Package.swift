@@ -402,7 +402,10 @@ let package = Package(
         // The tests of the whole project.
         tests(
             "TidyTests",
-            ["HoldfastAPI", "HoldfastCore", "HoldfastNode", "HoldfastRecords", "HoldfastSpec"]),
+            [
+                "HoldfastAPI", "HoldfastCore", "HoldfastNode", "HoldfastRecords", "HoldfastSpec",
+                "SerialTests",
+            ]),
         tests(
             "GoldenTests",
             [
@@ -441,6 +444,7 @@ let package = Package(
             ], path: "Tests/Support/API"),
         tool("holdfast-recorder", path: "Tests/Support/holdfast-recorder"),
         module("TestSupport", path: "Tests/Support/Common"),
+        .target(name: "SerialTests", path: "Tests/Support/SerialTests", publicHeadersPath: "."),
         module(
             "GuardTestSupport",
             [
