@@ -187,6 +187,11 @@ extension EndToEndTests {
                     \(Self.bob) curl -fsS --unix-socket $HOLDFAST_SOCKET 'http://x/v1/keys/first/run?attach=7&wait=0' \\
                         -H content-type:application/json -d '{"command": ["sh", "-c", "cat >> /home/app/loaded"],
                         "user": "app", "directory": "/", "restart": "never"}'
+                    """)
+                // Until a host has claimed the run, another request would replace it with its own.
+                try cluster.retryUntilSuccess("holdfast whereis first")
+                try cluster.expectCommand(
+                    """
                     echo stolen | timeout 3 holdfast run first \(load); [ $? != 0 ]
                     """)
                 for host in cluster.hosts {
