@@ -43,6 +43,7 @@ struct SimulatorTests {
         case .supervision: ([1], [\.hooksAndProbes, \.isolations])
         case .members: ([1, 3], [\.admissions, \.removals, \.reconfigurations])
         case .recovery: ([1, 2], [\.backups, \.recoveries, \.restores])
+        case .stores: ([6], [\.recoveries])
         case .undying: ([15], [\.slowKills])
         }
     }

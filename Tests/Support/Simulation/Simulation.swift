@@ -95,7 +95,8 @@ package struct Simulation: Sendable {
         self.keys = (0..<settings.keyCount).map(Self.key(_:))
         self.entries = (0..<settings.entryCount).map(Self.entry(_:))
         self.checker = InvariantChecker(names: self.names)
-        self.checker.recovery.isEnabled = settings.plan.majorityLosses > 0
+        self.checker.recovery.isEnabled =
+            settings.plan.majorityLosses + settings.plan.laggingPromotions > 0
         self.checker.supervision.isEnabled = settings.hasSupervision
         self.checker.supervision.dependencyAgeLimit = settings.isCalm ? .seconds(1) : nil
         self.cutUntil = Array(repeating: .zero, count: settings.hostCount * settings.hostCount)

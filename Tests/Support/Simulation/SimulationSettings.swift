@@ -22,7 +22,7 @@ package struct SimulationSettings: Sendable {
     package var entryRequestFraction = 0.4
     package var lease: LeaseSettings
     package var plan: FaultPlan
-    package private(set) var engine = Engine.builtin
+    package internal(set) var engine = Engine.builtin
     /// The duration of fault injection, in virtual time.
     package var faultPhase: Duration
     /// The time after the last fault within which the cluster must converge (I12).
@@ -115,7 +115,10 @@ package struct SimulationSettings: Sendable {
     }
 
     /// Returns these settings on the given engine, with faults of its store that depend on the seed.
+    ///
+    /// Settings that already have an external store stay as they are.
     package func on(_ engine: Engine) -> Self {
+        guard self.engine == .builtin else { return self }
         var settings = self
         settings.engine = engine
         guard engine != .builtin, !self.isCalm, self.plan != .faultFree else { return settings }
@@ -129,6 +132,7 @@ package struct SimulationSettings: Sendable {
             .milliseconds(1), .milliseconds(3), .milliseconds(15),
         ])
         settings.plan.maximumOutageDuration = self.lease.leaseDuration * random.pick([1, 2])
+        settings.plan.slowStores = random.pick([0, 0, 2])
         return settings
     }
 

@@ -129,6 +129,12 @@ package struct FaultPlan: Equatable, Sendable {
     package var storeCuts = 0.0
     /// The number of times per minute that the external store is down for all hosts.
     package var storeOutages = 0.0
+    /// The number of times per minute that the store's commits slow down to as much as T/5.
+    package var slowStores = 0.0
+    /// The number of times per minute that the store loses its last few commits.
+    ///
+    /// It must not be combined with faults that keep a host from reporting what it knows.
+    package var laggingPromotions = 0.0
     package var maximumOutageDuration = Duration.seconds(10)
 
     /// The probability that the agent fails to prepare a launch.

@@ -33,6 +33,8 @@ package enum FaultProfile: String, CaseIterable, Sendable {
     case members
     /// An operator takes backups, and recovers or restores the cluster after it loses a majority.
     case recovery
+    /// An external store is slow or loses its last commits, in a cluster without other faults.
+    case stores
     /// Partitions, with kills that take effect too late.
     ///
     /// This breaks an assumption, so violations are expected.
@@ -70,6 +72,7 @@ package enum FaultProfile: String, CaseIterable, Sendable {
         case .supervision: return Self.supervision(seed)
         case .members: return Self.members(seed)
         case .recovery: return Self.recovery(seed)
+        case .stores: return Self.stores(seed)
         case .undying:
             var settings = Self.short(seed, keys: 1, Self.partitions(_:))
             settings.plan.slowKills = 1
@@ -86,6 +89,19 @@ package enum FaultProfile: String, CaseIterable, Sendable {
         settings.faultPhase = .seconds(30)
         settings.convergencePhase = .seconds(30)
         change(&settings.plan)
+        return settings
+    }
+
+    private static func stores(_ seed: UInt64) -> SimulationSettings {
+        var settings = Self.short(seed, keys: 3) { plan in
+            (plan.slowStores, plan.laggingPromotions, plan.backups) = (10, 10, 20)
+            (plan.requests, plan.lockRequests) = (8, 1)
+            (plan.spontaneousExits, plan.maximumLifetime) = (0.3, .seconds(4))
+        }
+        settings.engine = .etcd
+        settings.hostCount = [2, 3, 5][Int(seed % 3)]
+        settings.entryCount = 3
+        (settings.faultPhase, settings.convergencePhase) = (.seconds(45), .seconds(45))
         return settings
     }
 

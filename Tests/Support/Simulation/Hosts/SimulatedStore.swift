@@ -14,6 +14,13 @@ struct SimulatedStore: Sendable {
     /// For each host, the time until which it cannot reach the store.
     var cutUntil: [Int: VirtualTime] = [:]
 
+    /// The time that each commit takes until `until`.
+    var slowness = (commitTime: Duration.zero, until: VirtualTime.zero)
+    /// The number of freezes and takeovers at the start of a slow period that must cause none (I32).
+    var disruptionsBeforeSlowness: Int?
+    /// The cluster whose acknowledged changes the store has lost (I31).
+    var damagedCluster: ClusterID?
+
     /// The highest ballots and the highest ceiling that were ever committed (I5).
     var committed = DurableAcceptorState(acceptor: AcceptorID(high: 0, low: 0))
     /// For each host, the time at which it created its latest successful commit.

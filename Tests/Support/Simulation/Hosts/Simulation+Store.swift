@@ -2,6 +2,7 @@ import HoldfastCore
 import HoldfastEngine
 import HoldfastNode
 import HoldfastPaxos
+import HoldfastRecords
 import HoldfastSessions
 import MemoryStore
 
@@ -32,6 +33,9 @@ extension Simulation {
             request: request, host: host, incarnation: self.hosts[host].agentIncarnation,
             generation: self.store.generation, sent: self.now)
         var delay = self.drawStoreDelay()
+        if case .commit = request.call, self.now < self.store.slowness.until {
+            delay += self.store.slowness.commitTime
+        }
         if self.drawsStoreFault(self.plan.lateCommits) {
             self.statistics.lateCommits += 1
             delay = self.random.duration(upTo: self.settings.lease.leaseDuration * 3)
@@ -125,6 +129,9 @@ extension Simulation {
             }
             return
         }
+        if head.cluster == self.store.damagedCluster {
+            self.checker.fail(.lossIsNoticed, "\(self.names[host]) commits after a loss of changes")
+        }
         if head.state != .uploading, let previous, previous.nonce != head.nonce {
             self.statistics.takeovers += 1
             self.checker.recordTakeover(head)
@@ -188,6 +195,81 @@ extension Simulation {
             self.statistics.storeOutages += 1
             self.log(nil, "store", "is down for \(duration)")
             self.store.downUntil = self.now + duration
+        }
+        if host == 0 { self.stepSlowStore() }
+    }
+
+    /// Starts a period of slow commits, or checks the current one (I32).
+    private mutating func stepSlowStore() {
+        let lease = self.settings.lease.leaseDuration
+        let disruptions = self.statistics.freezes + self.statistics.takeovers
+        if let before = self.store.disruptionsBeforeSlowness, disruptions > before {
+            self.checker.fail(.slowStoreIsHarmless, "a job froze, or the voter changed")
+        }
+        guard self.now > self.store.slowness.until + lease else { return }
+        self.store.disruptionsBeforeSlowness = nil
+        // The profile with lagging promotions has no other cause of a disruption.
+        let isChecked = self.plan.laggingPromotions > 0
+        guard !isChecked || self.isSettled, self.occurs(self.plan.slowStores) else { return }
+        let commitTime = self.random.chance(0.5) ? lease / 5 : self.random.duration(upTo: lease / 5)
+        self.log(nil, "store", "commits in \(commitTime)")
+        let duration = self.random.between(lease, lease * 4)
+        self.store.slowness = (commitTime, self.now + duration)
+        if isChecked { self.store.disruptionsBeforeSlowness = disruptions }
+    }
+
+    /// Whether every host has had time to return since the last recovery or slow period.
+    private var isSettled: Bool {
+        !self.recovery.isBusy && self.store.disruptionsBeforeSlowness == nil
+            && self.now - self.recovery.since > self.settings.lease.leaseDuration * 3
+            && self.originalHosts.allSatisfy(self.isMember)
+    }
+
+    /// Promotes a replica that lacks the last few commits, and restarts or cuts off some hosts.
+    ///
+    /// - Returns: Whether the store has lost a change that a living host knows.
+    mutating func promoteLaggingReplica() -> Bool {
+        guard self.isSettled, let head = self.store.head,
+            let voter = self.names.firstIndex(of: head.voter.host)
+        else { return false }
+        let witness = self.random.below(self.hosts.count)
+        let replica = self.store.earlierStates.suffix(8).last {
+            $0.head.flatMap { try? StoreHead(bytes: $0) }?.nonce == head.nonce
+                && self.knowsChange(witness, missingFrom: $0)
+        }
+        guard let replica else { return false }
+        let lease = self.settings.lease.leaseDuration
+        self.log(witness, "store", "loses its last commits, which this host knows")
+        self.store.restore(replica)
+        self.store.damagedCluster = head.cluster
+        self.store.downUntil = self.now + self.random.duration(upTo: lease)
+        let isVoterLost = witness != voter && self.random.chance(0.3)
+        if self.random.chance(0.4) { self.cutFromStore(voter, for: lease * 3) }
+        for host in self.hosts.indices {
+            if isVoterLost, host == voter {
+                self.killAgent(host)
+                self.restartAgent(host, after: lease * 3)
+            } else if !isVoterLost || host != witness, self.random.chance(0.7) {
+                self.killAgent(host)
+                self.restartAgent(host, after: self.random.duration(upTo: lease / 20))
+            }
+        }
+        return true
+    }
+
+    private func knowsChange(_ host: Int, missingFrom state: MemoryStore) -> Bool {
+        guard let cache = self.hosts[host].node?.cache else { return false }
+        func ballot(of register: RegisterID, in store: MemoryStore) -> Ballot? {
+            store[register.storeKey].flatMap {
+                try? RegisterRow(StoreRow(key: register.storeKey, value: $0)).accepted.ballot
+            }
+        }
+        let known =
+            self.keys.map { (RegisterID.key($0), cache.keys[$0]?.ballot) }
+            + self.entries.map { ($0.register, cache.entries[$0]?.ballot) }
+        return known.contains { register, learned in
+            learned != nil && learned == ballot(of: register, in: self.store.current)
+                && learned != ballot(of: register, in: state)
         }
     }
 

@@ -48,6 +48,10 @@ package struct Violation: Error, Hashable, Sendable, CustomStringConvertible {
         case dependenciesAreMet = "I29"
         /// A listing has every record that was chosen before its host started.
         case listingIsComplete = "I30"
+        /// Nothing is decided in a store that has lost a change which a living host knows.
+        case lossIsNoticed = "I31"
+        /// A store that commits within T/5 causes no freeze and no takeover.
+        case slowStoreIsHarmless = "I32"
         /// A view allocates each sequence number once, and none that a member knows to be in use.
         case allocatedOnce = "N3"
         /// A returned sequence number is durable on all members of the view.

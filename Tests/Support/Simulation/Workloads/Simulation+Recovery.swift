@@ -75,10 +75,14 @@ extension Simulation {
                 return self.enter(.recovering(needsTokenOverride: false))
             }
             guard !self.haveFaultsEnded, !self.recovery.backups.isEmpty,
-                self.now - self.recovery.since > Self.minimumTimeBetweenLosses,
-                self.occurs(self.plan.majorityLosses)
+                self.now - self.recovery.since > Self.minimumTimeBetweenLosses
             else { return }
-            self.beginLoss()
+            if self.occurs(self.plan.majorityLosses) { return self.beginLoss() }
+            guard self.occurs(self.plan.laggingPromotions), self.promoteLaggingReplica() else {
+                return
+            }
+            self.recovery.lostCluster = self.store.damagedCluster
+            self.enter(.recovering(needsTokenOverride: false))
         case .partitioned(let doomed, let until):
             guard self.now >= until || self.haveFaultsEnded else { return }
             self.destroyDisks(doomed)
