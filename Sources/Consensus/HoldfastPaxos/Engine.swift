@@ -21,18 +21,44 @@ package enum Engine: UInt8, Hashable, Sendable, CaseIterable, CustomStringConver
     }
 }
 
-/// The latest change that a host has seen in its cluster's external store.
+/// A commit that changed the rows or the voter in a cluster's external store.
 ///
-/// A store whose head is older has lost commits (V7).
+/// Each host keeps the latest one that it knows of. A store that lacks it has lost commits (V7).
 package struct StoreWatermark: Hashable, Sendable {
     package var cluster: ClusterID
     package var commitNumber: UInt64
-    /// The version in the head of that commit.
-    package var version: UInt64
+    /// The version and the commit number of the latest takeover up to that commit.
+    package var takeoverVersion: UInt64
+    package var takeoverCommit: UInt64
 
-    package init(cluster: ClusterID, commitNumber: UInt64, version: UInt64) {
-        self.version = version
-        self.cluster = cluster
-        self.commitNumber = commitNumber
+    package init(
+        cluster: ClusterID, commitNumber: UInt64, takeoverVersion: UInt64, takeoverCommit: UInt64
+    ) {
+        (self.cluster, self.commitNumber) = (cluster, commitNumber)
+        (self.takeoverVersion, self.takeoverCommit) = (takeoverVersion, takeoverCommit)
+    }
+
+    /// Returns a watermark that no store of the cluster ever reaches (R9).
+    package static func unreachable(in cluster: ClusterID) -> Self {
+        Self(cluster: cluster, commitNumber: .max, takeoverVersion: .max, takeoverCommit: .max)
+    }
+
+    /// Returns whether the history up to this commit can contain `other`, a commit of the same cluster.
+    package func includes(_ other: Self) -> Bool {
+        guard self.takeoverVersion == other.takeoverVersion else {
+            return self.takeoverVersion > other.takeoverVersion
+                && self.takeoverCommit > other.commitNumber
+        }
+        return self.takeoverCommit == other.takeoverCommit
+            && self.commitNumber >= other.commitNumber
+    }
+
+    /// Returns the later of two commits.
+    ///
+    /// If neither includes the other, the history has forked. The commit from before the takeover is
+    /// then the one that proves the loss.
+    package func merged(with other: Self) -> Self {
+        guard self.cluster == other.cluster, !other.includes(self) else { return other }
+        return self.includes(other) || self.takeoverVersion <= other.takeoverVersion ? self : other
     }
 }

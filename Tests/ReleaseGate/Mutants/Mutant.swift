@@ -800,6 +800,10 @@ package enum Mutant: UInt16, Hashable, Sendable, CaseIterable {
     case v5TakeoverStartsQuarantine
     /// A standby takes over a store that has lost commits.
     case v7OlderHeadIsMarked
+    /// A restarted agent has forgotten the latest commit.
+    case v7WatermarkIsStored
+    /// A standby knows only the commits that it has read itself.
+    case v7HostsReportCommits
     /// A standby may take over before all rows of a new cluster are in the store.
     case v10UploadIsMarked
 }

@@ -25,6 +25,8 @@ extension MutationTest {
             .partitions, .v5TakeoverStartsQuarantine,
             violates: [.noExecutionAfterClose, .mutualExclusion]),
         Self.onStore(.recovery, .v7OlderHeadIsMarked, violates: Self.lostRowInvariants),
+        Self.onStore(.stores, .v7WatermarkIsStored, violates: [.lossIsNoticed]),
+        Self.onStore(.stores, .v7HostsReportCommits, violates: [.lossIsNoticed]),
         Self.onStore(.recovery, .v10UploadIsMarked, violates: Self.lostRowInvariants),
     ]
 

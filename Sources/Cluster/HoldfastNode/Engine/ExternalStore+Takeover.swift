@@ -15,9 +15,10 @@ extension ExternalStore {
     /// The head may be stale, so every conclusion is confirmed by a commit that compares it (V1).
     mutating func observe(_ bytes: [UInt8]?, _ context: Context, _ outbox: inout Outbox) -> [Output]
     {
-        let since =
-            self.observed.flatMap { $0.bytes == bytes ? $0.since : nil } ?? outbox.now.clocks
-        if let observed = self.observed, observed.bytes != bytes { self.isAfterOutage = false }
+        let isNew = self.observed.map { $0.bytes != bytes } ?? true
+        let hasAdvanced = isNew && self.observed != nil
+        let since = self.observed.flatMap { isNew ? nil : $0.since } ?? outbox.now.clocks
+        if hasAdvanced { (self.isAfterOutage, self.inquiry) = (false, nil) }
         self.observed = (bytes, since)
         let configuration = context.configuration
         let head = bytes.flatMap { try? StoreHead(bytes: $0) }
@@ -37,9 +38,16 @@ extension ExternalStore {
         }
         // mutant v7OlderHeadIsMarked: false
         if self.isOlderThanKnown(head, context) {
+            // A report of a later commit may only have overtaken the response.
+            if hasAdvanced, head.cluster == configuration.cluster, self.lacksKnownChange(head),
+                self.watermark?.includes(head.watermark) == true
+            {
+                self.record(nil, &outbox)
+                return []
+            }
             // A standby has taken over the restored store, if the head has a voter that is unknown here.
             let hasForked =
-                head.version > self.watermark?.version ?? 0
+                head.takeoverVersion > self.watermark?.takeoverVersion ?? 0
                 || head.version == configuration.version && configuration.voters != [head.voter]
             self.mark(head, as: hasForked ? .diverged : .restored, outbox)
             return []
@@ -49,9 +57,9 @@ extension ExternalStore {
             return []
         }
         self.record(nil, &outbox)
-        self.takeOverIfDue(from: head, unchangedSince: since, context, &outbox)
-        return self.raiseWatermark(to: head, outbox)
-            + [.configuration(head.configuration(like: configuration))]
+        self.raiseWatermark(to: head.watermark)
+        self.takeOverIfDue(from: head, unchangedSince: since, hasAdvanced, context, &outbox)
+        return [.configuration(head.configuration(like: configuration))]
     }
 
     private mutating func mark(_ head: StoreHead, as state: StoreHead.State, _ outbox: Outbox) {
@@ -65,33 +73,46 @@ extension ExternalStore {
     /// Returns whether this host has seen a later state of the store than `head` (V7).
     private func isOlderThanKnown(_ head: StoreHead, _ context: Context) -> Bool {
         let known = context.configuration
-        let watermark = self.watermark?.cluster == known.cluster ? self.watermark : nil
         // The head of the cluster from before a recovery.
-        guard head.cluster == known.cluster else { return watermark != nil }
-        // A standby may have taken over an older head, and since have made more commits.
-        if let watermark, watermark.version < head.takeoverVersion,
-            watermark.commitNumber >= head.takeoverCommit
-        {
-            return true
-        }
-        return head.commitNumber < watermark?.commitNumber ?? 0
+        guard head.cluster == known.cluster else { return self.watermark?.cluster == known.cluster }
+        return self.lacksKnownChange(head)
             || head.version + 1 < context.newestVersion
             || head.version == known.version && known.voters != [head.voter]
     }
 
+    /// Asks the other members for their watermarks, and returns whether that is finished (V7).
+    private mutating func hasAskedMembers(_ context: Context, _ outbox: inout Outbox) -> Bool {
+        let inquiry =
+            self.inquiry
+            ?? Inquiry(
+                id: outbox.nextID(), start: outbox.now.clocks,
+                pending: Set(context.hosts).subtracting([self.localVoter.host]))
+        self.inquiry = inquiry
+        for host in inquiry.pending.sorted() {
+            outbox.send(.storeInquiry(attempt: inquiry.id), to: host)
+        }
+        return inquiry.pending.isEmpty
+            || outbox.now.clocks.voterElapsed(since: inquiry.start)
+                >= self.lease.heartbeatInterval * 2 / 5
+    }
+
+    /// Records a member's response to the inquiry, and reads the head at once after the last one.
+    mutating func recordResponse(_ id: UInt64, of host: HostName) {
+        guard self.inquiry?.id == id, self.inquiry?.pending.remove(host) != nil else { return }
+        if self.inquiry?.pending.isEmpty == true { self.lastCallNanoseconds = .min / 2 }
+    }
+
     private mutating func takeOverIfDue(
-        from head: StoreHead, unchangedSince since: ClockReading, _ context: Context,
-        _ outbox: inout Outbox
+        from head: StoreHead, unchangedSince since: ClockReading, _ hasAdvanced: Bool,
+        _ context: Context, _ outbox: inout Outbox
     ) {
         let now = outbox.now.clocks
-        let interval = self.lease.heartbeatInterval
-        // V7: only the voter may know that the store has lost commits, so it gets time to return.
-        let isSilent = now.voterElapsed(since: since) >= interval * (self.isAfterOutage ? 3 : 1)
+        let (interval, silence) = (self.lease.heartbeatInterval, now.voterElapsed(since: since))
         guard !context.isDiskStalled else { return }
         if head.state == .uploading {
             guard head.voter == self.localVoter else {
                 // The other hosts may recover again without the uploader, which resumes if it returns.
-                guard now.voterElapsed(since: since) >= self.lease.leaseDuration * 2 else { return }
+                guard silence >= self.lease.leaseDuration * 2 else { return }
                 return self.mark(head, as: .diverged, outbox)
             }
             // An earlier agent of this host was interrupted, and has the only complete copy.
@@ -101,11 +122,17 @@ extension ExternalStore {
         let rescuePause = self.lease.leaseDuration * 10
         let mayRescue = self.lastRescue.map { now.voterElapsed(since: $0) > rescuePause } ?? true
         let isRequested =
-            head.state == .leaving || head.state == .isolated && context.isVoterSilent && mayRescue
-        guard
-            head.voter == self.localVoter || isSilent && context.isMember
-                || isRequested && context.isWillingToVote
-        else { return }
+            context.isWillingToVote
+            && (head.state == .leaving
+                || head.state == .isolated && context.isVoterSilent && mayRescue)
+        let isUrgent = head.voter == self.localVoter || isRequested
+        // A healthy voter commits every h/2.
+        guard isUrgent || context.isMember && silence >= interval * 2 / 3 else { return }
+        // V7: a voter that has just committed knows of no loss.
+        guard isRequested && hasAdvanced || self.hasAskedMembers(context, &outbox) else { return }
+        // V7: only the voter may know that the store has lost commits, so it gets time to return.
+        guard isUrgent || silence >= interval * (self.isAfterOutage ? 3 : 1) else { return }
+        self.inquiry = nil
         var next = head
         // mutant v5VersionRisesByTwo: head.version + 1
         next.version = head.version + 2
@@ -119,7 +146,8 @@ extension ExternalStore {
             call: .commit(StoreCommit(expected: head.bytes, head: next.bytes)),
             result: Ownership(
                 head: next, version: next.version, stage: .acquired,
-                silence: isSilent ? interval : .zero, replacesOther: head.voter != self.localVoter),
+                silence: min(silence, interval * 3 / 2),
+                replacesOther: head.voter != self.localVoter),
             created: now)
     }
 
@@ -138,8 +166,8 @@ extension ExternalStore {
         }
         self.ownership = owned
         self.listCall = nil
-        return self.raiseWatermark(to: owned.head, outbox)
-            + [.configuration(owned.head.configuration(like: context.configuration)), .acquired]
+        self.raiseWatermark(to: owned.head.watermark)
+        return [.configuration(owned.head.configuration(like: context.configuration)), .acquired]
     }
 
     // MARK: A new cluster (V10)

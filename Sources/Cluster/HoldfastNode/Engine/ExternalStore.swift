@@ -27,6 +27,8 @@ struct ExternalStore: Sendable {
         let isShuttingDown: Bool
         /// Whether the voter's messages have stopped arriving.
         let isVoterSilent: Bool
+        /// All members, including this host.
+        let hosts: [HostName]
     }
 
     /// A result that other components must handle.
@@ -44,7 +46,8 @@ struct ExternalStore: Sendable {
         case loaded([RegisterRow], StoreHead, isLast: Bool)
         /// A page of the rows of a restored store, for a recovery.
         case salvaged([RegisterRow], StoreHead, isLast: Bool)
-        case watermark(StoreWatermark)
+        /// The replies that a commit has released.
+        case replies([StoreCommitQueue.Reply])
     }
 
     enum Stage: Sendable {
@@ -81,6 +84,14 @@ struct ExternalStore: Sendable {
         var failureCount = 0
     }
 
+    /// The question to all members whether they know of a commit that the store lacks (V7).
+    struct Inquiry: Sendable {
+        let id: UInt64
+        let start: ClockReading
+        /// The members that have not responded.
+        var pending: Set<HostName>
+    }
+
     /// A request to create a cluster.
     struct Creation: Sendable {
         let configuration: ClusterConfiguration
@@ -108,7 +119,7 @@ struct ExternalStore: Sendable {
     var isIsolated = false
 
     /// The monotonic time at which the latest read or commit of the head was created.
-    private var lastCallNanoseconds = Int64.min / 2
+    var lastCallNanoseconds = Int64.min / 2
     /// The earliest monotonic time of a commit that only renews leases.
     private var renewalNanoseconds = Int64.min / 2
     /// The head of the latest read, and when the reads began to return it.
@@ -117,10 +128,12 @@ struct ExternalStore: Sendable {
     var isAfterOutage = false
     /// When this host last tried to take over from an isolated voter (V9).
     var lastRescue: ClockReading?
-    /// The latest commit that this host has seen (V7).
-    var watermark: StoreWatermark?
+    var inquiry: Inquiry?
+    /// The latest change that this host has seen, or that another one has reported (V7).
+    private(set) var watermark: StoreWatermark?
     private var storedWatermark: StoreWatermark?
-    private var watermarkNanoseconds = Int64.min
+    /// The local write that stores `storedWatermark`.
+    var watermarkWrite: UInt64 = 0
 
     private var statistics = StoreHealth()
     private var problemStart: ClockReading?
@@ -298,12 +311,11 @@ struct ExternalStore: Sendable {
     ///   - result: The store's response, or the reason why there is none.
     ///   - id: The ID of the attempt.
     ///   - context: The state of the node, or `nil` if it is not in a cluster.
-    ///   - durableWrite: The latest local write that is durable.
     ///   - outbox: The outbox of the current step.
     /// - Returns: The results for other components, in order.
     mutating func receive(
         _ result: Result<StoreResponse, StoreError>, for id: UInt64, _ context: Context?,
-        durableWrite: UInt64, _ outbox: inout Outbox
+        _ outbox: inout Outbox
     ) -> [Output] {
         if case .failure = result { self.statistics.failureCount += 1 }
         if id == self.listCall?.attempt?.id { return self.receivePage(result, &outbox) }
@@ -329,13 +341,14 @@ struct ExternalStore: Sendable {
         self.statistics.commitCount += 1
         self.record(nil, &outbox)
         guard self.ownership != nil else { return self.acquire(result, context, outbox) }
-        self.ownership?.head = result.head
-        for reply in self.queue.popCommitted() {
-            outbox.reply(
-                reply.message, to: reply.host,
-                afterWrite: reply.afterWrite > durableWrite ? reply.afterWrite : 0)
+        self.raiseWatermark(to: result.head.watermark)
+        // V7: a host has returned with a commit that was lost before this takeover.
+        guard !self.lacksKnownChange(result.head) else {
+            self.resign()
+            return [.deposed]
         }
-        return self.raiseWatermark(to: result.head, outbox)
+        self.ownership?.head = result.head
+        return [.replies(self.queue.popCommitted())]
     }
 
     private mutating func handleFailure(
@@ -347,7 +360,7 @@ struct ExternalStore: Sendable {
         }
         self.record(.failed(error), &outbox)
         // The voter may be alive, and unable to reach the store like this host.
-        self.observed = nil
+        (self.observed, self.inquiry) = (nil, nil)
         if let start = self.problemStart,
             outbox.now.clocks.voterElapsed(since: start) >= self.lease.heartbeatInterval * 2
         {
@@ -363,20 +376,31 @@ struct ExternalStore: Sendable {
         return []
     }
 
-    /// Records a head of this host's cluster, and returns the watermark to persist, if one is due (V7).
-    mutating func raiseWatermark(to head: StoreHead, _ outbox: Outbox) -> [Output] {
-        self.watermark = StoreWatermark(
-            cluster: head.cluster, commitNumber: head.commitNumber, version: head.version)
-        // Only changes are persisted, so that an idle cluster writes nothing to its own disks.
-        let next = StoreWatermark(
-            cluster: head.cluster, commitNumber: head.lastChange, version: head.version)
-        guard next != self.storedWatermark, outbox.hasExpired(self.watermarkNanoseconds) else {
-            return []
-        }
-        self.storedWatermark = next
-        self.watermarkNanoseconds = outbox.deadline(after: self.lease.heartbeatInterval)
-        return [.watermark(next)]
+    // MARK: The watermark (V7)
+
+    /// What this host tells the others with each message.
+    var report: StoreReport? {
+        // An adopted directory only suspects a loss, and marks the head itself.
+        guard let watermark = self.watermark, watermark != .unreachable(in: watermark.cluster)
+        else { return nil }
+        return StoreReport(watermark: watermark)
     }
+
+    mutating func raiseWatermark(to other: StoreWatermark) {
+        self.watermark = self.watermark?.merged(with: other) ?? other
+    }
+
+    /// Returns the watermark if it has changed since the last call, so that it must be stored.
+    mutating func popUnstoredWatermark() -> StoreWatermark? {
+        exchange(&self.storedWatermark, with: self.watermark) == self.watermark
+            ? nil : self.watermark
+    }
+
+    func lacksKnownChange(_ head: StoreHead) -> Bool {
+        self.watermark.map { $0.cluster == head.cluster && !head.watermark.includes($0) } ?? false
+    }
+
+    // MARK: Problems
 
     /// Records the current problem, and logs it once it has lasted for a heartbeat interval.
     mutating func record(_ problem: StoreHealth.Problem?, _ outbox: inout Outbox) {

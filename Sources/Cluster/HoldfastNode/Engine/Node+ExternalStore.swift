@@ -18,7 +18,7 @@ extension Node {
             isMember: self.isMember(self.localVoter) && self.admissions.removedAt == nil,
             isDiskStalled: self.session.isDiskStalled,
             isShuttingDown: self.session.guardLink?.isShuttingDown == true,
-            isVoterSilent: self.isSilent(configuration.voters[0].host))
+            isVoterSilent: self.isSilent(configuration.voters[0].host), hosts: self.hosts)
     }
 
     /// Returns the calls that are due at the end of a turn, so that its changes share one commit.
@@ -34,9 +34,8 @@ extension Node {
     }
 
     mutating func receive(_ result: Result<StoreResponse, StoreError>, forStoreCall id: UInt64) {
-        let outputs = self.externalStore.receive(
-            result, for: id, self.storeContext, durableWrite: self.acceptor.durableWrite,
-            &self.outbox)
+        let outputs = self.externalStore.receive(result, for: id, self.storeContext, &self.outbox)
+        self.storeWatermark()
         self.session.reachesStore = self.externalStore.isReachable(at: self.now.clocks)
         for output in outputs {
             switch output {
@@ -59,10 +58,42 @@ extension Node {
                     isLast: isLast,
                     timeout: self.settings.requestTimeout, self.outbox)
                 self.commitRecoveryIfReady()
-            case .watermark(let watermark):
-                self.write([.storeWatermark(watermark)], number: self.acceptor.nextWrite())
+            case .replies(let replies): for reply in replies { self.send(reply) }
             }
         }
+    }
+
+    /// Sends a committed reply once the local disk has its rows (P4) and their commit number (V7).
+    private mutating func send(_ reply: StoreCommitQueue.Reply) {
+        var write = reply.afterWrite
+        switch reply.message {
+        // R5: no later write counts as durable until a new snapshot is read.
+        case .snapshot: break
+        case _ where reply.message.isKeepAlive: break
+        default: write = max(write, self.externalStore.watermarkWrite)
+        }
+        self.outbox.reply(
+            reply.message, to: reply.host,
+            afterWrite: write > self.acceptor.durableWrite ? write : 0)
+    }
+
+    /// Handles what a host of this cluster knows of the store, whatever its configuration version.
+    mutating func receive(_ report: StoreReport, in envelope: Envelope, from host: HostName) {
+        guard report.watermark.cluster == envelope.cluster,
+            [.member, .leaving].contains(self.membership.status(of: host, envelope.acceptor))
+        else { return }
+        // mutant v7HostsReportCommits: ()
+        self.externalStore.raiseWatermark(to: report.watermark)
+        // A host that takes no part in the changes does not write to its disk for them.
+        if !envelope.messages[0].isKeepAlive { self.storeWatermark() }
+    }
+
+    private mutating func storeWatermark() {
+        guard let watermark = self.externalStore.popUnstoredWatermark() else { return }
+        let number = self.acceptor.nextWrite()
+        self.externalStore.watermarkWrite = number
+        // mutant v7WatermarkIsStored: self.write([], number: number)
+        self.write([.storeWatermark(watermark)], number: number)
     }
 
     mutating func reconfigureExternalStore(with configuration: ClusterConfiguration) {

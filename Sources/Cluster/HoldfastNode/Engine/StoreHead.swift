@@ -39,6 +39,15 @@ package struct StoreHead: Hashable, Sendable {
     /// An upper bound on all ballot counters that a reply has reflected (P5).
     package var ceiling: UInt64 = 0
 
+    /// The latest change up to this head.
+    ///
+    /// The loss of a later commit is harmless, because it has only renewed leases (V5).
+    var watermark: StoreWatermark {
+        StoreWatermark(
+            cluster: self.cluster, commitNumber: self.lastChange,
+            takeoverVersion: self.takeoverVersion, takeoverCommit: self.takeoverCommit)
+    }
+
     /// Returns the configuration that this head stands for, given any other one of its cluster.
     ///
     /// Only the version and the voter ever change. The voter counts as its own predecessor,

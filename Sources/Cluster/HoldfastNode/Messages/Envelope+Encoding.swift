@@ -7,7 +7,7 @@ import HoldfastSessions
 ///
 /// Each frame contains exactly one envelope.
 extension Envelope {
-    private static let format: UInt8 = 5
+    private static let format: UInt8 = 6
 
     package var bytes: [UInt8] {
         var out = ByteWriter(reserving: 128 + 256 * self.messages.count)
@@ -19,6 +19,12 @@ extension Envelope {
         out.write(self.receiverWatermark)
         out.write(self.receiver) { $0.write($1) }
         out.write(list: self.messages) { $0.write($1) }
+        out.write(self.store) { out, report in
+            out.write(report.watermark.cluster)
+            out.write(report.watermark.commitNumber)
+            out.write(report.watermark.takeoverVersion)
+            out.write(report.watermark.takeoverCommit)
+        }
         return out.bytes
     }
 
@@ -38,6 +44,12 @@ extension Envelope {
             messages: try input.list(limit: Self.messageLimit) { (r) throws(WireFormatError) in
                 try r.message()
             })
+        self.store = try input.optional { (r) throws(WireFormatError) in
+            StoreReport(
+                watermark: StoreWatermark(
+                    cluster: try r.identifier(), commitNumber: try r.counter(),
+                    takeoverVersion: try r.counter(), takeoverCommit: try r.counter()))
+        }
         try input.finish()
         guard !self.messages.isEmpty,
             self.messages.count == 1 || self.messages.allSatisfy({ $0.sharedEnvelopeBytes != nil })
@@ -52,7 +64,7 @@ private enum PeerMessageTag: UInt8 {
     case preClose, preCloseResponse
     case forward, forwardResponse
     case relay = 21
-    case watermarkRequest, watermarkResponse
+    case watermarkRequest, watermarkResponse, storeInquiry, storeInquiryResponse
     case chosenBallot = 32
     case acceptChosen
     case clock = 48
@@ -183,6 +195,8 @@ extension ByteWriter {
             self.write(message)
         case .watermarkRequest(let attempt): self.writeHeader(.watermarkRequest, attempt)
         case .watermarkResponse(let attempt): self.writeHeader(.watermarkResponse, attempt)
+        case .storeInquiry(let attempt): self.writeHeader(.storeInquiry, attempt)
+        case .storeInquiryResponse(let attempt): self.writeHeader(.storeInquiryResponse, attempt)
         case .amnesic: self.write(PeerMessageTag.amnesic.rawValue)
         case .clock(let wall, let zones, let wantsResponse):
             self.write(PeerMessageTag.clock.rawValue)
@@ -410,6 +424,8 @@ extension ByteReader {
         case .replica: return .replica(try self.replicaMessage())
         case .watermarkRequest: return .watermarkRequest(attempt: try self.integer())
         case .watermarkResponse: return .watermarkResponse(attempt: try self.integer())
+        case .storeInquiry: return .storeInquiry(attempt: try self.integer())
+        case .storeInquiryResponse: return .storeInquiryResponse(attempt: try self.integer())
         case .amnesic: return .amnesic
         case .clock:
             return .clock(

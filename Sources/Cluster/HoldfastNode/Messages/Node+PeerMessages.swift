@@ -34,6 +34,7 @@ extension Node {
                 of: host, "rejecting messages from \(host): it is in a different cluster")
             return
         }
+        if let report = envelope.store { self.receive(report, in: envelope, from: host) }
         if case .configuration(let remote) = envelope.messages[0] {
             // M4: a permanently removed host receives newer configurations, but its own are
             // ignored.
@@ -237,6 +238,10 @@ extension Node {
         case .watermarkRequest(let attempt):
             self.rollbackDetector.respond(attempt, to: host, &self.outbox)
         case .watermarkResponse(let attempt): self.handleWatermarkResponse(attempt, from: host)
+        case .storeInquiry(let attempt):
+            self.outbox.send(.storeInquiryResponse(attempt: attempt), to: host)
+        case .storeInquiryResponse(let attempt):
+            self.externalStore.recordResponse(attempt, of: host)
         // `receive` handles this message for other hosts.
         case .amnesic: self.voterChange.recordAmnesia(self.membership.acceptor, of: host)
         case .clock(let wall, let zones, let wantsResponse):

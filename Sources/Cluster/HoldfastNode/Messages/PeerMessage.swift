@@ -131,6 +131,11 @@ package enum PeerMessage: Hashable, Sendable {
     /// The response carries it in its envelope, like every message.
     case watermarkRequest(attempt: UInt64)
     case watermarkResponse(attempt: UInt64)
+    /// Asks for the latest commit of the external store that the receiver knows of (V7).
+    ///
+    /// The response carries it in its envelope, like every message.
+    case storeInquiry(attempt: UInt64)
+    case storeInquiryResponse(attempt: UInt64)
     /// Announces that the sender's disk has lost writes, so that the sender no longer votes (D4).
     case amnesic
 
@@ -145,7 +150,23 @@ package enum PeerMessage: Hashable, Sendable {
     case clock(WallTime, [TimeZoneFingerprint], wantsResponse: Bool)
 }
 
+/// What a host knows of its cluster's external store.
+package struct StoreReport: Hashable, Sendable {
+    /// The latest change, which covers all state that the host's messages reflect (V7).
+    package var watermark: StoreWatermark
+
+    package init(watermark: StoreWatermark) { self.watermark = watermark }
+}
+
 extension PeerMessage {
+    /// Whether hosts exchange this message periodically, and it reports no record.
+    var isKeepAlive: Bool {
+        switch self {
+        case .heartbeat, .heartbeatAcknowledged, .probe, .probeResponse, .clock, .digest: true
+        default: false
+        }
+    }
+
     /// An upper bound on the encoded size in bytes, or `nil` if the message needs its own envelope.
     ///
     /// Only frequent messages that take little work share an envelope (P15).
@@ -247,6 +268,8 @@ package struct Envelope: Hashable, Sendable {
     ///
     /// Another directory may have taken over the host name.
     package var receiver: AcceptorID?
+    /// What the sender knows of the cluster's external store, if it has one.
+    package var store: StoreReport?
     /// One message of any kind, or up to `messageLimit` messages that may share an envelope.
     package var messages: [PeerMessage]
 

@@ -30,9 +30,8 @@ extension Node {
     {
         guard let configuration = self.configuration else { return nil }
         guard self.externalStore.areDisksAuthoritative else {
-            // The store may have been rolled back together with this directory. No head is this new.
-            let watermark = StoreWatermark(
-                cluster: configuration.cluster, commitNumber: .max, version: .max)
+            // The store may have been rolled back together with this directory.
+            let watermark = StoreWatermark.unreachable(in: configuration.cluster)
             self.write([.storeWatermark(watermark)], number: self.acceptor.nextWrite())
             return self.popAdoption(holds: nil)
         }

@@ -120,15 +120,20 @@ struct MetadataTable {
 
 extension StoreWatermark {
     var bytes: [UInt8] {
-        self.cluster.bytes + self.commitNumber.bigEndianBytes + self.version.bigEndianBytes
+        self.cluster.bytes
+            + [self.commitNumber, self.takeoverVersion, self.takeoverCommit].flatMap(
+                \.bigEndianBytes)
     }
 
     fileprivate init?(bytes: [UInt8]) {
-        guard bytes.count == 32, let cluster = Identifier128(bytes: Array(bytes[..<16])),
+        guard bytes.count == 40, let cluster = Identifier128(bytes: Array(bytes[..<16])),
             let commitNumber = UInt64(bigEndianBytes: bytes[16..<24]),
-            let version = UInt64(bigEndianBytes: bytes[24...])
+            let takeoverVersion = UInt64(bigEndianBytes: bytes[24..<32]),
+            let takeoverCommit = UInt64(bigEndianBytes: bytes[32...])
         else { return nil }
-        self.init(cluster: cluster, commitNumber: commitNumber, version: version)
+        self.init(
+            cluster: cluster, commitNumber: commitNumber, takeoverVersion: takeoverVersion,
+            takeoverCommit: takeoverCommit)
     }
 }
 

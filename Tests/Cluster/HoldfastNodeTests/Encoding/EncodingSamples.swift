@@ -252,7 +252,8 @@ enum EncodingSamples {
             .forwardResponse(attempt: 15, .refused(.held, nil)),
             .forwardResponse(attempt: 15, .refused(.running, accepted)),
             .relay([]), .relay([0, 255]), .watermarkRequest(attempt: 19),
-            .watermarkResponse(attempt: .max),
+            .watermarkResponse(attempt: .max), .storeInquiry(attempt: 20),
+            .storeInquiryResponse(attempt: 21),
             .clock(time, [], wantsResponse: true),
             .clock(
                 time, [TimeZoneFingerprint(name: "Europe/Berlin", fingerprint: .max)],
@@ -323,9 +324,15 @@ enum EncodingSamples {
     }
 
     static let envelopes: [Envelope] = messages.enumerated().map { index, message in
-        Envelope(
+        var envelope = Envelope(
             cluster: index % 2 == 0 ? nonce : nil, version: UInt64(index), acceptor: nonce,
             commitNumber: UInt64(index) << 40, receiverWatermark: 1 << 62,
             receiver: index % 2 == 0 ? nonce : nil, messages: [message])
+        let watermark = StoreWatermark(
+            cluster: nonce, commitNumber: 9, takeoverVersion: 3, takeoverCommit: 7)
+        if case .storeInquiryResponse = message {
+            envelope.store = StoreReport(watermark: watermark)
+        }
+        return envelope
     }
 }

@@ -179,7 +179,7 @@ struct ExternalStoreTests {
     func fork() throws {
         var cluster = try self.cluster(standbys: 1)
         cluster.set("x", to: "old", at: a)
-        cluster.crashAgent(b)
+        for host in [b, c] { cluster.crashAgent(host) }
         let snapshot = cluster.store
         for key in ["x", "y"] + (1...30).map({ "z\($0)" }) { cluster.set(key, to: "new", at: a) }
         cluster.run(for: .seconds(2))
@@ -187,7 +187,7 @@ struct ExternalStoreTests {
         cluster.store = snapshot
         cluster.start(b)
         cluster.run(for: .seconds(2))
-        cluster.start(a)
+        for host in [a, c] { cluster.start(host) }
         cluster.run(for: .seconds(15))
         #expect(try self.head(cluster).state == .diverged)
         try cluster.changeMembership(.recover(lost: []), at: b)
@@ -198,7 +198,7 @@ struct ExternalStoreTests {
     @Test("A fork is found even after the new voter has made more commits than were lost (V7)")
     func shortFork() throws {
         var cluster = try self.cluster(standbys: 1)
-        cluster.crashAgent(b)
+        for host in [b, c] { cluster.crashAgent(host) }
         let snapshot = cluster.store
         cluster.set("x", to: "lost", at: a)
         cluster.run(for: .seconds(2))
@@ -209,6 +209,43 @@ struct ExternalStoreTests {
         cluster.start(a)
         cluster.run(for: .seconds(15))
         #expect(try self.head(cluster).state == .diverged)
+    }
+
+    enum Witness: CaseIterable { case restartedVoter, lateVoter, worker, restartedWorker }
+
+    @Test(
+        "The loss of one commit is noticed if any living host knows it (V7)",
+        arguments: Witness.allCases)
+    func smallLoss(witness: Witness) throws {
+        var cluster = try self.cluster(standbys: 1)
+        cluster.set("x", to: "early", at: a)
+        let (replica, version) = (cluster.store, try self.head(cluster).version)
+        let hasVoter = witness == .restartedVoter || witness == .lateVoter
+        cluster.cutFromStore = [b]
+        cluster.shouldDeliver = { [b] _, to, _ in to != b }
+        cluster.set("x", to: "lost", at: hasVoter ? a : c)
+        (cluster.store, cluster.cutFromStore) = (replica, witness == .lateVoter ? [a] : [])
+        if witness == .restartedWorker { cluster.run(for: .milliseconds(20)) }
+        cluster.crashAgent(hasVoter ? c : a)
+        for host in witness == .restartedVoter ? [a] : witness == .restartedWorker ? [c] : [] {
+            cluster.crashAgent(host)
+            cluster.start(host)
+        }
+        cluster.shouldDeliver = { _, _, _ in true }
+        cluster.run(for: .seconds(10))
+        #expect(try self.head(cluster).state == .restored && self.head(cluster).version == version)
+    }
+
+    @Test("The loss of commits that only renewed leases needs no recovery (V7)")
+    func harmlessLoss() throws {
+        var cluster = try self.cluster()
+        let job = try self.startJob(on: c, &cluster)
+        cluster.run(for: .seconds(3))
+        let (replica, run) = (cluster.store, cluster.liveRun(of: job, on: c))
+        cluster.run(for: .seconds(3))
+        cluster.store = replica
+        cluster.run(for: .seconds(10))
+        #expect(Self.names.allSatisfy(cluster.isServing) && cluster.liveRun(of: job, on: c) == run)
     }
 
     @Test("If the recovering host fails before its upload, the others recover without it (V10)")
@@ -249,6 +286,7 @@ struct ExternalStoreTests {
         var cluster = try self.cluster()
         cluster.set("x", to: "1", at: a)
         let snapshot = cluster.store
+        cluster.set("y", to: "lost", at: a)
         cluster.run(for: .seconds(2))
         let survivor = cluster.hosts[a]?.node?.replicaHost == b ? c : b
         let lost = Self.names.filter { $0 != survivor }

@@ -109,6 +109,8 @@ struct TestCluster {
     var storeHosts: Set<HostName> = []
     var store = MemoryStore()
     var isStoreDown = false
+    /// The hosts that cannot reach the store.
+    var cutFromStore: Set<HostName> = []
     /// Whether the test forges messages, so that the guarantees of the protocol do not hold.
     var hasLyingPeers = false
 
@@ -492,7 +494,9 @@ struct TestCluster {
             self.send(envelope.bytes, from: host, to: other)
         case .callStore(let request):
             let result = Result { () throws(StoreError) in
-                guard !self.isStoreDown else { throw StoreError("it is down", advice: "start it") }
+                guard !self.isStoreDown, !self.cutFromStore.contains(host) else {
+                    throw StoreError("it is down", advice: "start it")
+                }
                 return try self.store.perform(request.call)
             }
             self.deliver(.storeResponded(request.id, result), to: host, after: .milliseconds(2))

@@ -229,6 +229,8 @@ extension PeerMessage {
         case .snapshot(let message): "snapshot: \(message)"
         case .watermarkRequest(let attempt): "watermark request \(attempt)"
         case .watermarkResponse(let attempt): "watermark response \(attempt)"
+        case .storeInquiry(let attempt): "store inquiry \(attempt)"
+        case .storeInquiryResponse(let attempt): "store inquiry response \(attempt)"
         case .clock(let wall, _, _): "clock \(wall.milliseconds)"
         }
     }

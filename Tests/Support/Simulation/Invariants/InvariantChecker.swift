@@ -398,7 +398,8 @@ struct InvariantChecker: Sendable {
             .preExpireResponse, .listKeys, .listKeysResponse, .listBallots, .syncRequest, .amnesic,
             .breakLock,
             .relay,
-            .watermarkRequest, .watermarkResponse, .clock, .configuration, .prefetch,
+            .watermarkRequest, .watermarkResponse, .storeInquiry, .storeInquiryResponse, .clock,
+            .configuration, .prefetch,
             .prefetchStatus, .transferRequest, .transferPage,
             .activated,
             .removed, .evict, .snapshot, .replica:

@@ -9,6 +9,7 @@ extension ChaosFault {
         Self.restartDatabase, .killDatabase, .stallConnections, .loseResponses, .fillDatabaseDisk,
         .promoteStandby, .promoteLaggingStandby("a lagging standby", bySeconds: 3),
         .promoteLaggingStandby("a slightly lagging standby", bySeconds: 0),
+        .promoteLaggingStandby("a standby and kill all agents", bySeconds: 0, killsAgents: true),
     ]
 
     private static func databaseFault(
@@ -82,13 +83,19 @@ extension ChaosFault {
     }
 
     /// Promotes a standby that lacks acknowledged commits, and recovers as the hint says.
-    private static func promoteLaggingStandby(_ name: String, bySeconds lag: Double) -> ChaosFault {
+    private static func promoteLaggingStandby(
+        _ name: String, bySeconds lag: Double, killsAgents: Bool = false
+    ) -> ChaosFault {
         Self.databaseFault("promote \(name)", impact: .stopsStore) { context, database in
             try database.set("synchronous_standby_names", to: "")
             database.stop(database.servers[1])
             let cluster = context.cluster
             try cluster.retryUntilSuccess("holdfast kv put unreplicated \(lag) --replace")
             MonotonicClock.sleep(lag)
+            if killsAgents {
+                database.kill(database.primary)
+                for host in cluster.hosts { try host.restartAgent() }
+            }
             try database.promoteStandby()
             try context.waitForProblem(.storeLost, saying: "lagging standby")
             return {
