@@ -6,7 +6,8 @@ package import NIOCore
 /// A client of etcd's JSON gateway, for etcd 3.4 and later.
 ///
 /// It uses only transactions and ranges. The head is the key `PREFIX/head`, and the rows are below
-/// `PREFIX/.rows/`. After any failure, the next call goes to the next endpoint.
+/// `PREFIX/.rows/`. After any failure, the next call goes to the next endpoint. A request whose
+/// response is late is also sent to the next endpoint, because a member may hang or lose its leader.
 ///
 /// Source: <https://etcd.io/docs/v3.5/dev-guide/api_grpc_gateway/>.
 package final class EtcdClient: StoreClient {
@@ -20,12 +21,16 @@ package final class EtcdClient: StoreClient {
     ///
     /// Each attempt costs etcd about 0.1 s.
     private static let loginPause = TimeAmount.seconds(2)
+    /// How long a healthy member may take before the next one is asked too.
+    private static let hedgeDelay = TimeAmount.milliseconds(500)
 
     let settings: EtcdSettings
     let loop: any EventLoop
     private var index = 0
     private var connection: EtcdConnection?
     private var token: String?
+    /// How long recent responses took, so that a slow etcd gets each request only once.
+    private var latency = TimeAmount.zero
     /// The start of the keys that were last used, for error messages.
     var prefix = ""
     private var loginFailure: (failure: Failure, until: NIODeadline)?
@@ -194,17 +199,40 @@ package final class EtcdClient: StoreClient {
     func send(_ path: String, _ body: String?, by deadline: NIODeadline) throws(Failure)
         -> EtcdConnection.Response
     {
-        do {
-            let connection =
-                try self.connection.flatMap { $0.isOpen ? $0 : nil }
-                ?? EtcdConnection(to: self.endpoint, self.settings, by: deadline, on: self.loop)
-            self.connection = connection
-            let token = self.token?.isEmpty == false ? self.token : nil
-            return try connection.send(path, body: body, token: token, by: deadline)
-        } catch {
-            self.connection = nil
-            throw Failure(error: error as? StoreError ?? self.malformedResponse.error)
+        let token = self.token?.isEmpty == false ? self.token : nil
+        let (count, now) = (self.settings.endpoints.count, NIODeadline.now())
+        let delay = max(
+            min(Self.hedgeDelay, .nanoseconds((deadline - now).nanoseconds / 3)), self.latency * 2)
+        var attempts: [Int: (connection: EtcdConnection, start: NIODeadline)] = [:]
+        let race = ResponseRace()
+        var failure: (any Error)?
+        for offset in 0..<count {
+            let (index, start) = ((self.index + offset) % count, NIODeadline.now())
+            let next = offset == count - 1 ? deadline : min(deadline, start + delay)
+            do {
+                let connection =
+                    try self.connection.take().flatMap { $0.isOpen ? $0 : nil }
+                    ?? EtcdConnection(
+                        to: self.settings.endpoints[index], self.settings,
+                        by: next, on: self.loop)
+                attempts[index] = (connection, start)
+                race.add(connection.send(path, body: body, token: token, by: deadline), as: index)
+            } catch {
+                failure = failure ?? error
+            }
+            guard let (winner, response) = race.wait(until: next), let attempt = attempts[winner]
+            else {
+                guard .now() < deadline else { break }
+                continue
+            }
+            (self.index, self.connection) = (winner, attempt.connection)
+            self.latency = max(
+                .now() - attempt.start, .nanoseconds(self.latency.nanoseconds * 7 / 8))
+            return response
         }
+        throw Failure(
+            error: (race.failure ?? failure) as? StoreError
+                ?? EtcdConnection.timeout(at: self.endpoint))
     }
 
     // MARK: Errors

@@ -10,7 +10,7 @@ import SystemPackage
 
 /// One HTTP connection to an etcd member, with one request at a time.
 ///
-/// Its methods block, so they must not be called on an event loop.
+/// Its initializer blocks, so it must not be called on an event loop.
 final class EtcdConnection {
     struct Response: Sendable {
         var status: UInt = 0
@@ -57,15 +57,14 @@ final class EtcdConnection {
 
     var isOpen: Bool { self.channel.isActive }
 
-    /// Sends a request and waits for its response.
+    /// Sends a request, which uses `GET` if it has no body.
     ///
-    /// A request without a body uses `GET`.
-    ///
-    /// - Throws: `StoreError` if the connection fails or the deadline passes. The connection is
-    ///   then unusable.
+    /// The result fails with a `StoreError` if the connection fails or the deadline passes. The
+    /// connection is then unusable.
     func send(_ path: String, body: String?, token: String?, by deadline: NIODeadline)
-        throws(StoreError) -> Response
+        -> EventLoopFuture<Response>
     {
+        let endpoint = self.endpoint
         let channel = self.channel
         var headers = HTTPHeaders([("Host", self.endpoint.address?.description ?? "localhost")])
         headers.add(name: "Content-Length", value: "\(body?.utf8.count ?? 0)")
@@ -73,24 +72,20 @@ final class EtcdConnection {
         let head = HTTPRequestHead(
             version: .http1_1, method: body == nil ? .GET : .POST, uri: path, headers: headers)
         let buffer = ByteBuffer(string: body ?? "")
-        do {
-            return try channel.eventLoop.flatSubmit {
-                let promise = channel.eventLoop.makePromise(of: Response.self)
-                let timeout = channel.eventLoop.scheduleTask(deadline: deadline) {
-                    promise.fail(ChannelError.connectTimeout(.zero))
-                }
-                let pipeline = channel.pipeline.syncOperations
-                if let collector = try? pipeline.handler(type: ResponseCollector.self) {
-                    collector.expect(promise)
-                }
-                channel.write(HTTPClientRequestPart.head(head), promise: nil)
-                channel.write(HTTPClientRequestPart.body(.byteBuffer(buffer)), promise: nil)
-                channel.writeAndFlush(HTTPClientRequestPart.end(nil)).cascadeFailure(to: promise)
-                return promise.futureResult.always { _ in timeout.cancel() }
-            }.wait()
-        } catch {
-            throw Self.explain(error, self.endpoint)
-        }
+        return channel.eventLoop.flatSubmit {
+            let promise = channel.eventLoop.makePromise(of: Response.self)
+            let timeout = channel.eventLoop.scheduleTask(deadline: deadline) {
+                promise.fail(ChannelError.connectTimeout(.zero))
+            }
+            let pipeline = channel.pipeline.syncOperations
+            if let collector = try? pipeline.handler(type: ResponseCollector.self) {
+                collector.expect(promise)
+            }
+            channel.write(HTTPClientRequestPart.head(head), promise: nil)
+            channel.write(HTTPClientRequestPart.body(.byteBuffer(buffer)), promise: nil)
+            channel.writeAndFlush(HTTPClientRequestPart.end(nil)).cascadeFailure(to: promise)
+            return promise.futureResult.always { _ in timeout.cancel() }
+        }.flatMapErrorThrowing { throw Self.explain($0, endpoint) }
     }
 
     /// Reads a file that the host configuration names.
@@ -160,14 +155,20 @@ final class EtcdConnection {
         return context
     }
 
+    private static let healthAdvice =
+        "check that etcd is running and has a leader, and the network to it"
+
+    static func timeout(at endpoint: EtcdSettings.Endpoint) -> StoreError {
+        StoreError("etcd at \(endpoint) did not respond in time", advice: Self.healthAdvice)
+    }
+
     private static func explain(_ error: any Error, _ endpoint: EtcdSettings.Endpoint) -> StoreError
     {
-        let check = "check that etcd is running and has a leader, and the network to it"
+        let check = Self.healthAdvice
         let scheme = "check whether the endpoint needs 'http://' or 'https://'"
         let text = "\(error)"
         switch error {
-        case ChannelError.connectTimeout:
-            return StoreError("etcd at \(endpoint) did not respond in time", advice: check)
+        case ChannelError.connectTimeout: return Self.timeout(at: endpoint)
         case let error as NIOConnectionError:
             guard let cause = error.connectionErrors.first else {
                 return StoreError(

@@ -45,7 +45,7 @@ final class PostgreSQLConnection: @unchecked Sendable {
     /// Without the lock timeout, each retry of a blocked call would occupy one more of the server's
     /// connections.
     private static let prelude = """
-        SELECT pg_catalog.set_config('lock_timeout', '1s', true), \
+        SELECT pg_catalog.set_config('lock_timeout', $1, true), \
         pg_catalog.set_config('client_min_messages', 'warning', true), \
         CASE pg_catalog.current_setting('synchronous_commit') \
         WHEN 'off' THEN pg_catalog.set_config('synchronous_commit', 'on', true) END
@@ -95,7 +95,11 @@ final class PostgreSQLConnection: @unchecked Sendable {
         by deadline: DispatchTime
     ) throws(Failure) -> [Row] {
         self.notices.pointee.hasWarning = false
-        guard keepsSettings || self.send(Self.prelude, []), self.send(statement, parameters),
+        let remaining =
+            Int64(deadline.uptimeNanoseconds) - Int64(DispatchTime.now().uptimeNanoseconds)
+        let lockTimeout = Parameter.text("\(max(1, remaining / 1_000_000 * 3 / 4))ms")
+        guard keepsSettings || self.send(Self.prelude, [lockTimeout]),
+            self.send(statement, parameters),
             self.library.sendSync(self.handle) == 1
         else { throw self.connectionFailure }
         let (commandOK, tuplesOK, sync): (CInt, CInt, CInt) = (1, 2, 10)

@@ -806,4 +806,6 @@ package enum Mutant: UInt16, Hashable, Sendable, CaseIterable {
     case v7HostsReportCommits
     /// A standby may take over before all rows of a new cluster are in the store.
     case v10UploadIsMarked
+    /// A commit is repeated after h/2, although the store is only slow.
+    case v11TimeoutExceedsSlowCommit
 }

@@ -28,6 +28,7 @@ extension MutationTest {
         Self.onStore(.stores, .v7WatermarkIsStored, violates: [.lossIsNoticed]),
         Self.onStore(.stores, .v7HostsReportCommits, violates: [.lossIsNoticed]),
         Self.onStore(.recovery, .v10UploadIsMarked, violates: Self.lostRowInvariants),
+        Self.onStore(.stores, .v11TimeoutExceedsSlowCommit, violates: [.slowStoreIsHarmless]),
     ]
 
     private static let lostRowInvariants = Self.lostWriteInvariants.union([

@@ -131,7 +131,14 @@ extension ExternalStore {
         // V7: a voter that has just committed knows of no loss.
         guard isRequested && hasAdvanced || self.hasAskedMembers(context, &outbox) else { return }
         // V7: only the voter may know that the store has lost commits, so it gets time to return.
-        guard isUrgent || silence >= interval * (self.isAfterOutage ? 3 : 1) else { return }
+        var wait = interval * (self.isAfterOutage ? 3 : 1)
+        // V11: a voter that responds may be waiting for a slow commit.
+        if context.hosts.contains(head.voter.host),
+            self.inquiry?.pending.contains(head.voter.host) == false
+        {
+            wait = max(wait, self.callTimeout + interval * 2 / 5)
+        }
+        guard isUrgent || silence >= wait else { return }
         self.inquiry = nil
         var next = head
         // mutant v5VersionRisesByTwo: head.version + 1

@@ -4,7 +4,7 @@ import HoldfastPaxos
 import HoldfastSessions
 
 /// Makes an external store the disk of a sole voter, and decides when a standby takes over (V1 to
-/// V10).
+/// V11).
 ///
 ///     watching ──swap──▶ acquired ──▶ loading ──▶ loaded ──▶ serving ──commit fails──▶ watching
 ///                        creating ──────────upload─────────▶
@@ -135,6 +135,11 @@ struct ExternalStore: Sendable {
     /// The local write that stores `storedWatermark`.
     var watermarkWrite: UInt64 = 0
 
+    /// How long the voter's recent commits have taken (V11).
+    ///
+    /// The estimate rises at once and decays gradually.
+    var commitTime = Duration.zero
+
     private var statistics = StoreHealth()
     private var problemStart: ClockReading?
     private var isProblemLogged = false
@@ -230,6 +235,9 @@ struct ExternalStore: Sendable {
 
     // MARK: Calls
 
+    /// The timeout of a call's first attempt, which exceeds the slowest commit that leases tolerate.
+    var callTimeout: Duration { max(self.lease.leaseDuration / 4, self.commitTime * 3 / 2) }
+
     /// Returns whether `advance` has work to do now, and otherwise sets the timer for its next work.
     func isDue(_ outbox: inout Outbox) -> Bool {
         let retries = [self.headCall, self.listCall].compactMap {
@@ -269,8 +277,10 @@ struct ExternalStore: Sendable {
             }
         }
         guard let cluster = context?.configuration ?? self.creation?.configuration else { return }
-        self.headCall?.sendIfDue(for: cluster.name, self.lease, &outbox)
-        self.listCall?.sendIfDue(for: cluster.name, self.lease, &outbox)
+        // mutant v11TimeoutExceedsSlowCommit: self.lease.heartbeatInterval / 2
+        let timeout = self.callTimeout
+        self.headCall?.sendIfDue(for: cluster.name, timeout, self.lease, &outbox)
+        self.listCall?.sendIfDue(for: cluster.name, timeout, self.lease, &outbox)
     }
 
     private mutating func commit(after owned: Ownership, _ context: Context, _ outbox: Outbox) {
@@ -329,7 +339,8 @@ struct ExternalStore: Sendable {
         }
         self.headCall = nil
         self.isStalled = false
-        self.statistics.latency = outbox.now.clocks.voterElapsed(since: attempt.start)
+        let latency = outbox.now.clocks.voterElapsed(since: attempt.start)
+        self.statistics.latency = latency
         // mutant v3ReturnedHeadDecides: pending.result != nil
         let isCommitted = pending.result != nil && response.head == pending.result?.head.bytes
         guard isCommitted, let result = pending.result else {
@@ -339,6 +350,8 @@ struct ExternalStore: Sendable {
             return outputs + self.observe(response.head, context, &outbox)
         }
         self.statistics.commitCount += 1
+        let estimate = max(min(latency, self.lease.hardDeadline), self.commitTime * 3 / 4)
+        self.commitTime = .nanoseconds(estimate.wholeNanoseconds)
         self.record(nil, &outbox)
         guard self.ownership != nil else { return self.acquire(result, context, outbox) }
         self.raiseWatermark(to: result.head.watermark)
@@ -383,7 +396,7 @@ struct ExternalStore: Sendable {
         // An adopted directory only suspects a loss, and marks the head itself.
         guard let watermark = self.watermark, watermark != .unreachable(in: watermark.cluster)
         else { return nil }
-        return StoreReport(watermark: watermark)
+        return StoreReport(watermark: watermark, commitTime: self.commitTime)
     }
 
     mutating func raiseWatermark(to other: StoreWatermark) {
@@ -430,13 +443,14 @@ extension ExternalStore.Context {
 
 extension ExternalStore.PendingCall {
     fileprivate mutating func sendIfDue(
-        for cluster: String, _ lease: LeaseSettings, _ outbox: inout Outbox
+        for cluster: String, _ firstTimeout: Duration, _ lease: LeaseSettings,
+        _ outbox: inout Outbox
     ) {
         guard self.attempt == nil, outbox.hasExpired(self.retryNanoseconds) else { return }
         let id = outbox.nextID()
         self.attempt = (id, outbox.now.clocks)
-        // The first attempts leave time for other servers. Later ones leave time for a slow one.
-        let timeout = lease.heartbeatInterval / 2 * min(1 + self.failureCount / 2, 4)
+        // A repeated commit may have to wait for the previous attempt.
+        let timeout = min(firstTimeout * (1 << min(self.failureCount, 2)), lease.hardDeadline)
         outbox.add(
             .callStore(StoreRequest(id: id, cluster: cluster, call: self.call, timeout: timeout)))
     }

@@ -84,6 +84,9 @@ extension Node {
         else { return }
         // mutant v7HostsReportCommits: ()
         self.externalStore.raiseWatermark(to: report.watermark)
+        if host == self.soleVoter {
+            self.externalStore.commitTime = min(report.commitTime, self.settings.lease.hardDeadline)
+        }
         // A host that takes no part in the changes does not write to its disk for them.
         if !envelope.messages[0].isKeepAlive { self.storeWatermark() }
     }
@@ -100,6 +103,11 @@ extension Node {
         self.externalStore.reconfigure(with: configuration)
         self.session.reachesStore = self.externalStore.isReachable(at: self.now.clocks)
     }
+
+    /// The time for which a reply may wait for the store: the commit in flight, and its own (V11).
+    ///
+    /// It is zero on the built-in engine.
+    var replyDelay: Duration { self.externalStore.commitTime * 2 }
 
     // MARK: Creating a cluster
 

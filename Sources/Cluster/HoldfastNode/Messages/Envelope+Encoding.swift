@@ -24,6 +24,7 @@ extension Envelope {
             out.write(report.watermark.commitNumber)
             out.write(report.watermark.takeoverVersion)
             out.write(report.watermark.takeoverCommit)
+            out.write(UInt64(report.commitTime.wholeNanoseconds))
         }
         return out.bytes
     }
@@ -48,7 +49,8 @@ extension Envelope {
             StoreReport(
                 watermark: StoreWatermark(
                     cluster: try r.identifier(), commitNumber: try r.counter(),
-                    takeoverVersion: try r.counter(), takeoverCommit: try r.counter()))
+                    takeoverVersion: try r.counter(), takeoverCommit: try r.counter()),
+                commitTime: .nanoseconds(try r.counter()))
         }
         try input.finish()
         guard !self.messages.isEmpty,

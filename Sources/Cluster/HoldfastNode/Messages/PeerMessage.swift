@@ -154,8 +154,12 @@ package enum PeerMessage: Hashable, Sendable {
 package struct StoreReport: Hashable, Sendable {
     /// The latest change, which covers all state that the host's messages reflect (V7).
     package var watermark: StoreWatermark
+    /// How long the voter's recent commits have taken (V11).
+    package var commitTime: Duration
 
-    package init(watermark: StoreWatermark) { self.watermark = watermark }
+    package init(watermark: StoreWatermark, commitTime: Duration) {
+        (self.watermark, self.commitTime) = (watermark, commitTime)
+    }
 }
 
 extension PeerMessage {

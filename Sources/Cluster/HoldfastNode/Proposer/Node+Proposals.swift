@@ -10,7 +10,7 @@ extension Node {
         NodeStateView(
             configuration: self.configuration, hosts: self.hosts, learner: self.learner,
             acceptor: self.acceptor, sessionVoter: self.sessionVoter, quorum: self.quorumHistory,
-            failureDetector: self.failureDetector)
+            failureDetector: self.failureDetector, replyDelay: self.replyDelay)
     }
 
     /// Routes the outputs of `Proposals` to the other components.
@@ -168,6 +168,9 @@ extension Node {
     }
 
     mutating func readTimedOut(_ id: UInt64) {
+        if let delay = self.reads.remainingDelay(of: id, self.localView, at: self.now.clocks) {
+            return self.outbox.setTimer(.readTimeout(id), after: delay)
+        }
         if let read = self.reads.remove(id, &self.outbox) { self.readByWriteBack(read) }
     }
 

@@ -562,6 +562,15 @@ struct Proposals: Sendable {
                 attempt.deadlineNanoseconds - outbox.now.clocks.monotonicNanoseconds)
             return outbox.setTimer(.ballotTimeout(id), after: min(remaining, Self.ballotTimeout))
         }
+        // V11: only a user's deadline ends a ballot whose replies may be waiting for a slow store.
+        let deadline = self[index].queue.filter(\.origin.isUserRequest).map(\.deadlineNanoseconds)
+        if attempt.startNanoseconds >= view.quorum.regainedAtNanoseconds,
+            let delay = view.remainingDelay(
+                rounds: 2, since: attempt.startNanoseconds, until: deadline.min() ?? .max,
+                at: outbox.now.clocks)
+        {
+            return outbox.setTimer(.ballotTimeout(id), after: min(delay, Self.ballotTimeout))
+        }
         // P2: a prepared ballot that may have been proposed is never reused.
         // mutant p2CachedBallotOnce: attempt.prepared
         self[index].prepared = nil

@@ -88,6 +88,14 @@ enum ProposalOrigin: Equatable, Sendable {
     case move(Key)
     case readDependency(of: Key)
     case startDependency
+
+    /// Whether a user waits for the outcome, and must get it at the deadline.
+    var isUserRequest: Bool {
+        switch self {
+        case .request, .entryRequest, .hostRequest: true
+        default: false
+        }
+    }
 }
 
 /// A change to a register that is queued or in flight.

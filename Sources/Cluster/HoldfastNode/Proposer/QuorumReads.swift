@@ -58,6 +58,14 @@ struct QuorumReads: Sendable {
     /// Returns the register of an in-flight read.
     func register(of id: UInt64) -> RegisterID? { self.reads[id]?.register }
 
+    /// Returns how much longer a slow store may delay a read, or `nil` if the read is overdue (V11).
+    func remainingDelay(of id: UInt64, _ view: NodeStateView, at now: ClockReading) -> Duration? {
+        guard let read = self.reads[id], !read.quorum.isStalled else { return nil }
+        return view.remainingDelay(
+            rounds: 1, since: read.startNanoseconds,
+            until: read.origin.isUserRequest ? read.deadlineNanoseconds : .max, at: now)
+    }
+
     /// Records a voter's response to a read, and returns the result once the read is decided.
     mutating func handleResponse(
         _ id: UInt64, _ accepted: Accepted?, isCopy: Bool, from host: HostName,

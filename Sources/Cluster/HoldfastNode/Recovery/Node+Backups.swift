@@ -9,7 +9,8 @@ extension Node {
             // mutant r5OnlyActiveVoters: true
             guard self.mayVote else { return }
             let number = self.snapshots.create(
-                self.acceptor, for: host, unreadTimeout: self.settings.lease.heartbeatInterval,
+                self.acceptor, for: host,
+                unreadTimeout: self.settings.lease.heartbeatInterval + self.replyDelay,
                 &self.outbox)
             self.reply(.snapshot(.created(attempt: attempt, number: number)), to: host)
         case .created(let attempt, let number):

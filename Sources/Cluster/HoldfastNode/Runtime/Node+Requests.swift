@@ -89,7 +89,9 @@ extension Node {
     /// A host without a quorum waits only for the next two heartbeats, so that requests fail
     /// quickly.
     var requestTimeout: Duration {
-        guard !self.quorumHistory.isAvailable else { return self.settings.requestTimeout }
+        guard !self.quorumHistory.isAvailable else {
+            return self.settings.requestTimeout + self.replyDelay
+        }
         return min(
             self.settings.requestTimeout, self.settings.lease.heartbeatInterval.scaled(by: 2))
     }

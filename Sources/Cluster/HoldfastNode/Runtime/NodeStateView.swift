@@ -16,6 +16,8 @@ struct NodeStateView {
     let sessionVoter: VoterLeaseTracker
     let quorum: QuorumStatusTracker
     let failureDetector: VoterFailureDetector
+    /// The time for which each reply may wait for an external store (V11).
+    let replyDelay: Duration
 
     /// Returns the highest ballot of a register that is known to be chosen or was accepted locally.
     func newestBallot(of register: RegisterID) -> Ballot? {
@@ -47,6 +49,18 @@ struct NodeStateView {
     {
         let missing = (self.configuration?.voters ?? []).map(\.host).filter { !hasResponded($0) }
         return self.failureDetector.remainingWait(for: missing, since: start, at: now)
+    }
+
+    /// Returns how much longer a slow store may delay a request that needs `rounds` replies (V11).
+    ///
+    /// The result is `nil` if that time or `deadline` has passed. All times are monotonic.
+    func remainingDelay(
+        rounds: Int, since start: Int64, until deadline: Int64, at now: ClockReading
+    )
+        -> Duration?
+    {
+        let end = min(start + (self.replyDelay * rounds * 5 / 4).wholeNanoseconds, deadline)
+        return end > now.monotonicNanoseconds ? .nanoseconds(end - now.monotonicNanoseconds) : nil
     }
 
     /// Returns the last request that the cached record of a register contains (P9 °).

@@ -10,7 +10,7 @@ extension Node {
     /// Returns how long a host's response or heartbeat has been overdue.
     private func overdue(_ host: HostName, at now: ClockReading) -> Duration {
         guard self.configuration?.voter(host) == nil else {
-            return self.failureDetector.overdue(host, at: now)
+            return max(.zero, self.failureDetector.overdue(host, at: now) - self.replyDelay)
         }
         // A non-voter receives no requests, but it sends heartbeats to every voter.
         guard self.isVoter, let lastContact = self.peerLiveness.lastMessage(from: host) else {

@@ -141,7 +141,8 @@ extension Node {
     package var quorum: NodeStatus.Quorum {
         let size = self.voterCount
         let required = size / 2 + 1
-        let timeout = self.livenessTimeout
+        // V11: the newest acknowledgment ages while the next one waits for a slow commit.
+        let timeout = self.livenessTimeout + self.externalStore.commitTime
         guard case .serving(let lease) = self.session.phase,
             lease.start != nil || lease.isPastDeadline(at: self.now.clocks)
         else {

@@ -331,7 +331,7 @@ enum EncodingSamples {
         let watermark = StoreWatermark(
             cluster: nonce, commitNumber: 9, takeoverVersion: 3, takeoverCommit: 7)
         if case .storeInquiryResponse = message {
-            envelope.store = StoreReport(watermark: watermark)
+            envelope.store = StoreReport(watermark: watermark, commitTime: .milliseconds(4))
         }
         return envelope
     }

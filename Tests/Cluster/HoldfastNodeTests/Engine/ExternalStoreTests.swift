@@ -119,6 +119,44 @@ struct ExternalStoreTests {
         #expect(Self.names.allSatisfy(cluster.isServing))
     }
 
+    @Test("With commits of a fifth of the lease, everything works and nothing is repeated (V11)")
+    func slowStore() throws {
+        var cluster = try self.cluster(standbys: 1)
+        let (kept, moved) = (try self.startJob(on: b, &cluster), try self.startJob(on: c, &cluster))
+        let (run, version) = (cluster.liveRun(of: kept, on: b), try self.head(cluster).version)
+        cluster.commitTime = .milliseconds(1200)
+        let hasLostLease = cluster.run(
+            until: { cluster in
+                Self.names.contains { cluster.hosts[$0]?.node?.mayLaunch != true }
+            }, within: .seconds(20))
+        #expect(!hasLostLease)
+        for host in Self.names {
+            cluster.set("\(host)", to: "1", at: host)
+            #expect(cluster.value(of: "\(host)", at: c) == "1")
+        }
+        cluster.crashMachine(c)
+        let hasMoved = cluster.run(
+            until: { $0.runners(of: moved).count == 1 }, within: .seconds(30))
+        cluster.start(c)
+        cluster.replaceGuard(c)
+        let hasReturned = cluster.run(until: { $0.isServing(c) }, within: .seconds(30))
+        #expect(hasMoved && hasReturned)
+        #expect(
+            try cluster.liveRun(of: kept, on: b) == run && self.head(cluster).version == version)
+        #expect(self.health(cluster, a)?.failureCount == 0)
+    }
+
+    @Test("A voter that is cut off from the store is replaced before any lease ends (V5)")
+    func cutVoter() throws {
+        var cluster = try self.cluster(standbys: 1)
+        cluster.cutFromStore = [a]
+        let hasLostLease = cluster.run(
+            until: { cluster in
+                Self.names.contains { cluster.hosts[$0]?.node?.mayLaunch != true }
+            }, within: .seconds(10))
+        #expect(!hasLostLease && cluster.voterNames(at: c) == "b")
+    }
+
     @Test("A voter that reaches only the store gives way before other hosts lose their leases (V9)")
     func isolatedVoter() throws {
         var cluster = try self.cluster()

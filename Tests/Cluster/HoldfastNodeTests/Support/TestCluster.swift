@@ -109,6 +109,8 @@ struct TestCluster {
     var storeHosts: Set<HostName> = []
     var store = MemoryStore()
     var isStoreDown = false
+    /// The time until the response to a commit arrives.
+    var commitTime = Duration.milliseconds(2)
     /// The hosts that cannot reach the store.
     var cutFromStore: Set<HostName> = []
     /// Whether the test forges messages, so that the guarantees of the protocol do not hold.
@@ -499,7 +501,13 @@ struct TestCluster {
                 }
                 return try self.store.perform(request.call)
             }
-            self.deliver(.storeResponded(request.id, result), to: host, after: .milliseconds(2))
+            let delay: Duration =
+                if case .commit = request.call { self.commitTime } else { .milliseconds(2) }
+            let outcome =
+                delay < request.timeout
+                ? result : .failure(StoreError("it is slow", advice: "wait"))
+            self.deliver(
+                .storeResponded(request.id, outcome), to: host, after: min(delay, request.timeout))
         case .sendToGuard(let request):
             self.enqueue(
                 .guardRequest(request, incarnation: incarnation), host, after: .milliseconds(1))

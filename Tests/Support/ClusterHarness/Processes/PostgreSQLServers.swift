@@ -208,6 +208,19 @@ final class PostgreSQLServers {
         }
     }
 
+    /// Makes each commit of Holdfast keep its lock for longer, as on a slow disk.
+    func delayCommits(bySeconds delay: Double) throws {
+        try self.run(
+            """
+            CREATE OR REPLACE FUNCTION public.delay() RETURNS trigger LANGUAGE plpgsql \
+            AS 'BEGIN PERFORM pg_sleep(\(delay)); RETURN NULL; END'
+            """,
+            """
+            CREATE OR REPLACE TRIGGER delay AFTER UPDATE ON holdfast.holdfast_heads \
+            FOR EACH ROW EXECUTE FUNCTION public.delay()
+            """)
+    }
+
     private func spawn(_ command: String, on server: Server) throws -> ChildProcess {
         try ChildProcess(
             (server.namespace?.commandPrefix ?? [])

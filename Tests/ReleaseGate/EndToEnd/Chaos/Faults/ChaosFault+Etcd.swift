@@ -8,6 +8,7 @@ import HoldfastCommand
 extension ChaosFault {
     static let etcdFaults = [
         Self.killLeader, .stallLeaderDisk, .partitionMember, .cutVoterFromEtcd, .slowTakeover,
+        .slowEtcd,
         .fillQuota, .stopEtcd, .restoreSnapshot,
     ]
 
@@ -59,6 +60,15 @@ extension ChaosFault {
         MonotonicClock.sleep(context.cluster.leaseSeconds)
         try resume()
         return heal
+    }
+
+    private static let slowEtcd = Self.etcdFault("slow etcd", impact: .harmless, isExclusive: true)
+    {
+        context, etcd in
+        let delay = context.cluster.leaseSeconds / 12
+        return try context.setLinks(
+            from: context.cluster.hosts.map(\.name), to: etcd.members.map(\.name),
+            LinkConditions(delay: delay...delay))
     }
 
     private static let fillQuota = Self.etcdFault("full etcd", impact: .stopsStore) {

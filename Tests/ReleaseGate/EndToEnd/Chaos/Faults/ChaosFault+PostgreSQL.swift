@@ -7,6 +7,7 @@ import HoldfastAPI
 extension ChaosFault {
     static let postgresqlFaults = [
         Self.restartDatabase, .killDatabase, .stallConnections, .loseResponses, .fillDatabaseDisk,
+        .slowCommits,
         .promoteStandby, .promoteLaggingStandby("a lagging standby", bySeconds: 3),
         .promoteLaggingStandby("a slightly lagging standby", bySeconds: 0),
         .promoteLaggingStandby("a standby and kill all agents", bySeconds: 0, killsAgents: true),
@@ -40,6 +41,12 @@ extension ChaosFault {
         context, database in
         try context.setLinks(
             from: context.cluster.hosts.map(\.name), to: [database.primary.name], .cut)
+    }
+
+    private static let slowCommits = Self.databaseFault("slow commits", impact: .harmless) {
+        context, database in
+        try database.delayCommits(bySeconds: context.cluster.leaseSeconds / 6)
+        return { try database.delayCommits(bySeconds: 0) }
     }
 
     /// Ends the voter's connection, again and again, after its commit is durable on the primary.
