@@ -190,6 +190,7 @@ package final class Agent: Sendable {
                 sequences: sequences, portListeners: self.portListeners, logger: self.logger)
             notifications.open { api.node.receive($0) }
             api.space.start(directory: self.configuration.dataDirectory, store: hostInfo.store)
+            if let store = hostInfo.store { StoreMonitor(store, node).run() }
             if let peerWarning { self.waitForPeerAddress(warning: peerWarning, on: node) }
             let client = NIOLoopBound(node, eventLoop: apiLoop)
             if self.source.hasNewGuardSocket {

@@ -81,6 +81,8 @@ package struct StoreRequest: Hashable, Sendable {
     package var cluster: String
     package var call: StoreCall
     package var timeout: Duration
+    /// Whether the call needs a new connection, because the current one has shown the wrong data.
+    package var reconnects = false
 
     package init(id: UInt64, cluster: String, call: StoreCall, timeout: Duration) {
         self.id = id

@@ -9,6 +9,9 @@ package protocol StoreClient: AnyObject {
     func perform(_ call: StoreCall, cluster: String, timeout: Duration) throws(StoreError)
         -> StoreResponse
 
+    /// Closes the connection, so that the next call logs in again and prefers another server.
+    func disconnect()
+
     /// Checks that the store is usable and safely configured, and changes no head or row (V8).
     ///
     /// Without a cluster name, it may have to omit the check of permissions.

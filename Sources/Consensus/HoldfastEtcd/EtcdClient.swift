@@ -58,6 +58,11 @@ package final class EtcdClient: StoreClient {
         }
     }
 
+    package func disconnect() {
+        self.token = nil
+        self.useNextEndpoint()
+    }
+
     func useNextEndpoint() {
         self.connection = nil
         self.index = (self.index + 1) % self.settings.endpoints.count

@@ -21,6 +21,8 @@ package final class PostgreSQLClient: StoreClient {
     let settings: PostgreSQLSettings
     private var knownServers: PrimaryLocator?
     private var connection: PostgreSQLConnection?
+    /// The server of the latest connection.
+    private var lastServer: String?
 
     /// Creates a client, which loads libpq and connects at the first call.
     package init(_ settings: PostgreSQLSettings) { self.settings = settings }
@@ -40,16 +42,20 @@ package final class PostgreSQLClient: StoreClient {
         // After a failure, the next call looks for the primary again.
         let idle = self.connection.take().flatMap { $0.isUsable ? $0 : nil }
         do throws(Failure) {
-            let connection = if let idle { idle } else { try servers.connect(by: deadline) }
+            let connection =
+                if let idle { idle } else {
+                    try servers.connect(by: deadline, avoiding: self.lastServer)
+                }
+            self.lastServer = connection.name
             let response = try Self.performCreatingTables(call, cluster, connection, by: deadline)
-            // The connection of a finished listing is not needed until the next takeover.
-            if case .list(_, let limit) = call, response.rows.count < limit { return response }
             self.connection = connection
             return response
         } catch {
             throw error.error
         }
     }
+
+    package func disconnect() { self.connection = nil }
 
     private static func performCreatingTables(
         _ call: StoreCall, _ cluster: String, _ connection: PostgreSQLConnection,

@@ -33,6 +33,8 @@ final class PrimaryLocator: Sendable {
 
     /// How long an attempt's result is kept, so that one that outlasts a call serves the next.
     private static let resultLifetime = DispatchTimeInterval.seconds(2)
+    /// How much later than a suspect server another one may respond, and still be preferred.
+    private static let suspectDelay = DispatchTimeInterval.milliseconds(300)
     private static let systemCertificates = [
         "/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt",
     ]
@@ -115,9 +117,18 @@ final class PrimaryLocator: Sendable {
     }
 
     /// Returns a connection to the first writable server that responds.
-    func connect(by deadline: DispatchTime) throws(Failure) -> PostgreSQLConnection {
+    ///
+    /// The server named `suspect` is used only if no other one responds soon. An old primary may
+    /// accept connections, although it has old data and cannot commit.
+    func connect(by deadline: DispatchTime, avoiding suspect: String?) throws(Failure)
+        -> PostgreSQLConnection
+    {
         var failures: [Failure] = []
-        for outcome in self.attempt(by: deadline, waitsForAll: false) {
+        let outcomes = self.attempt(by: deadline, waitsForAll: false, suspect: suspect)
+        let preferred = zip(self.servers, outcomes).first {
+            $0.name != suspect && (try? $1.get()) != nil
+        }
+        for outcome in preferred.map({ [$1] }) ?? outcomes {
             switch outcome {
             case .success(let connection): return connection
             case .failure(let failure): failures.append(failure)
@@ -131,9 +142,10 @@ final class PrimaryLocator: Sendable {
     }
 
     /// Tries all servers at once, and returns the outcome for each.
-    func attempt(by deadline: DispatchTime, waitsForAll: Bool) -> [Outcome] {
+    func attempt(by deadline: DispatchTime, waitsForAll: Bool, suspect: String? = nil) -> [Outcome]
+    {
         var outcomes = [Outcome?](repeating: nil, count: self.count)
-        var hasConnected = false
+        var deadline = deadline
         repeat {
             self.attempts.withLock { attempts in
                 for index in outcomes.indices where outcomes[index] == nil {
@@ -141,14 +153,17 @@ final class PrimaryLocator: Sendable {
                     case .running: break
                     case .finished(let outcome, let time) where .now() < time + Self.resultLifetime:
                         (outcomes[index], attempts[index]) = (outcome, nil)
-                        if case .success = outcome { hasConnected = true }
+                        guard case .success = outcome, !waitsForAll else { break }
+                        let isSuspect = self.servers[index].name == suspect
+                        deadline = min(
+                            deadline, .now() + (isSuspect ? Self.suspectDelay : .seconds(0)))
                     case .finished, nil:
                         attempts[index] = .running
                         self.servers[index].queue.async { self.connect(to: index) }
                     }
                 }
             }
-        } while outcomes.contains { $0 == nil } && (waitsForAll || !hasConnected)
+        } while outcomes.contains { $0 == nil } && .now() < deadline
             && self.progress.wait(timeout: deadline) == .success
         return zip(outcomes, self.servers).map {
             $0 ?? .failure(PostgreSQLConnection.timeout(at: $1.name))

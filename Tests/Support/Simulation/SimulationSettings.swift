@@ -133,6 +133,7 @@ package struct SimulationSettings: Sendable {
         ])
         settings.plan.maximumOutageDuration = self.lease.leaseDuration * random.pick([1, 2])
         settings.plan.slowStores = random.pick([0, 0, 2])
+        settings.plan.refusedConnections = random.pick([0, 1, 4])
         return settings
     }
 

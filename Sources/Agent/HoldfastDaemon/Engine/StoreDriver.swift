@@ -11,8 +11,8 @@ import Synchronization
 
 /// Performs the calls to an external store on threads of its own.
 ///
-/// Commits, listings and users' requests each have a thread and a connection, so that nothing
-/// delays the commits on which all leases depend.
+/// The node's calls share one connection, so that a standby that reads the head can also take over.
+/// Users' requests and checks have another thread and connection, so that they delay no commit.
 final class StoreDriver: Sendable {
     private final class Lane: Sendable {
         private let thread = NIOThreadPool(numberOfThreads: 1)
@@ -44,23 +44,21 @@ final class StoreDriver: Sendable {
 
     let engine: Engine
     let layout: any StoreLayout
-    private let head: Lane
-    private let rows: Lane
+    private let calls: Lane
     private let requests: Lane
 
     /// Starts the threads, or returns `nil` if the configuration names no external store.
     init?(_ configuration: HostConfiguration) {
         guard let backend = configuration.store.map(StoreBackend.init) else { return nil }
         (self.engine, self.layout) = (backend.engine, backend.layout)
-        self.head = Lane(isUrgent: true, backend)
-        self.rows = Lane(isUrgent: false, backend)
+        self.calls = Lane(isUrgent: true, backend)
         self.requests = Lane(isUrgent: false, backend)
     }
 
     /// Performs a node's call, and passes the resulting event to `completion` on another thread.
     func perform(_ request: StoreRequest, _ completion: @escaping @Sendable (NodeEvent) -> Void) {
-        let lane = if case .list = request.call { self.rows } else { self.head }
-        lane.run { client in
+        self.calls.run { client in
+            if request.reconnects { client.disconnect() }
             let result = Result { () throws(StoreError) in
                 try client.perform(request.call, cluster: request.cluster, timeout: request.timeout)
             }
@@ -72,6 +70,30 @@ final class StoreDriver: Sendable {
     func inspect(cluster: String?, on loop: any EventLoop) -> EventLoopFuture<[StoreFinding]> {
         let promise = loop.makePromise(of: [StoreFinding].self)
         self.requests.run { promise.succeed($0.inspect(cluster: cluster)) }
+        return promise.futureResult
+    }
+
+    /// Returns why a new connection could not commit to a cluster, or `nil` if it could.
+    func checkLogin(cluster: String, on loop: any EventLoop) -> EventLoopFuture<StoreError?> {
+        let promise = loop.makePromise(of: StoreError?.self)
+        self.requests.run { client in
+            // No head has the expected value, so this only tests the permissions.
+            var commit = StoreCommit(expected: [0], head: [1])
+            (commit.puts, commit.deletes) = ([StoreRow(key: [1], value: [1])], [[2]])
+            client.disconnect()
+            defer { client.disconnect() }
+            do throws(StoreError) {
+                let head = try client.perform(
+                    .commit(commit), cluster: cluster, timeout: .seconds(5)
+                ).head
+                let error = StoreError(
+                    "it shows no data of this cluster",
+                    advice: "check that 'engine' still leads to the same store and schema")
+                promise.succeed(head == nil ? error : nil)
+            } catch {
+                promise.succeed(error)
+            }
+        }
         return promise.futureResult
     }
 

@@ -248,6 +248,11 @@ extension ExternalStore {
                 self.ownership.map { head?.nonce == $0.head.nonce }
                 ?? (head?.state.needsRecovery == true)
             guard isCurrent, let head else {
+                // One such page may only be stale.
+                self.isConnectionSuspect = pending.failureCount > 2
+                self.listCall?.error = StoreError(
+                    "the store returns older data than this host has written",
+                    advice: "check that 'engine' leads to one store, and not to a lagging copy")
                 self.listCall?.scheduleRetry(self.lease, outbox)
                 return []
             }
@@ -265,6 +270,8 @@ extension ExternalStore {
         } catch {
             outbox.warnOnce(
                 "cannot load the cluster's data: \(error.reason)", host: self.localVoter.host)
+            self.listCall?.error = StoreError(
+                "cannot load the cluster's data: \(error.reason)", advice: error.advice)
             // The page may have been too large to arrive in time.
             self.listCall?.call = .list(after: last, limit: max(limit / 2, 8))
             self.listCall?.scheduleRetry(self.lease, outbox)

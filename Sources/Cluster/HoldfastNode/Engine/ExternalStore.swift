@@ -82,6 +82,8 @@ struct ExternalStore: Sendable {
         var attempt: (id: UInt64, start: ClockReading)?
         var retryNanoseconds: Int64 = 0
         var failureCount = 0
+        /// The reason why the latest attempt has failed.
+        var error: StoreError?
     }
 
     /// The question to all members whether they know of a commit that the store lacks (V7).
@@ -129,6 +131,10 @@ struct ExternalStore: Sendable {
     /// When this host last tried to take over from an isolated voter (V9).
     var lastRescue: ClockReading?
     var inquiry: Inquiry?
+    /// Whether the connection has shown an absent, foreign or old head, and may lead to the wrong server.
+    var isConnectionSuspect = false
+    /// The earliest monotonic time at which a suspect connection is replaced.
+    private var reconnectionNanoseconds = Int64.min / 2
     /// The latest change that this host has seen, or that another one has reported (V7).
     private(set) var watermark: StoreWatermark?
     private var storedWatermark: StoreWatermark?
@@ -169,6 +175,13 @@ struct ExternalStore: Sendable {
         guard self.isActive else { return StoreHealth(problem: .notConfigured) }
         var health = self.statistics
         health.problemDuration = self.problemStart.map(now.voterElapsed(since:)) ?? .zero
+        // V4: a new voter's commits succeed while it cannot load the rows.
+        if health.problem == nil, self.ownership != nil, let listing = self.listCall,
+            let error = listing.error
+        {
+            health.problem = .failed(error)
+            health.problemDuration = now.voterElapsed(since: listing.created)
+        }
         return health
     }
 
@@ -279,8 +292,19 @@ struct ExternalStore: Sendable {
         guard let cluster = context?.configuration ?? self.creation?.configuration else { return }
         // mutant v11TimeoutExceedsSlowCommit: self.lease.heartbeatInterval / 2
         let timeout = self.callTimeout
-        self.headCall?.sendIfDue(for: cluster.name, timeout, self.lease, &outbox)
-        self.listCall?.sendIfDue(for: cluster.name, timeout, self.lease, &outbox)
+        let requests = [
+            self.headCall?.startIfDue(for: cluster.name, timeout, self.lease, &outbox),
+            self.listCall?.startIfDue(for: cluster.name, timeout, self.lease, &outbox),
+        ]
+        for case var request? in requests {
+            request.reconnects =
+                exchange(&self.isConnectionSuspect, with: false)
+                && outbox.hasExpired(self.reconnectionNanoseconds)
+            if request.reconnects {
+                self.reconnectionNanoseconds = outbox.deadline(after: self.lease.heartbeatInterval)
+            }
+            outbox.add(.callStore(request))
+        }
     }
 
     private mutating func commit(after owned: Ownership, _ context: Context, _ outbox: Outbox) {
@@ -361,6 +385,8 @@ struct ExternalStore: Sendable {
             return [.deposed]
         }
         self.ownership?.head = result.head
+        // The pages share the connection, so slow commits must leave time for them.
+        if self.listCall != nil { self.lastCallNanoseconds = outbox.deadline(after: .zero) }
         return [.replies(self.queue.popCommitted())]
     }
 
@@ -418,6 +444,9 @@ struct ExternalStore: Sendable {
     /// Records the current problem, and logs it once it has lasted for a heartbeat interval.
     mutating func record(_ problem: StoreHealth.Problem?, _ outbox: inout Outbox) {
         let before = exchange(&self.statistics.problem, with: problem)
+        // A recovery reads the rows of a restored store through the connection that it has.
+        self.isConnectionSuspect =
+            [.empty, .foreign, .restored].contains(problem) && self.listCall == nil
         guard let problem else {
             self.problemStart = nil
             guard exchange(&self.isProblemLogged, with: false) else { return }
@@ -442,17 +471,16 @@ extension ExternalStore.Context {
 }
 
 extension ExternalStore.PendingCall {
-    fileprivate mutating func sendIfDue(
+    fileprivate mutating func startIfDue(
         for cluster: String, _ firstTimeout: Duration, _ lease: LeaseSettings,
         _ outbox: inout Outbox
-    ) {
-        guard self.attempt == nil, outbox.hasExpired(self.retryNanoseconds) else { return }
+    ) -> StoreRequest? {
+        guard self.attempt == nil, outbox.hasExpired(self.retryNanoseconds) else { return nil }
         let id = outbox.nextID()
         self.attempt = (id, outbox.now.clocks)
         // A repeated commit may have to wait for the previous attempt.
         let timeout = min(firstTimeout * (1 << min(self.failureCount, 2)), lease.hardDeadline)
-        outbox.add(
-            .callStore(StoreRequest(id: id, cluster: cluster, call: self.call, timeout: timeout)))
+        return StoreRequest(id: id, cluster: cluster, call: self.call, timeout: timeout)
     }
 
     /// Records a failed attempt.

@@ -152,6 +152,49 @@ extension EndToEndTests {
             }
         }
 
+        @Test(
+            "A standby warns that it cannot log in, and still takes over with its open connection")
+        func changedPassword() throws {
+            try Cluster.runFormed(.init(size: 2, postgresql: .init())) { cluster in
+                let (database, standby) = (try #require(cluster.postgresql), cluster.hosts[1])
+                try cluster.expectCommand("holdfast kv put kept 1")
+                try database.run("ALTER USER holdfast PASSWORD 'second'")
+                func isWarned() throws -> Bool {
+                    try standby.api.send(.status).warnings.contains {
+                        $0.contains("password authentication")
+                    }
+                }
+                try MonotonicClock.wait(60, every: 0.5, until: "a warning") { try isWarned() }
+                cluster.hosts[0].kill()
+                try cluster.retryUntilSuccess("holdfast kv get kept", at: standby)
+                try TestFile.write("second\n", to: database.passwordFile)
+                try MonotonicClock.wait(60, every: 0.5, until: "the warning to end") {
+                    try !isWarned()
+                }
+            }
+        }
+
+        @Test("Status names the cause of a failed takeover, and no wrong connection is kept")
+        func wrongConnection() throws {
+            try Cluster.runFormed(.init(size: 2, postgresql: .init())) { cluster in
+                let (database, standby) = (try #require(cluster.postgresql), cluster.hosts[1])
+                try cluster.expectCommand("holdfast kv put kept 1")
+                try database.run(
+                    "ALTER USER holdfast SET search_path = public",
+                    "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'holdfast'"
+                )
+                try cluster.retryUntilSuccess("holdfast status | grep 'has no data'")
+                try database.run("ALTER USER holdfast RESET search_path")
+                try cluster.waitUntilServing()
+                try database.run("ALTER TABLE holdfast.holdfast_rows RENAME value TO other")
+                cluster.hosts[0].kill()
+                try standby.restartAgent()
+                try cluster.retryUntilSuccess("holdfast status | grep 'cannot load'", at: standby)
+                try database.run("ALTER TABLE holdfast.holdfast_rows RENAME other TO value")
+                try cluster.retryUntilSuccess("holdfast kv get kept", at: standby)
+            }
+        }
+
         @Test("A development cluster runs its own server, which only its user can reach")
         func development() throws {
             try Cluster.run(Cluster.Options(size: 1, postgresql: nil)) { cluster in

@@ -131,6 +131,8 @@ package struct FaultPlan: Equatable, Sendable {
     package var storeOutages = 0.0
     /// The number of times per minute that the store's commits slow down to as much as T/5.
     package var slowStores = 0.0
+    /// The number of times per minute that the store refuses new connections, and keeps the open ones.
+    package var refusedConnections = 0.0
     /// The number of times per minute that the store loses its last few commits.
     ///
     /// It must not be combined with faults that keep a host from reporting what it knows.

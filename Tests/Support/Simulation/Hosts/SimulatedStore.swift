@@ -14,6 +14,9 @@ struct SimulatedStore: Sendable {
     /// For each host, the time until which it cannot reach the store.
     var cutUntil: [Int: VirtualTime] = [:]
 
+    /// For each host with an open connection, the incarnation of its agent.
+    var connections: [Int: UInt64] = [:]
+    var refusesConnectionsUntil = VirtualTime.zero
     /// The time that each commit takes until `until`.
     var slowness = (commitTime: Duration.zero, until: VirtualTime.zero)
     /// The number of freezes and takeovers at the start of a slow period that must cause none (I32).

@@ -32,6 +32,12 @@ extension Simulation {
         let call = StoreCallInFlight(
             request: request, host: host, incarnation: self.hosts[host].agentIncarnation,
             generation: self.store.generation, sent: self.now)
+        if request.reconnects || self.store.connections[host] != call.incarnation {
+            guard self.now >= self.store.refusesConnectionsUntil else {
+                return self.failStoreCall(call, isRefused: true)
+            }
+            self.store.connections[host] = call.incarnation
+        }
         var delay = self.drawStoreDelay()
         if case .commit = request.call, self.now < self.store.slowness.until {
             delay += self.store.slowness.commitTime
@@ -85,6 +91,7 @@ extension Simulation {
     }
 
     private mutating func failStoreCall(_ call: StoreCallInFlight, isRefused: Bool = false) {
+        self.store.connections[call.host] = nil
         self.respond(
             .failure(StoreError("the store does not respond", advice: "wait")), to: call,
             at: isRefused ? self.now : call.sent + call.request.timeout)
@@ -195,6 +202,11 @@ extension Simulation {
             self.statistics.storeOutages += 1
             self.log(nil, "store", "is down for \(duration)")
             self.store.downUntil = self.now + duration
+        }
+        if host == 0, self.occurs(self.plan.refusedConnections) {
+            let duration = self.random.duration(upTo: self.plan.maximumOutageDuration * 2)
+            self.log(nil, "store", "refuses new connections for \(duration)")
+            self.store.refusesConnectionsUntil = self.now + duration
         }
         if host == 0 { self.stepSlowStore() }
     }

@@ -7,7 +7,7 @@ import HoldfastAPI
 extension ChaosFault {
     static let postgresqlFaults = [
         Self.restartDatabase, .killDatabase, .stallConnections, .loseResponses, .fillDatabaseDisk,
-        .slowCommits,
+        .slowCommits, .refuseConnections,
         .promoteStandby, .promoteLaggingStandby("a lagging standby", bySeconds: 3),
         .promoteLaggingStandby("a slightly lagging standby", bySeconds: 0),
         .promoteLaggingStandby("a standby and kill all agents", bySeconds: 0, killsAgents: true),
@@ -47,6 +47,18 @@ extension ChaosFault {
         context, database in
         try database.delayCommits(bySeconds: context.cluster.leaseSeconds / 6)
         return { try database.delayCommits(bySeconds: 0) }
+    }
+
+    /// Stops the voter while the other hosts can keep their connections, but cannot open any.
+    private static let refuseConnections = Self.databaseFault("refuse connections") {
+        context, database in
+        let voter = try context.cluster.voter
+        try database.run("ALTER USER holdfast CONNECTION LIMIT 0")
+        let resume = context.suspend([voter.agent])
+        return {
+            try database.run("ALTER USER holdfast CONNECTION LIMIT -1")
+            try resume()
+        }
     }
 
     /// Ends the voter's connection, again and again, after its commit is durable on the primary.
