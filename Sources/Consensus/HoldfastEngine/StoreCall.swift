@@ -67,6 +67,8 @@ package struct StoreResponse: Hashable, Sendable {
     ///
     /// Only the last page has fewer than the limit.
     package var rows: [StoreRow]
+    /// A warning of the server that does not affect this call, for the operator.
+    package var warning: String?
 
     package init(head: [UInt8]?, rows: [StoreRow] = []) {
         self.head = head

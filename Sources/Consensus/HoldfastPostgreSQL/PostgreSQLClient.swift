@@ -5,7 +5,7 @@ package import HoldfastStoreSettings
 /// A client of PostgreSQL 12 and later.
 ///
 /// The table `holdfast_heads` has one row for each cluster, and `holdfast_rows` has the rows of all
-/// clusters. Each call is one statement, so a stalled client holds no lock. The first commit of a
+/// clusters. Each call is one statement. The first commit of a
 /// new cluster creates the tables.
 package final class PostgreSQLClient: StoreClient {
     typealias Failure = PostgreSQLConnection.Failure
@@ -41,18 +41,52 @@ package final class PostgreSQLClient: StoreClient {
         let servers = try self.servers()
         // After a failure, the next call looks for the primary again.
         let idle = self.connection.take().flatMap { $0.isUsable ? $0 : nil }
-        do throws(Failure) {
-            let connection =
+        let connection: PostgreSQLConnection
+        do {
+            connection =
                 if let idle { idle } else {
                     try servers.connect(by: deadline, avoiding: self.lastServer)
                 }
-            self.lastServer = connection.name
+        } catch {
+            throw error.error
+        }
+        self.lastServer = connection.name
+        do {
             let response = try Self.performCreatingTables(call, cluster, connection, by: deadline)
             self.connection = connection
             return response
         } catch {
-            throw error.error
+            guard error.isLockTimeout, let blocker = Self.endStalledCommit(connection, by: deadline)
+            else { throw error.error }
+            if blocker.wasEnded { self.connection = connection }
+            throw StoreError(
+                "\(error.error.reason); session \(blocker.id) locks the table holdfast_heads",
+                advice: "\(error.error.advice). If that session belongs to a dead host or to "
+                    + "another program, end it with 'SELECT pg_terminate_backend(\(blocker.id))'")
         }
+    }
+
+    /// Finds the oldest session that locks the heads, and ends it if it is a commit whose client has stalled.
+    ///
+    /// The server keeps the lock until the last message of a statement arrives. Ending a commit is
+    /// always safe, because its client repeats it (V3).
+    private static func endStalledCommit(
+        _ connection: PostgreSQLConnection, by deadline: DispatchTime
+    )
+        -> (id: String, wasEnded: Bool)?
+    {
+        let row = try? connection.run(
+            """
+            SELECT pid::text, CASE WHEN is_stalled THEN pg_catalog.pg_terminate_backend(pid)::text END \
+            FROM (SELECT pid, usename = current_user AND wait_event = 'ClientRead' \
+            AND query LIKE 'WITH swap AS%' AND query_start < pg_catalog.now() - interval '100 ms' AS is_stalled \
+            FROM pg_catalog.pg_locks JOIN pg_catalog.pg_stat_activity USING (pid) \
+            WHERE relation = 'holdfast_heads'::regclass AND datname = pg_catalog.current_database() \
+            AND granted AND mode <> 'AccessShareLock' AND pg_catalog.pg_blocking_pids(pid) = '{}' \
+            ORDER BY pg_catalog.age(backend_xid) DESC NULLS LAST LIMIT 1) AS oldest
+            """, by: deadline
+        ).first
+        return row.map { (String(decoding: $0[0], as: UTF8.self), $0[1] == Array("true".utf8)) }
     }
 
     package func disconnect() { self.connection = nil }
@@ -131,7 +165,7 @@ package final class PostgreSQLClient: StoreClient {
             ]
             let swapped = try connection.run(Self.statement(for: commit), parameters, by: deadline)
             // A canceled wait for a standby ends with success, and only a warning.
-            guard !connection.hasWarning else {
+            guard !connection.wasReplicationCanceled else {
                 throw Failure(
                     error: StoreError(
                         "PostgreSQL at \(connection.name) may not have replicated a commit",
@@ -141,7 +175,9 @@ package final class PostgreSQLClient: StoreClient {
             guard !swapped.isEmpty else {
                 return try Self.perform(.readHead, cluster, connection, by: deadline)
             }
-            return StoreResponse(head: commit.head.isEmpty ? nil : commit.head)
+            var response = StoreResponse(head: commit.head.isEmpty ? nil : commit.head)
+            response.warning = connection.warning
+            return response
         }
     }
 

@@ -15,6 +15,7 @@ final class PostgreSQLConnection: @unchecked Sendable {
 
         /// Whether the server refused because it is a standby, which is read-only.
         var isStandby: Bool { self.code == PostgreSQLConnection.readOnlyCode }
+        var isLockTimeout: Bool { self.code == "55P03" }
         /// Whether the server has authenticated the client, but has no such role or database.
         var isUnknownName: Bool { self.error.reason.hasSuffix("does not exist") }
     }
@@ -37,15 +38,20 @@ final class PostgreSQLConnection: @unchecked Sendable {
     /// The state of the function that libpq calls for each notice.
     private struct Notices {
         let field: LibPQ.FieldReader
-        var hasWarning = false
+        var warning: String?
+        var wasReplicationCanceled = false
     }
 
     /// The statement that precedes every other one, and changes the settings of its transaction.
     ///
     /// Without the lock timeout, each retry of a blocked call would occupy one more of the server's
-    /// connections.
+    /// connections. The keepalives end the session of a host that dies while it holds a lock.
     private static let prelude = """
         SELECT pg_catalog.set_config('lock_timeout', $1, true), \
+        pg_catalog.set_config('tcp_keepalives_idle', '1', true), \
+        pg_catalog.set_config('tcp_keepalives_interval', '1', true), \
+        pg_catalog.set_config('tcp_keepalives_count', '2', true), \
+        pg_catalog.set_config('tcp_user_timeout', '3s', true), \
         pg_catalog.set_config('client_min_messages', 'warning', true), \
         CASE pg_catalog.current_setting('synchronous_commit') \
         WHEN 'off' THEN pg_catalog.set_config('synchronous_commit', 'on', true) END
@@ -66,15 +72,23 @@ final class PostgreSQLConnection: @unchecked Sendable {
         else { throw self.connectionFailure }
         let receiver: LibPQ.NoticeReceiver = { context, notice in
             guard let notices = context?.assumingMemoryBound(to: Notices.self) else { return }
-            let severity = LibPQ.line(notices.pointee.field(notice, CInt(UInt8(ascii: "V"))))
-            if severity == "WARNING" { notices.pointee.hasWarning = true }
+            func field(_ code: Unicode.Scalar) -> String {
+                LibPQ.line(notices.pointee.field(notice, CInt(code.value)))
+            }
+            guard field("V") == "WARNING" else { return }
+            // The message may be translated, and has no code of its own. Its source file identifies it.
+            if field("F") == "syncrep.c" || field("M").contains("synchronous replication") {
+                notices.pointee.wasReplicationCanceled = true
+            } else {
+                notices.pointee.warning = field("M")
+            }
         }
         _ = library.setNoticeReceiver(handle, receiver, self.notices)
     }
 
     deinit {
         self.library.finish(self.handle)
-        self.notices.deallocate()
+        self.notices.deinitialize(count: 1).deallocate()
     }
 
     /// Whether the connection is idle, and the server has neither closed it nor announced that.
@@ -83,8 +97,13 @@ final class PostgreSQLConnection: @unchecked Sendable {
         return entry.fd >= 0 && poll(&entry, 1, 0) == 0
     }
 
-    /// Whether the server sent a warning during the last statement.
-    var hasWarning: Bool { self.notices.pointee.hasWarning }
+    /// Whether the last statement has committed without waiting for the synchronous standbys.
+    var wasReplicationCanceled: Bool { self.notices.pointee.wasReplicationCanceled }
+
+    /// Any other warning that the server sent during the last statement.
+    var warning: String? {
+        self.notices.pointee.warning.map { "PostgreSQL at \(self.name) warns: \($0)" }
+    }
 
     /// Runs a statement and returns its rows, once its transaction has ended.
     ///
@@ -94,7 +113,7 @@ final class PostgreSQLConnection: @unchecked Sendable {
         _ statement: String, _ parameters: [Parameter] = [], keepsSettings: Bool = false,
         by deadline: DispatchTime
     ) throws(Failure) -> [Row] {
-        self.notices.pointee.hasWarning = false
+        self.notices.pointee = Notices(field: self.library.errorField)
         let remaining =
             Int64(deadline.uptimeNanoseconds) - Int64(DispatchTime.now().uptimeNanoseconds)
         let lockTimeout = Parameter.text("\(max(1, remaining / 1_000_000 * 3 / 4))ms")

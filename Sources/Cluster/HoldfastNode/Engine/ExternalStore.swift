@@ -364,7 +364,7 @@ struct ExternalStore: Sendable {
         self.headCall = nil
         self.isStalled = false
         let latency = outbox.now.clocks.voterElapsed(since: attempt.start)
-        self.statistics.latency = latency
+        (self.statistics.latency, self.statistics.warning) = (latency, response.warning)
         // mutant v3ReturnedHeadDecides: pending.result != nil
         let isCommitted = pending.result != nil && response.head == pending.result?.head.bytes
         guard isCommitted, let result = pending.result else {

@@ -22,6 +22,8 @@ package struct StoreHealth: Hashable, Sendable {
     package var problemDuration = Duration.zero
     /// The time that the latest successful call took, or `nil` before the first one.
     package var latency: Duration?
+    /// The server's warning about the latest successful call, if any.
+    package var warning: String?
     /// The number of commits that this agent has made.
     package var commitCount: UInt64 = 0
     /// The number of this agent's calls that failed or timed out.

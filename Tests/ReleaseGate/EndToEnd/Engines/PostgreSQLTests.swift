@@ -195,6 +195,29 @@ extension EndToEndTests {
             }
         }
 
+        @Test("A warning of the server is shown, and a stalled commit blocks no takeover")
+        func warningAndStalledCommit() throws {
+            try Cluster.runFormed(.init(size: 2, postgresql: .init())) { cluster in
+                let database = try #require(cluster.postgresql)
+                try database.run(
+                    "CREATE FUNCTION public.warn() RETURNS trigger LANGUAGE plpgsql "
+                        + "AS 'BEGIN RAISE WARNING $$vacuum soon$$; RETURN NULL; END'",
+                    "CREATE TRIGGER warn AFTER UPDATE ON holdfast.holdfast_heads "
+                        + "FOR EACH ROW EXECUTE FUNCTION public.warn()")
+                try cluster.expectCommand(
+                    "holdfast kv put kept 1 && holdfast status", at: cluster.voter,
+                    prints: "warns: vacuum soon")
+                cluster.hosts[0].kill()
+                // To the server, this session is a client that has not finished its commit.
+                try cluster.expectCommand(
+                    """
+                    (echo "BEGIN; WITH swap AS (UPDATE holdfast_heads SET head = head RETURNING 1) TABLE swap;"
+                        sleep 15) | psql -X -U holdfast -h \(database.primary.home) -p \(database.primary.port) ops &
+                    sleep 8; holdfast kv put late 1; status=$?; wait; exit $status
+                    """, at: cluster.hosts[1])
+            }
+        }
+
         @Test("A development cluster runs its own server, which only its user can reach")
         func development() throws {
             try Cluster.run(Cluster.Options(size: 1, postgresql: nil)) { cluster in
