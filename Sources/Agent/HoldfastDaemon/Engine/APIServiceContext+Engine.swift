@@ -46,13 +46,16 @@ extension APIServiceContext {
             return MembershipFormatter.failure(refusal, summary, in: cluster, self.node.cache.hosts)
         }
         let location = store.layout.location(of: cluster)
+        let deletion = "copy it, and delete it with \(store.layout.deleteCommand(for: cluster))"
+        let next =
+            name == nil
+            ? "\(location.alternative). Only if no cluster needs that data, \(deletion)"
+            : "to add this host to that cluster, use 'holdfast join'. If all of its hosts are lost, "
+                + "continue with its data: 'holdfast init \(shell: cluster) --from store'. For a separate "
+                + "cluster, \(location.alternative)"
         return APIFailure(
             status: 409, summary: summary,
-            why: "\(engine) already has another cluster under \(location.text)",
-            next: (name == nil
-                ? "" : "to add this host to that cluster, use 'holdfast join'. Otherwise, ")
-                + "\(location.alternative). Only if that cluster "
-                + "no longer exists, delete its data with \(store.layout.deleteCommand(for: cluster))",
+            why: "\(engine) already has another cluster under \(location.text)", next: next,
             exit: .configuration)
     }
 

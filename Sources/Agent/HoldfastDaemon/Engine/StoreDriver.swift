@@ -66,6 +66,24 @@ final class StoreDriver: Sendable {
         }
     }
 
+    /// Performs a call for a user's request, and repeats it twice if it fails.
+    func perform(_ call: StoreCall, cluster: String, on loop: any EventLoop)
+        -> EventLoopFuture<Result<StoreResponse, StoreError>>
+    {
+        let promise = loop.makePromise(of: Result<StoreResponse, StoreError>.self)
+        self.requests.run { client in
+            for attempt in 1...3 {
+                do throws(StoreError) {
+                    return promise.succeed(
+                        .success(try client.perform(call, cluster: cluster, timeout: .seconds(10))))
+                } catch {
+                    if attempt == 3 { promise.succeed(.failure(error)) }
+                }
+            }
+        }
+        return promise.futureResult
+    }
+
     /// Checks the store (V8).
     func inspect(cluster: String?, on loop: any EventLoop) -> EventLoopFuture<[StoreFinding]> {
         let promise = loop.makePromise(of: [StoreFinding].self)

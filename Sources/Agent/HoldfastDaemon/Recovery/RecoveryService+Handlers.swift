@@ -34,6 +34,17 @@ extension RecoveryService {
             request.streamBytes { subscriber in self.backup { subscriber($0.map(audit)) } }
         }
         router.handle(.uploadBackup) { self.restore($0.bytes, at: $0[.offset] ?? 0, $0.reply) }
+        router.handle(.previewStoreRestore) { request in
+            self.createClusterFromStore(
+                request[.newClusterName], above: request.highestToken, isDryRun: true, request.reply
+            )
+        }
+        router.handle(.restoreFromStore) { request in
+            let name = request[.newClusterName]
+            self.createClusterFromStore(
+                name, above: request.highestToken, isDryRun: false,
+                request.auditedSteps("init \(name) --from store"))
+        }
         router.handle(.restore) { request in
             let name = request[.newClusterName]
             self.createClusterFromBackup(

@@ -1,6 +1,7 @@
 import HoldfastAPI
 import HoldfastControllers
 import HoldfastCore
+import HoldfastEngine
 import HoldfastNode
 import HoldfastPaxos
 import HoldfastRecords
@@ -209,7 +210,7 @@ final class RecoveryService {
         var result: [RegisterRow] = []
         result.reserveCapacity(rows.count)
         for row in rows {
-            guard row.register.isBackedUp, Self.isReadable(row) else {
+            guard row.register.isBackedUp, Self.isReadable(row.register, row.value) else {
                 throw BackupReadError(
                     .invalidRecord("\(row.register)"), at: self.reader?.byteCount ?? 0)
             }
@@ -222,12 +223,12 @@ final class RecoveryService {
         return result
     }
 
-    private static func isReadable(_ row: BackupFile.Row) -> Bool {
+    static func isReadable(_ register: RegisterID, _ value: [UInt8]) -> Bool {
         do {
-            switch row.register.bucket {
-            case RegisterID.keyBucket: _ = try KeyRecord(bytes: row.value)
-            case RegisterID.sessionBucket: _ = try SessionRecord(bytes: row.value)
-            default: _ = try EntryRecord(bytes: row.value)
+            switch register.bucket {
+            case RegisterID.keyBucket: _ = try KeyRecord(bytes: value)
+            case RegisterID.sessionBucket: _ = try SessionRecord(bytes: value)
+            default: _ = try EntryRecord(bytes: value)
             }
             return true
         } catch {
@@ -257,7 +258,6 @@ final class RecoveryService {
         _ name: String, above: Token?, warning: String?,
         _ completion: @escaping ReplyHandler<MembershipDocument>
     ) {
-        let summary = "cannot create a cluster"
         guard let head = self.reader?.header, self.reader?.isComplete == true else {
             return completion(.failure(Self.outOfOrderError))
         }
@@ -265,18 +265,97 @@ final class RecoveryService {
             longestLease: head.maxLeaseDuration, takenAt: head.createdAt, above: above)
         options.targetVoterCount = head.desiredVoterCount
         options.replacementDelay = head.replacementDelay
+        let source =
+            "the backup of \(head.name) taken at \(Timestamp.format(head.createdAt).prefix(19))Z"
+        self.createCluster(name, options, from: source, warning: warning, completion)
+    }
+
+    /// Creates a cluster from the rows of a cluster whose hosts are all lost, or only checks them.
+    func createClusterFromStore(
+        _ name: String, above: Token?, isDryRun: Bool,
+        _ completion: @escaping ReplyHandler<MembershipDocument>
+    ) {
+        let summary = StoreRestoreOperation.failureSummary
+        guard let store = self.context.hostInfo.store else {
+            let failure = APIFailure(
+                status: 409, summary: summary, why: "the host configuration has no 'engine'",
+                next: "add the 'engine' of the lost hosts, and restart the agent",
+                exit: .configuration)
+            return completion(.failure(failure))
+        }
+        let operation = StoreRestoreOperation(
+            store, name: name, lease: self.context.hostInfo.lease.leaseDuration, on: self.node.loop
+        ) { completion(.failure($0)) }
+        func restore(_ rows: [RegisterRow], then next: @escaping () -> Void) {
+            guard !isDryRun else { return next() }
+            self.request(.restore(rows, nil), summary) { failure in
+                if let failure { completion(.failure(failure)) } else { next() }
+            }
+        }
+        func reply(_ result: Result<MembershipDocument, APIFailure>) {
+            guard case .success(var document) = result else { return completion(result) }
+            document.holds = RecoveryHoldDocument.list(operation.holds)
+            completion(.success(document))
+        }
+        func finish(_ storeWarning: String?) {
+            let options: RestoreOptions
+            do {
+                options = try operation.options(at: NodeDriver.now().wall, above: above)
+            } catch {
+                return completion(.failure(self.failure(.wrongClock(error), summary)))
+            }
+            guard !isDryRun else {
+                return reply(
+                    .success(
+                        self.context.membership("\(name) can be restored from \(store.engine)")))
+            }
+            operation.markHead {
+                self.createCluster(
+                    name, options, from: "its data there",
+                    warning: operation.warning ?? storeWarning, reply)
+            }
+        }
+        self.context.checkStore(for: name) { result in
+            switch result {
+            case .failure(let failure): completion(.failure(failure))
+            case .success(let warning):
+                // A request without rows discards those of an earlier attempt.
+                restore([]) {
+                    operation.read { rows, next in
+                        rows.isEmpty ? next() : restore(rows, then: next)
+                    } completion: {
+                        finish(warning)
+                    }
+                }
+            }
+        }
+    }
+
+    private func createCluster(
+        _ name: String, _ options: RestoreOptions, from source: String, warning: String?,
+        _ completion: @escaping ReplyHandler<MembershipDocument>
+    ) {
+        let summary = "cannot create a cluster"
         self.request(.restore([], options), summary) { failure in
             if let failure { return completion(.failure(failure)) }
             self.request(.createCluster(name: name), summary) { failure in
                 // After a refusal, the node has discarded the rows.
                 self.reader = nil
                 if let failure { return completion(.failure(failure)) }
-                self.whenVoting(within: head.maxLeaseDuration + .seconds(10)) {
-                    let date = Timestamp.format(head.createdAt).prefix(19)
-                    let engine = EngineAdvice(self.cache.health.status)?.document.name
+                self.whenVoting(within: options.longestLease + .seconds(10)) {
+                    let status = self.cache.health.status
+                    if !status.quorum.isAvailable,
+                        let problem = EngineAdvice(status)?.unavailableStore
+                    {
+                        let failure = APIFailure(
+                            status: 503, summary: "\(name) was created, but does not run yet",
+                            why: problem.text, next: "run 'holdfast status'", exit: .unavailable)
+                        return completion(.failure(failure))
+                    }
+                    let engine = EngineAdvice(status)?.document.name
                     var document = self.context.membership(
                         "Cluster \(name) is running\(engine.map { " on \($0)" } ?? ""), restored from "
-                            + "the backup of \(head.name) taken at \(date)Z: 1 host, 1 voter")
+                            + "\(source): 1 host, 1 voter")
                     document.warning = warning
                     completion(.success(document))
                 }

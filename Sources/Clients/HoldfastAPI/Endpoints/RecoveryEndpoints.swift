@@ -2,7 +2,10 @@ package import HoldfastCore
 
 /// The endpoints for recovery from quorum loss, and for backups.
 extension AnyEndpoint {
-    static let recovery: [AnyEndpoint] = [previewRecovery, recover, backup, uploadBackup, restore]
+    static let recovery: [AnyEndpoint] = [
+        previewRecovery, recover, backup, uploadBackup, restore, previewStoreRestore,
+        restoreFromStore,
+    ]
 
     package static let previewRecovery = Endpoint(
         .get, "/v1/cluster/recover", permission: .read,
@@ -31,6 +34,20 @@ extension AnyEndpoint {
     package static let restore = Endpoint(
         .post, "/v1/cluster/restore", permission: .administer,
         summary: "Create a cluster from the uploaded backup. See 'holdfast init --from'.",
+        parameters: [.newClusterName, .highestToken], response: .json(MembershipDocument.self),
+        extraTime: reconfigurationTime, clientTimeout: .seconds(120), checkWith: "holdfast status")
+
+    package static let previewStoreRestore = Endpoint(
+        .get, "/v1/engine/restore", permission: .administer,
+        summary:
+            "Check that a cluster can be restored from the external store, and list the work to be held.",
+        parameters: [.newClusterName, .highestToken], response: .json(MembershipDocument.self),
+        extraTime: reconfigurationTime, clientTimeout: .seconds(120))
+
+    package static let restoreFromStore = Endpoint(
+        .post, "/v1/engine/restore", permission: .administer,
+        summary:
+            "Create a cluster from the data in the external store. See 'holdfast init --from'.",
         parameters: [.newClusterName, .highestToken], response: .json(MembershipDocument.self),
         extraTime: reconfigurationTime, clientTimeout: .seconds(120), checkWith: "holdfast status")
 }

@@ -112,13 +112,19 @@ extension Node {
     // MARK: Creating a cluster
 
     /// Creates a cluster on the engine of the host configuration.
-    mutating func createOnEngine(_ configuration: ClusterConfiguration, _ id: RequestID) {
+    ///
+    /// With `replacesHead`, the cluster and its rows become durable on this host first. It then replaces
+    /// the marked head like any recovery (V10).
+    mutating func createOnEngine(
+        _ configuration: ClusterConfiguration, _ id: RequestID, replacesHead: Bool = false
+    ) {
         guard self.settings.engine != .builtin else {
             return self.foundCluster(with: configuration, id)
         }
         var configuration = configuration
         configuration.engine = self.settings.engine
         configuration.desiredVoterCount = 1
+        guard !replacesHead else { return self.foundCluster(with: configuration, id) }
         self.externalStore.create(
             configuration, for: id, within: self.settings.requestTimeout, &self.outbox)
     }

@@ -89,7 +89,7 @@ extension RegisterRow {
     /// schedule.
     ///
     /// The write times of entries are ignored, because each comes from the clock of a single host.
-    var recordedTime: WallTime? {
+    package var recordedTime: WallTime? {
         guard self.register.bucket == RegisterID.keyBucket else { return nil }
         return (try? KeyRecord(bytes: self.accepted.value))?.schedule?.decidedThrough
     }
@@ -108,6 +108,8 @@ package struct RestoreOptions: Equatable, Sendable {
     /// How long the old cluster waited before it replaced a voter, or `nil` if replacement was
     /// disabled (M13).
     package var replacementDelay: Duration? = ClusterConfiguration.defaultReplacementDelay
+    /// The number of rows, if they come from the external store, whose head is marked as restored.
+    package var storeRowCount: Int?
 
     package init(longestLease: Duration, takenAt: WallTime, above: Token? = nil) {
         self.longestLease = longestLease

@@ -51,6 +51,10 @@ struct InitCommand: ParsableCommand {
             work and how to release it. New fencing tokens are derived from this host's clock, so \
             check the clock first.
 
+            If all hosts of a cluster on etcd or PostgreSQL are lost, '--from store' restores the \
+            data that the store has under the cluster's name. It is refused while an old host \
+            still uses the store.
+
             EXIT STATUS:
               0   The cluster is running.
               65  The file is not a backup, or is damaged.
@@ -66,6 +70,9 @@ struct InitCommand: ParsableCommand {
               holdfast init prod --from prod.backup --dry-run
               holdfast init prod --from prod.backup
 
+              # Continue with the data in the external store.
+              holdfast init prod --from store
+
               # Let two hosts join with an invitation from 'holdfast invite --new'.
               holdfast init prod --accept invitation.txt --uses 2
             """)
@@ -74,7 +81,9 @@ struct InitCommand: ParsableCommand {
     var name: String
 
     @Option(
-        help: .init("Restore this file, written by 'holdfast backup'.", valueName: "file"),
+        help: .init(
+            "Restore this file, written by 'holdfast backup', or 'store' for the external store.",
+            valueName: "file"),
         completion: .file())
     var from: String?
 
@@ -105,22 +114,43 @@ struct InitCommand: ParsableCommand {
         if self.from == nil, self.above != nil || self.dryRun {
             throw ValidationError("--above and --dry-run require --from")
         }
+        if self.isFromStore, access("store", F_OK) == 0 {
+            throw ValidationError(
+                "'store' is also a file here; pass './store' for the file, or run the command elsewhere"
+            )
+        }
+    }
+
+    private var isFromStore: Bool { self.from == "store" }
+
+    /// Prints the work that a restore holds.
+    private func show(_ holds: [RecoveryHoldDocument]) throws {
+        let notice = RecoveryHoldNotice.lines(holds).joined(separator: "\n")
+        guard self.dryRun else { return self.options.printMessage(notice) }
+        return self.options.json ? try Output.json(holds) : Output.line(notice)
     }
 
     func run() throws {
-        let backup = try self.from.map(BackupInput.init)
+        let backup = try self.isFromStore ? nil : self.from.map(BackupInput.init)
         if let backup {
-            let notice = RecoveryHoldNotice.lines(backup.holds).joined(separator: "\n")
-            guard !self.dryRun else {
-                return self.options.json ? try Output.json(backup.holds) : Output.line(notice)
-            }
-            self.options.printMessage(notice)
+            try self.show(backup.holds)
+            guard !self.dryRun else { return }
         }
         let client = try self.options.connection.bootstrapClient()
         let invitation = try self.accept.map(InvitationInput.read)
-        var document =
-            try backup?.restore(self.name, above: self.above, client)
-            ?? client.wait { try await $0.createCluster(self.name) }
+        var document: MembershipDocument
+        if self.isFromStore {
+            document = try client.send(
+                EndpointRequest(self.dryRun ? .previewStoreRestore : .restoreFromStore)
+                    .with(.newClusterName, self.name).with(
+                        .highestToken, text: self.above?.description))
+            try self.show(document.holds ?? [])
+            guard !self.dryRun else { return }
+        } else {
+            document =
+                try backup?.restore(self.name, above: self.above, client)
+                ?? client.wait { try await $0.createCluster(self.name) }
+        }
         // A repeated command must not renew the invitation after other hosts have joined.
         if let invitation, document.hosts.count <= 1 {
             _ = try client.wait {

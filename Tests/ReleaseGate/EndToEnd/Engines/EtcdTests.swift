@@ -192,6 +192,40 @@ extension EndToEndTests {
             }
         }
 
+        @Test(
+            "A new host continues with the store's data, but only after all old hosts are gone (R4)"
+        )
+        func allHostsLost() throws {
+            try Cluster.run(Self.options(2)) { cluster in
+                let (old, new) = (cluster.hosts[0], cluster.hosts[1])
+                try cluster.startUnjoined()
+                try cluster.apply("  web: {command: [sleep, '1000']}")
+                let before = try cluster.waitUntilRunning("web")
+                try cluster.expectCommand(
+                    "for n in $(seq 300); do holdfast kv put k$n $n || exit; done")
+                let advice = try cluster.expectCommand(
+                    "holdfast init test 2>&1 | tr -s ' \\n' ' '", at: new, prints: "--from store")
+                #expect(!advice.contains("etcdctl del"))
+                try cluster.expectCommand(
+                    "holdfast init other --from store", at: new, status: 78,
+                    prints: "has no cluster")
+                try cluster.expectCommand(
+                    "holdfast init test --from store", at: new, status: 78, prints: "still running")
+                try cluster.expectCommand("holdfast kv put last 1")
+                old.kill()
+                try cluster.expectCommand(
+                    "holdfast init test --from store --dry-run && holdfast init test --from store",
+                    at: new, prints: "Cluster test is running on etcd")
+                _ = try cluster.waitUntilRunning("web", above: before.token ?? 0, at: new)
+                try new.restartAgent()
+                try cluster.retryUntilSuccess(
+                    "holdfast kv get last && holdfast kv get k99", at: new)
+                try old.start()
+                try cluster.retryUntilSuccess("holdfast status | grep 'another cluster'", at: old)
+                #expect(!old.isServing)
+            }
+        }
+
         @Test("A removed host cannot delete the cluster's data, and an open etcd gets a warning")
         func removedHost() throws {
             try Cluster.runFormed(Self.options(2)) { cluster in

@@ -1,4 +1,5 @@
 import HoldfastCore
+import HoldfastEngine
 import HoldfastNode
 import HoldfastPaxos
 import HoldfastRecords
@@ -292,11 +293,32 @@ extension Simulation {
         {
             host = pending.host
         } else {
-            requests = self.drawRestore()
-            self.store.restore(.init())
+            let stored = self.drawRestoreFromStore()
+            requests = stored ?? self.drawRestore()
+            if stored == nil { self.store.restore(.init()) }
         }
         self.recovery.request = self.submit(requests.removeFirst(), on: host)
         self.recovery.phase = .restoring(requests)
+    }
+
+    /// Sometimes marks the head of the external store, and returns the requests that restore its rows.
+    private mutating func drawRestoreFromStore() -> [NodeRequest]? {
+        guard var head = self.store.head, head.state != .uploading, self.random.chance(0.5),
+            let page = try? self.store.current.perform(.list(after: [], limit: .max))
+        else { return nil }
+        if !head.state.needsRecovery { head.state = .restored }
+        _ = try? self.store.current.perform(
+            .commit(StoreCommit(expected: page.head, head: head.bytes)))
+        let rows = page.rows.compactMap { try? RegisterRow($0) }.filter(\.register.isBackedUp)
+        var options = RestoreOptions(
+            longestLease: self.settings.lease.leaseDuration, takenAt: WallTime(milliseconds: 0),
+            above: self.settings.hasSynchronizedClocks ? nil : self.checker.recovery.highestCounter)
+        options.storeRowCount = rows.count
+        self.log(nil, "sim", "restores \(rows.count) rows from the store")
+        return [
+            .restore([], nil), .restore(rows, nil), .restore([], options),
+            .createCluster(name: Self.clusterName),
+        ]
     }
 
     /// Returns the requests that restore a random backup.

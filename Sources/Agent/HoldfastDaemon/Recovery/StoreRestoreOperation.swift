@@ -1,0 +1,150 @@
+import HoldfastAPI
+import HoldfastCore
+import HoldfastEngine
+import HoldfastNode
+import HoldfastPaxos
+import HoldfastRecords
+import HoldfastSessions
+import NIOCore
+
+/// Reads a cluster whose hosts are all lost from its external store, for a restore (R4).
+///
+/// The store keeps its rows until the new cluster is durable on this host. Confined to the API loop.
+final class StoreRestoreOperation {
+    typealias Step = () -> Void
+
+    static let failureSummary = "cannot restore from the store"
+    /// The number of rows in a page, which keeps the largest page at about 16 MiB.
+    private static let pageLimit = 256
+
+    private let store: StoreDriver
+    private let name: String
+    private let loop: any EventLoop
+    private let fail: (APIFailure) -> Void
+    private var head: StoreHead?
+    private var rowCount = 0
+    private var longestLease: Duration
+    private var newestTime = WallTime(milliseconds: 0)
+    private(set) var holds = RecoveryRecordRewriter.preview
+
+    init(
+        _ store: StoreDriver, name: String, lease: Duration, on loop: any EventLoop,
+        fail: @escaping (APIFailure) -> Void
+    ) {
+        (self.store, self.name, self.loop, self.fail) = (store, name, loop, fail)
+        self.longestLease = lease
+    }
+
+    /// A warning if the rows may be incomplete.
+    var warning: String? {
+        self.head?.state == .diverged
+            ? "the store had lost changes or was being recovered, so jobs and values may be missing"
+            : nil
+    }
+
+    /// Passes each page to `consume`, and calls `completion` if no old host has committed meanwhile.
+    func read(
+        after last: [UInt8] = [],
+        _ consume: @escaping ([RegisterRow], _ next: @escaping Step) -> Void,
+        completion: @escaping Step
+    ) {
+        self.call(.list(after: last, limit: Self.pageLimit)) { page in
+            guard let rows = try? page.rows.map(RegisterRow.init).filter(\.register.isBackedUp),
+                rows.allSatisfy({ RecoveryService.isReadable($0.register, $0.accepted.value) })
+            else {
+                return self.refuse(
+                    "a row has an unknown format", next: "upgrade this host", .badData)
+            }
+            for row in rows { self.add(row) }
+            consume(rows) {
+                if page.rows.count == Self.pageLimit, let last = page.rows.last?.key {
+                    return self.read(after: last, consume, completion: completion)
+                }
+                // A voter commits every h/2, and a standby takes over within a few h.
+                let wait = TimeAmount(min(self.longestLease * 2 / 3, .seconds(30)))
+                self.loop.assumeIsolated().scheduleTask(in: wait) {
+                    self.call(.readHead) { _ in completion() }
+                }
+            }
+        }
+    }
+
+    private func add(_ row: RegisterRow) {
+        self.rowCount += 1
+        _ = self.holds.apply(to: row.register, value: row.accepted.value)
+        self.newestTime = max(self.newestTime, row.recordedTime ?? self.newestTime)
+        guard row.register.bucket == RegisterID.sessionBucket,
+            let lease = (try? SessionRecord(bytes: row.accepted.value))?.details?.leaseDuration
+        else { return }
+        self.longestLease = max(self.longestLease, lease)
+    }
+
+    /// Returns the settings of the new cluster, once all rows are read.
+    ///
+    /// - Throws: `RecoveryCounterBase.ClockError` if the clock cannot provide higher tokens (R7).
+    func options(at clock: WallTime, above: Token?) throws(RecoveryCounterBase.ClockError)
+        -> RestoreOptions
+    {
+        let ceiling = self.head?.ceiling ?? 0
+        _ = try RecoveryCounterBase.compute(
+            clock: clock, stored: ceiling, backup: self.newestTime, above: above)
+        var options = RestoreOptions(
+            longestLease: self.longestLease, takenAt: self.newestTime,
+            above: above.map { max($0, ceiling) })
+        options.storeRowCount = self.rowCount
+        return options
+    }
+
+    /// Marks the head as restored, after which no old host can commit (V7).
+    func markHead(completion: @escaping Step) {
+        guard let expected = self.head?.bytes, self.head?.state.needsRecovery == false else {
+            return completion()
+        }
+        self.head?.state = .restored
+        self.call(.commit(StoreCommit(expected: expected, head: self.head?.bytes ?? []))) { _ in
+            completion()
+        }
+    }
+
+    /// Performs a call, and continues only if it shows the same head as all earlier ones.
+    private func call(_ call: StoreCall, _ body: @escaping (StoreResponse) -> Void) {
+        self.store.perform(call, cluster: self.name, on: self.loop).assumeIsolated().whenSuccess {
+            let response: StoreResponse
+            switch $0 {
+            case .success(let success): response = success
+            case .failure(let error):
+                return self.refuse(error.reason, next: error.advice, .unavailable)
+            }
+            let place = self.store.layout.location(of: self.name).text
+            guard let bytes = response.head else {
+                return self.refuse(
+                    "\(self.store.engine) has no cluster under \(place)",
+                    next: "check the cluster's name, and 'engine' in the host configuration",
+                    .configuration)
+            }
+            guard let head = try? StoreHead(bytes: bytes) else {
+                return self.refuse(
+                    "the data has an unknown format", next: "upgrade this host", .badData)
+            }
+            guard self.head ?? head == head else {
+                return self.refuse(
+                    "the cluster is still running, and \(head.voter.host) is its voter",
+                    next: "add this host to it with 'holdfast join'", .configuration)
+            }
+            guard head.state != .uploading else {
+                return self.refuse(
+                    "\(head.voter.host) has not finished writing the cluster's data",
+                    next:
+                        "start that host, which has the complete copy. If it is lost, restore a backup",
+                    .badData)
+            }
+            self.head = head
+            body(response)
+        }
+    }
+
+    private func refuse(_ why: String, next: String, _ exit: ExitStatusCode) {
+        self.fail(
+            APIFailure(status: 409, summary: Self.failureSummary, why: why, next: next, exit: exit))
+    }
+}
