@@ -17,6 +17,11 @@ package protocol StoreClient: AnyObject {
     /// Without a cluster name, it may have to omit the check of permissions.
     func inspect(cluster: String?) -> [StoreFinding]
 
+    /// Returns the name or IP address of the machine that runs the store, if it has only one server.
+    ///
+    /// It is `localhost` for a Unix socket. The result is `nil` if the store is replicated, or does not tell.
+    func soleServer() -> String?
+
     /// Returns the bytes that the store uses and may use, or `nil` if it does not tell.
     func space() -> (used: Int, quota: Int)?
 }

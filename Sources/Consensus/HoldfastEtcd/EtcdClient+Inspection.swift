@@ -142,6 +142,17 @@ extension EtcdClient {
                 advice: "connect to etcd itself, and not to a proxy or a substitute"))
     }
 
+    package func soleServer() -> String? {
+        guard let list = try? self.post("/v3/cluster/member/list", "{}", by: Self.deadline),
+            case .array(let members)? = list["members"], members.count == 1
+        else { return nil }
+        // The endpoint may be a proxy, unless the member knows only addresses on its own machine.
+        guard case .array(let urls)? = members[0]["clientURLs"] else { return nil }
+        let own = urls.compactMap { $0.text.flatMap(EtcdSettings.Endpoint.init)?.address }
+            .first { !$0.isLoopback && !$0.isWildcard }
+        return (own ?? self.endpoint.address)?.host ?? "localhost"
+    }
+
     /// The size excludes the pages that a compaction has freed, which etcd uses again.
     package func space() -> (used: Int, quota: Int)? {
         guard let (used, quota) = self.metrics("etcd_mvcc_db_total_size_in_use_in_bytes") else {

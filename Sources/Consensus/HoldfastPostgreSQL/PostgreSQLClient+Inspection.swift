@@ -11,6 +11,17 @@ extension PostgreSQLClient {
     /// PostgreSQL does not tell its clients the size of its disk.
     package func space() -> (used: Int, quota: Int)? { nil }
 
+    package func soleServer() -> String? {
+        let expressions = ["SELECT count(*) FROM pg_stat_replication", "host(inet_server_addr())"]
+        guard let servers = try? self.servers(), let host = servers.soleHost,
+            let connection = try? servers.connect(by: Self.deadline, avoiding: nil),
+            let found = try? Self.select(expressions, connection), found[0] == "0"
+        else { return nil }
+        // The URL may name a pooler, unless the server's own address is loopback or a container's.
+        let unrouted = ["127.", "::1", "10.88.", "10.89."] + (17...30).map { "172.\($0)." }
+        return found[1].isEmpty || unrouted.contains(where: found[1].hasPrefix) ? host : found[1]
+    }
+
     package func inspect(cluster: String?) -> [StoreFinding] {
         let servers: PrimaryLocator
         do {

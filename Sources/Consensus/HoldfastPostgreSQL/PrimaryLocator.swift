@@ -75,6 +75,13 @@ final class PrimaryLocator: Sendable {
 
     var count: Int { self.servers.count }
 
+    /// The name or address of the server's machine, if the URI lists only one.
+    var soleHost: String? {
+        guard let server = self.servers.first, self.count == 1 else { return nil }
+        return server.socketDirectory == nil
+            ? server.options["hostaddr"] ?? server.options["host"] : "localhost"
+    }
+
     /// The first server that is reached by TCP without checking its certificate, if any.
     ///
     /// Loopback is no exception, because any user can take the port while the server restarts.

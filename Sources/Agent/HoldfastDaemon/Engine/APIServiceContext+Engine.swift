@@ -12,7 +12,15 @@ extension APIServiceContext {
     /// There are no findings without one.
     func inspectStore(cluster: String?, _ completion: @escaping ([StoreFinding]) -> Void) {
         guard let store = self.hostInfo.store else { return completion([]) }
-        store.inspect(cluster: cluster, on: self.node.loop).assumeIsolated().whenSuccess(completion)
+        let loop = self.node.loop
+        store.inspect(cluster: cluster, on: loop).assumeIsolated().whenSuccess { findings in
+            // The status of a member already has the next warning.
+            guard self.node.cache.configuration == nil, case .passed? = findings.first else {
+                return completion(findings)
+            }
+            store.checkPlacement(host: self.hostInfo.host, members: [], on: loop).assumeIsolated()
+                .whenSuccess { completion(findings + ($0.map { [.warning($0)] } ?? [])) }
+        }
     }
 
     /// Checks the store before a cluster is created in it, and returns the warnings, if any.

@@ -1,3 +1,4 @@
+import HoldfastAddresses
 import HoldfastCore
 import HoldfastEngine
 import HoldfastLinux
@@ -111,6 +112,34 @@ final class StoreDriver: Sendable {
             } catch {
                 promise.succeed(error)
             }
+        }
+        return promise.futureResult
+    }
+
+    /// Returns a warning if the store's only server runs on this host or on another member.
+    func checkPlacement(host: HostName, members: [Member], on loop: any EventLoop)
+        -> EventLoopFuture<StoreError?>
+    {
+        let promise = loop.makePromise(of: StoreError?.self)
+        self.requests.run { client in
+            defer { client.disconnect() }
+            let server = client.soleServer().map { PeerDiscovery.lookUp($0, 1) } ?? []
+            let local = LocalAddresses.all
+            func isServer(_ member: Member) -> Bool {
+                // In a large cluster, looking up every name would take too long.
+                guard let address = try? PeerAddress(member.address),
+                    address.isNumeric || members.count <= 16
+                else { return false }
+                return PeerDiscovery.lookUp(address.host, 1).contains(where: server.contains)
+            }
+            let isLocal = server.contains { $0.isLoopback || local.contains($0.host) }
+            let owner = isLocal ? host : server.isEmpty ? nil : members.first(where: isServer)?.host
+            promise.succeed(
+                owner.map {
+                    StoreError(
+                        "the only \(self.engine) server seems to run on \($0), so all jobs stop if \($0) fails",
+                        advice: "move it to a machine outside the cluster, or replicate it")
+                })
         }
         return promise.futureResult
     }

@@ -26,6 +26,11 @@ final class StoreMonitor {
             loop.now >= self.nextCheck
         else { return next() }
         self.nextCheck = loop.now + Self.interval
+        self.store.checkPlacement(host: self.node.host, members: self.node.cache.members, on: loop)
+            .assumeIsolated().whenSuccess { risk in
+                self.node.setWarnings(
+                    risk.map { ["\($0.reason); \($0.advice)"] } ?? [], about: "store server")
+            }
         self.store.checkLogin(cluster: cluster.name, on: loop).assumeIsolated().whenSuccess {
             error in
             self.node.refresh {

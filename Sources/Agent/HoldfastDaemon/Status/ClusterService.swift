@@ -100,7 +100,7 @@ final class ClusterService {
     /// Reports the status.
     ///
     /// With `showsSecrets`, it may quote the host configuration.
-    /// With `checksJobs`, a non-voter first reads the dependencies of its jobs.
+    /// With `checksJobs`, a non-voter first fetches all jobs, and reports on them like a voter.
     func status(
         showsSecrets: Bool = false, checksJobs: Bool = false,
         _ completion: @escaping ReplyHandler<StatusDocument>
@@ -108,7 +108,9 @@ final class ClusterService {
         // Any later refresh would drop the warnings.
         func reply() {
             self.node.refresh(.warnings) {
-                completion(.success(self.statusDocument(showsSecrets: showsSecrets)))
+                completion(
+                    .success(
+                        self.statusDocument(showsSecrets: showsSecrets, needsAllJobs: checksJobs)))
             }
         }
         guard checksJobs, !self.node.isCacheComplete,
@@ -120,7 +122,9 @@ final class ClusterService {
     /// Returns the status as of the last refresh, without valid job counts.
     ///
     /// Counting takes most of the time, and the dashboard derives the state of each job itself.
-    func statusWithoutJobCounts() -> StatusDocument { self.statusDocument(countsJobs: false) }
+    func statusWithoutJobCounts() -> StatusDocument {
+        self.statusDocument(countsJobs: false, needsAllJobs: true)
+    }
 
     /// The diagnosis of this host as of the last refresh, without the problems of jobs.
     var hostDiagnosis: HostDiagnosis {
@@ -130,7 +134,9 @@ final class ClusterService {
         return diagnosis
     }
 
-    private func statusDocument(showsSecrets: Bool = false, countsJobs: Bool = true)
+    private func statusDocument(
+        showsSecrets: Bool = false, countsJobs: Bool = true, needsAllJobs: Bool
+    )
         -> StatusDocument
     {
         let cache = self.node.cache
@@ -147,11 +153,11 @@ final class ClusterService {
         diagnosis.repeatedlyLostJobs = cache.keys.compactMap {
             Self.isRepeatedlyLost($0.value.record, at: time) ? $0.key : nil
         }
-        diagnosis.undeliveredAlerts = (cache.isComplete ? cache.undeliveredAlerts : [])
+        // A host with an incomplete cache counts only its own jobs.
+        let isLocalOnly = !(needsAllJobs ? cache.health.isCacheComplete : cache.isComplete)
+        diagnosis.undeliveredAlerts = (isLocalOnly ? [] : cache.undeliveredAlerts)
             .filter { $0.record.recentExitTimes.count > 1 || !$0.record.shouldRun }.map(\.key)
         let problems = diagnosis.problems
-        // A host with an incomplete cache, such as a non-voter, counts only its own jobs.
-        let isLocalOnly = !self.node.isCacheComplete
         var failures: [(Key, RunOutcome)] = []
         for (key, cached) in cache.keys
         where !isLocalOnly || cached.record.holder?.session.host == self.hostInfo.host {
@@ -186,7 +192,7 @@ final class ClusterService {
                 status, jobs, problems: problems, isLocalOnly: isLocalOnly))
         document.problems = problems
         if status.quorum.isAvailable, isLocalOnly,
-            status.configuration?.voter(self.hostInfo.host) != nil
+            needsAllJobs || status.configuration?.voter(self.hostInfo.host) != nil
         {
             document.loading = true
             document.summary += "; still loading the cluster's state"

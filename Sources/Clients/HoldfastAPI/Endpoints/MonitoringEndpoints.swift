@@ -59,7 +59,9 @@ extension AnyEndpoint {
 
 extension AnyParameter {
     package static let checkJobs = flag(
-        "check_jobs", "Also ask the hosts for missing programs, users and directories of jobs.")
+        "check_jobs",
+        "Count the jobs of all hosts on a non-voter too, and ask the hosts for missing programs, users and directories of jobs."
+    )
     package static let followEvents = flag("follow", "Stream new events.")
     package static let sinceIndex = unsigned("since", "Only recent events after this index.")
     package static let eventKey: Parameter<Key?> = identifier(

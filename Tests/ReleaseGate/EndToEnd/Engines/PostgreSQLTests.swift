@@ -218,6 +218,24 @@ extension EndToEndTests {
             }
         }
 
+        @Test(
+            "A standby shows the failed jobs of all hosts, and both warn about a database on a member"
+        )
+        func sameStatus() throws {
+            try Cluster.runFormed(.init(size: 2, postgresql: .init())) { cluster in
+                _ = try cluster.shell("holdfast run broken --require host=h1 -- false")
+                for host in cluster.hosts {
+                    try cluster.retryUntilSuccess(
+                        "holdfast status | grep '^jobs .*1 failed'", at: host)
+                    for command in ["status", "doctor"] {
+                        try cluster.retryUntilSuccess(
+                            "holdfast \(command) | grep 'only postgresql server seems to run on'",
+                            at: host)
+                    }
+                }
+            }
+        }
+
         @Test("A development cluster runs its own server, which only its user can reach")
         func development() throws {
             try Cluster.run(Cluster.Options(size: 1, postgresql: nil)) { cluster in
