@@ -9,6 +9,8 @@ final class ResponseRace: Sendable {
     private struct State {
         var pendingCount = 0
         var winner: Winner?
+        /// The first error response, which counts only once no other attempt can succeed.
+        var refusal: Winner?
         var failure: (any Error)?
     }
 
@@ -24,6 +26,8 @@ final class ResponseRace: Sendable {
             self.state.withLock { state in
                 state.pendingCount -= 1
                 switch result {
+                case .success(let response) where response.status != 200:
+                    state.refusal = state.refusal ?? (member, response)
                 case .success(let response): state.winner = state.winner ?? (member, response)
                 case .failure(let error): state.failure = state.failure ?? error
                 }
@@ -37,9 +41,8 @@ final class ResponseRace: Sendable {
         while true {
             let state = self.state.withLock { $0 }
             let remaining = Int((deadline - .now()).nanoseconds)
-            guard state.winner == nil, state.pendingCount > 0, remaining > 0 else {
-                return state.winner
-            }
+            guard state.pendingCount > 0 else { return state.winner ?? state.refusal }
+            guard state.winner == nil, remaining > 0 else { return state.winner }
             _ = self.progress.wait(timeout: .now() + .nanoseconds(remaining))
         }
     }
