@@ -21,8 +21,10 @@ package final class PostgreSQLClient: StoreClient {
     let settings: PostgreSQLSettings
     private var knownServers: PrimaryLocator?
     private var connection: PostgreSQLConnection?
-    /// The server of the latest connection.
-    private var lastServer: String?
+    /// A connection that has waited for a lock in vain, which is used again only if no new one can be made.
+    private var spare: PostgreSQLConnection?
+    /// The server that has failed or shown the wrong data.
+    private var suspect: String?
 
     /// Creates a client, which loads libpq and connects at the first call.
     package init(_ settings: PostgreSQLSettings) { self.settings = settings }
@@ -41,24 +43,29 @@ package final class PostgreSQLClient: StoreClient {
         let servers = try self.servers()
         // After a failure, the next call looks for the primary again.
         let idle = self.connection.take().flatMap { $0.isUsable ? $0 : nil }
+        let spare = self.spare.take()
         let connection: PostgreSQLConnection
         do {
             connection =
                 if let idle { idle } else {
-                    try servers.connect(by: deadline, avoiding: self.lastServer)
+                    try servers.connect(by: deadline, avoiding: self.suspect)
                 }
         } catch {
-            throw error.error
+            guard let spare, spare.isUsable else { throw error.error }
+            connection = spare
         }
-        self.lastServer = connection.name
         do {
             let response = try Self.performCreatingTables(call, cluster, connection, by: deadline)
-            self.connection = connection
+            (self.connection, self.suspect) = (connection, nil)
             return response
         } catch {
-            guard error.isLockTimeout, let blocker = Self.endStalledCommit(connection, by: deadline)
-            else { throw error.error }
-            if blocker.wasEnded { self.connection = connection }
+            self.suspect = connection.name
+            guard error.isLockTimeout else { throw error.error }
+            self.spare = connection
+            guard let blocker = Self.endStalledCommit(connection, by: deadline) else {
+                throw error.error
+            }
+            if blocker.wasEnded { self.connection = self.spare.take() }
             throw StoreError(
                 "\(error.error.reason); session \(blocker.id) locks the table holdfast_heads",
                 advice: "\(error.error.advice). If that session belongs to a dead host or to "
@@ -89,7 +96,9 @@ package final class PostgreSQLClient: StoreClient {
         return row.map { (String(decoding: $0[0], as: UTF8.self), $0[1] == Array("true".utf8)) }
     }
 
-    package func disconnect() { self.connection = nil }
+    package func disconnect() {
+        self.suspect = self.connection.take()?.name
+    }
 
     private static func performCreatingTables(
         _ call: StoreCall, _ cluster: String, _ connection: PostgreSQLConnection,

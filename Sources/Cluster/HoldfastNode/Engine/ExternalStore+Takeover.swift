@@ -57,6 +57,11 @@ extension ExternalStore {
             return []
         }
         self.record(nil, &outbox)
+        // Only renewals are missing, but an old primary also looks like this. Try another server first.
+        guard exchange(&self.lastCommitNumber, with: head.commitNumber) <= head.commitNumber else {
+            self.isConnectionSuspect = true
+            return []
+        }
         self.raiseWatermark(to: head.watermark)
         self.takeOverIfDue(from: head, unchangedSince: since, hasAdvanced, context, &outbox)
         return [.configuration(head.configuration(like: configuration))]

@@ -131,6 +131,8 @@ struct ExternalStore: Sendable {
     /// When this host last tried to take over from an isolated voter (V9).
     var lastRescue: ClockReading?
     var inquiry: Inquiry?
+    /// The number of the latest commit that this process has read or made.
+    var lastCommitNumber: UInt64 = 0
     /// Whether the connection has shown an absent, foreign or old head, and may lead to the wrong server.
     var isConnectionSuspect = false
     /// The earliest monotonic time at which a suspect connection is replaced.
@@ -374,6 +376,7 @@ struct ExternalStore: Sendable {
             return outputs + self.observe(response.head, context, &outbox)
         }
         self.statistics.commitCount += 1
+        self.lastCommitNumber = result.head.commitNumber
         let estimate = max(min(latency, self.lease.hardDeadline), self.commitTime * 3 / 4)
         self.commitTime = .nanoseconds(estimate.wholeNanoseconds)
         self.record(nil, &outbox)
@@ -478,8 +481,9 @@ extension ExternalStore.PendingCall {
         guard self.attempt == nil, outbox.hasExpired(self.retryNanoseconds) else { return nil }
         let id = outbox.nextID()
         self.attempt = (id, outbox.now.clocks)
-        // A repeated commit may have to wait for the previous attempt.
-        let timeout = min(firstTimeout * (1 << min(self.failureCount, 2)), lease.hardDeadline)
+        // A repeated commit may have to wait for the previous attempt. A repeated page is smaller.
+        let doublings = if case .list = self.call { 0 } else { min(self.failureCount, 2) }
+        let timeout = min(firstTimeout * (1 << doublings), lease.hardDeadline)
         return StoreRequest(id: id, cluster: cluster, call: self.call, timeout: timeout)
     }
 
