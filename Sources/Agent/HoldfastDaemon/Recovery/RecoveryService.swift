@@ -284,7 +284,7 @@ final class RecoveryService {
             return completion(.failure(failure))
         }
         let operation = StoreRestoreOperation(
-            store, name: name, lease: self.context.hostInfo.lease.leaseDuration, on: self.node.loop
+            store, name: name, host: self.context.hostInfo, on: self.node.loop
         ) { completion(.failure($0)) }
         func restore(_ rows: [RegisterRow], then next: @escaping () -> Void) {
             guard !isDryRun else { return next() }
@@ -304,15 +304,15 @@ final class RecoveryService {
             } catch {
                 return completion(.failure(self.failure(.wrongClock(error), summary)))
             }
+            let warning = operation.warning ?? storeWarning
             guard !isDryRun else {
-                return reply(
-                    .success(
-                        self.context.membership("\(name) can be restored from \(store.engine)")))
+                var document = self.context.membership(
+                    "\(name) can be restored from \(store.engine)")
+                document.warning = warning
+                return reply(.success(document))
             }
             operation.markHead {
-                self.createCluster(
-                    name, options, from: "its data there",
-                    warning: operation.warning ?? storeWarning, reply)
+                self.createCluster(name, options, from: "its data there", warning: warning, reply)
             }
         }
         self.context.checkStore(for: name) { result in

@@ -19,6 +19,7 @@ final class StoreRestoreOperation {
 
     private let store: StoreDriver
     private let name: String
+    private let localVoter: ClusterConfiguration.Voter
     private let loop: any EventLoop
     private let fail: (APIFailure) -> Void
     private var head: StoreHead?
@@ -28,18 +29,22 @@ final class StoreRestoreOperation {
     private(set) var holds = RecoveryRecordRewriter.preview
 
     init(
-        _ store: StoreDriver, name: String, lease: Duration, on loop: any EventLoop,
+        _ store: StoreDriver, name: String, host: HostInfo, on loop: any EventLoop,
         fail: @escaping (APIFailure) -> Void
     ) {
         (self.store, self.name, self.loop, self.fail) = (store, name, loop, fail)
-        self.longestLease = lease
+        self.localVoter = .init(host: host.host, acceptor: host.acceptor)
+        self.longestLease = host.lease.leaseDuration
     }
 
-    /// A warning if the rows may be incomplete.
+    /// A warning if the old hosts have found that the rows are incomplete.
     var warning: String? {
-        self.head?.state == .diverged
-            ? "the store had lost changes or was being recovered, so jobs and values may be missing"
-            : nil
+        guard let head = self.head,
+            head.state == .diverged || head.state == .restored && head.voter != self.localVoter
+        else { return nil }
+        return
+            "\(self.store.engine) may lack changes that the old hosts had. If one of them has survived, "
+            + "'holdfast recover' there loses less, but only before this restore"
     }
 
     /// Passes each page to `consume`, and calls `completion` if no old host has committed meanwhile.
@@ -61,7 +66,8 @@ final class StoreRestoreOperation {
                     return self.read(after: last, consume, completion: completion)
                 }
                 // A voter commits every h/2, and a standby takes over within a few h.
-                let wait = TimeAmount(min(self.longestLease * 2 / 3, .seconds(30)))
+                let lease = self.longestLease
+                let wait = TimeAmount(max(min(lease * 2 / 3, .seconds(30)), lease / 5))
                 self.loop.assumeIsolated().scheduleTask(in: wait) {
                     self.call(.readHead) { _ in completion() }
                 }
@@ -96,11 +102,12 @@ final class StoreRestoreOperation {
     }
 
     /// Marks the head as restored, after which no old host can commit (V7).
+    ///
+    /// The mark names this host, so that only one of several concurrent restores continues.
     func markHead(completion: @escaping Step) {
-        guard let expected = self.head?.bytes, self.head?.state.needsRecovery == false else {
-            return completion()
-        }
-        self.head?.state = .restored
+        let expected = self.head?.bytes
+        self.head?.voter = self.localVoter
+        if self.head?.state != .diverged { self.head?.state = .restored }
         self.call(.commit(StoreCommit(expected: expected, head: self.head?.bytes ?? []))) { _ in
             completion()
         }
@@ -128,14 +135,14 @@ final class StoreRestoreOperation {
             }
             guard self.head ?? head == head else {
                 return self.refuse(
-                    "the cluster is still running, and \(head.voter.host) is its voter",
+                    "the cluster is still running or being restored, on \(head.voter.host)",
                     next: "add this host to it with 'holdfast join'", .configuration)
             }
             guard head.state != .uploading else {
                 return self.refuse(
                     "\(head.voter.host) has not finished writing the cluster's data",
                     next:
-                        "start that host, which has the complete copy. If it is lost, restore a backup",
+                        "start that host, which has the complete copy. If it is lost, restore a backup under another name",
                     .badData)
             }
             self.head = head

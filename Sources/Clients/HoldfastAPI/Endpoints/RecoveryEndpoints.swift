@@ -37,19 +37,23 @@ extension AnyEndpoint {
         parameters: [.newClusterName, .highestToken], response: .json(MembershipDocument.self),
         extraTime: reconfigurationTime, clientTimeout: .seconds(120), checkWith: "holdfast status")
 
+    /// The time to read a large store, and to watch it for a fifth of the longest possible lease.
+    private static let storeRestoreTime = Duration.seconds(300)
+
     package static let previewStoreRestore = Endpoint(
         .get, "/v1/engine/restore", permission: .administer,
         summary:
             "Check that a cluster can be restored from the external store, and list the work to be held.",
         parameters: [.newClusterName, .highestToken], response: .json(MembershipDocument.self),
-        extraTime: reconfigurationTime, clientTimeout: .seconds(120))
+        extraTime: storeRestoreTime, clientTimeout: storeRestoreTime + .seconds(60))
 
     package static let restoreFromStore = Endpoint(
         .post, "/v1/engine/restore", permission: .administer,
         summary:
             "Create a cluster from the data in the external store. See 'holdfast init --from'.",
         parameters: [.newClusterName, .highestToken], response: .json(MembershipDocument.self),
-        extraTime: reconfigurationTime, clientTimeout: .seconds(120), checkWith: "holdfast status")
+        extraTime: storeRestoreTime, clientTimeout: storeRestoreTime + .seconds(60),
+        checkWith: "holdfast status")
 }
 
 extension AnyParameter {

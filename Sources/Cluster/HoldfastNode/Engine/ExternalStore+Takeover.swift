@@ -22,7 +22,14 @@ extension ExternalStore {
         self.observed = (bytes, since)
         let configuration = context.configuration
         let head = bytes.flatMap { try? StoreHead(bytes: $0) }
-        if context.isRecovering, bytes == nil || head?.state.needsRecovery == true {
+        // V10: a marked head must be that of a predecessor, or this host must have marked it (R4).
+        let isReplaceable = head.map {
+            $0.state.needsRecovery
+                && ($0.cluster == configuration.cluster
+                    || $0.cluster == configuration.origin?.cluster
+                    || $0.version < configuration.version || $0.voter == self.localVoter)
+        }
+        if context.isRecovering, isReplaceable ?? (bytes == nil) {
             self.swapForNewCluster(configuration, over: bytes, &outbox)
             return []
         }

@@ -25,9 +25,12 @@ struct MembershipOptions: ParsableArguments {
         } else {
             Output.wrappedLine(Formatting.localizingTimes(document.summary))
         }
-        if let warning = document.warning {
-            Output.error("warning: \(TerminalSanitizer.sanitize(warning))")
-        }
+        self.showWarning(of: document)
+    }
+
+    func showWarning(of document: MembershipDocument) {
+        guard let warning = document.warning else { return }
+        Output.error("warning: \(TerminalSanitizer.sanitize(warning))")
     }
 }
 
@@ -145,7 +148,7 @@ struct InitCommand: ParsableCommand {
                     .with(.newClusterName, self.name).with(
                         .highestToken, text: self.above?.description))
             try self.show(document.holds ?? [])
-            guard !self.dryRun else { return }
+            guard !self.dryRun else { return self.options.showWarning(of: document) }
         } else {
             document =
                 try backup?.restore(self.name, above: self.above, client)

@@ -293,7 +293,7 @@ extension Simulation {
         {
             host = pending.host
         } else {
-            let stored = self.drawRestoreFromStore()
+            let stored = self.drawRestoreFromStore(on: host)
             requests = stored ?? self.drawRestore()
             if stored == nil { self.store.restore(.init()) }
         }
@@ -302,11 +302,12 @@ extension Simulation {
     }
 
     /// Sometimes marks the head of the external store, and returns the requests that restore its rows.
-    private mutating func drawRestoreFromStore() -> [NodeRequest]? {
+    private mutating func drawRestoreFromStore(on host: Int) -> [NodeRequest]? {
         guard var head = self.store.head, head.state != .uploading, self.random.chance(0.5),
             let page = try? self.store.current.perform(.list(after: [], limit: .max))
         else { return nil }
         if !head.state.needsRecovery { head.state = .restored }
+        head.voter = .init(host: self.names[host], acceptor: self.hosts[host].disk.durable.acceptor)
         _ = try? self.store.current.perform(
             .commit(StoreCommit(expected: page.head, head: head.bytes)))
         let rows = page.rows.compactMap { try? RegisterRow($0) }.filter(\.register.isBackedUp)
