@@ -233,8 +233,10 @@ extension MembershipService {
             case .failure:
                 checked = .failure(
                     Self.refusal(
-                        "the server at \(address) is not a Holdfast agent",
-                        next: "use the 'listen' address from a member's host configuration",
+                        "the server at \(address) is not a Holdfast agent, or does not respond in time",
+                        next:
+                            "use the 'listen' address from a member's host configuration. If it is right, "
+                            + "run the command again",
                         .unavailable))
             }
             // The next address may belong to a member of the cluster.

@@ -135,7 +135,11 @@ extension Node {
             let remaining = Duration.milliseconds(end.milliseconds - self.wall.milliseconds)
             due = max(due, min(remaining, Self.maximumTickDelay))
         }
-        let wait = Self.rankDelay * cappedRank + self.yieldDelay(in: order.hosts, record)
+        // V11: the claim of the first host needs two replies, which another claim would preempt.
+        let claimTime =
+            cappedRank > 0 ? min(self.replyDelay * 2, self.settings.lease.leaseDuration) : .zero
+        let wait =
+            Self.rankDelay * cappedRank + claimTime + self.yieldDelay(in: order.hosts, record)
         if due < .zero, record.job?.spec.dependencies.isEmpty == false {
             // The record may be old, so the hosts take their turns from the first reconciliation
             // that found the dependencies met.

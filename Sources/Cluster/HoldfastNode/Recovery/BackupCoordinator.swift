@@ -38,6 +38,8 @@ struct BackupCoordinator: Sendable {
     private var backups = SortedMap<UInt64, Backup>()
     /// The interval after which an unanswered request is sent again.
     private let retryInterval: Duration
+    /// The time for which a voter's reply may wait for an external store (V11).
+    var replyDelay = Duration.zero
 
     init(settings: NodeSettings) { self.retryInterval = settings.lease.heartbeatInterval }
 
@@ -68,7 +70,7 @@ struct BackupCoordinator: Sendable {
             page: PageRequest(
                 request: page.request, last: nil, deadlineNanoseconds: page.deadlineNanoseconds))
         outbox.send(.snapshot(.create(attempt: attempt)), toVotersOf: configuration)
-        outbox.setTimer(.backup(id), after: self.retryInterval)
+        outbox.setTimer(.backup(id), after: self.retryInterval + self.replyDelay)
     }
 
     /// Records that a voter has taken snapshot `number` under the configuration `version`.

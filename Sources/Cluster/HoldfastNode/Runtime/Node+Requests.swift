@@ -49,6 +49,7 @@ extension Node {
         case .createCluster, .join, .restore: break
         case .recover(let lost, let above): self.recover(without: lost, above: above, id)
         case .backup(let backup, let last):
+            self.backups.replyDelay = self.replyDelay
             self.backups.requestPage(
                 backup, for: id, after: last, within: self.requestTimeout, configuration,
                 &self.outbox)

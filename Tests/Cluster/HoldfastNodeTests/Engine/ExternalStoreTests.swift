@@ -134,6 +134,16 @@ struct ExternalStoreTests {
             cluster.set("\(host)", to: "1", at: host)
             #expect(cluster.value(of: "\(host)", at: c) == "1")
         }
+        let backup = cluster.perform(.backup(1, after: nil), at: b)
+        #expect({ if case .backup = backup { true } else { false } }())
+        for host in [a, b] {
+            var spec = JobSpec(command: ["/bin/job"])
+            spec.placement.prefer = [Label(name: "host", value: host.text)]
+            let job = key("slow-\(host)")
+            _ = cluster.submit(.change(job, .declare(spec)), at: c)
+            cluster.run(for: .seconds(11))
+            #expect(cluster.runners(of: job) == [host])
+        }
         cluster.crashMachine(c)
         let hasMoved = cluster.run(
             until: { $0.runners(of: moved).count == 1 }, within: .seconds(30))
