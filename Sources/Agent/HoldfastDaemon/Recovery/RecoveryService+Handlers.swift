@@ -34,21 +34,18 @@ extension RecoveryService {
             request.streamBytes { subscriber in self.backup { subscriber($0.map(audit)) } }
         }
         router.handle(.uploadBackup) { self.restore($0.bytes, at: $0[.offset] ?? 0, $0.reply) }
-        router.handle(.previewStoreRestore) { request in
-            self.createClusterFromStore(
-                request[.newClusterName], above: request.highestToken, isDryRun: true, request.reply
-            )
-        }
-        router.handle(.restoreFromStore) { request in
-            let name = request[.newClusterName]
-            self.createClusterFromStore(
-                name, above: request.highestToken, isDryRun: false,
-                request.auditedSteps("init \(name) --from store"))
-        }
         router.handle(.restore) { request in
-            let name = request[.newClusterName]
-            self.createClusterFromBackup(
-                name, above: request.highestToken, request.auditedSteps("init \(name) --from"))
+            let (name, above) = (request[.newClusterName], request.highestToken)
+            if request[.checkStoreOnly] {
+                self.createClusterFromStore(name, above: above, isDryRun: true, request.reply)
+            } else if request[.fromStore] {
+                self.createClusterFromStore(
+                    name, above: above, isDryRun: false,
+                    request.auditedSteps("init \(name) --from store"))
+            } else {
+                self.createClusterFromBackup(
+                    name, above: above, request.auditedSteps("init \(name) --from"))
+            }
         }
     }
 }

@@ -2,10 +2,7 @@ package import HoldfastCore
 
 /// The endpoints for recovery from quorum loss, and for backups.
 extension AnyEndpoint {
-    static let recovery: [AnyEndpoint] = [
-        previewRecovery, recover, backup, uploadBackup, restore, previewStoreRestore,
-        restoreFromStore,
-    ]
+    static let recovery: [AnyEndpoint] = [previewRecovery, recover, backup, uploadBackup, restore]
 
     package static let previewRecovery = Endpoint(
         .get, "/v1/cluster/recover", permission: .read,
@@ -31,29 +28,16 @@ extension AnyEndpoint {
         response: .json(RestoreProgressDocument.self), extraTime: reconfigurationTime,
         checkWith: "holdfast status")
 
+    /// The time to read a large store, and to watch it for a fifth of the longest possible lease.
+    private static let restoreTime = Duration.seconds(300)
+
     package static let restore = Endpoint(
         .post, "/v1/cluster/restore", permission: .administer,
-        summary: "Create a cluster from the uploaded backup. See 'holdfast init --from'.",
-        parameters: [.newClusterName, .highestToken], response: .json(MembershipDocument.self),
-        extraTime: reconfigurationTime, clientTimeout: .seconds(120), checkWith: "holdfast status")
-
-    /// The time to read a large store, and to watch it for a fifth of the longest possible lease.
-    private static let storeRestoreTime = Duration.seconds(300)
-
-    package static let previewStoreRestore = Endpoint(
-        .get, "/v1/engine/restore", permission: .administer,
         summary:
-            "Check that a cluster can be restored from the external store, and list the work to be held.",
-        parameters: [.newClusterName, .highestToken], response: .json(MembershipDocument.self),
-        extraTime: storeRestoreTime, clientTimeout: storeRestoreTime + .seconds(60))
-
-    package static let restoreFromStore = Endpoint(
-        .post, "/v1/engine/restore", permission: .administer,
-        summary:
-            "Create a cluster from the data in the external store. See 'holdfast init --from'.",
-        parameters: [.newClusterName, .highestToken], response: .json(MembershipDocument.self),
-        extraTime: storeRestoreTime, clientTimeout: storeRestoreTime + .seconds(60),
-        checkWith: "holdfast status")
+            "Create a cluster from the uploaded backup or the external store. See 'holdfast init --from'.",
+        parameters: [.newClusterName, .highestToken, .fromStore, .checkStoreOnly],
+        response: .json(MembershipDocument.self), extraTime: restoreTime,
+        clientTimeout: restoreTime + .seconds(60), checkWith: "holdfast status")
 }
 
 extension AnyParameter {
@@ -74,6 +58,9 @@ extension AnyParameter {
             + "could be lower.")
     package static let confirmedClusterName = text("name", "Name of the cluster, as confirmation.")
         .required()
+    package static let fromStore = flag("from_store", "Restore the data in the external store.")
+    package static let checkStoreOnly = flag(
+        "check_store", "Only check the data in the external store, and list the work to be held.")
     package static let offset = number(
         "offset", in: 0...(1 << 50), "Byte offset of this chunk in the file.")
 }

@@ -144,7 +144,7 @@ struct InitCommand: ParsableCommand {
         var document: MembershipDocument
         if self.isFromStore {
             document = try client.send(
-                EndpointRequest(self.dryRun ? .previewStoreRestore : .restoreFromStore)
+                EndpointRequest(.restore).with(self.dryRun ? .checkStoreOnly : .fromStore, true)
                     .with(.newClusterName, self.name).with(
                         .highestToken, text: self.above?.description))
             try self.show(document.holds ?? [])
