@@ -420,7 +420,7 @@ struct ExternalStore: Sendable {
 
     // MARK: The watermark (V7)
 
-    /// What this host tells the others with each message.
+    /// The report that this host sends with each message.
     var report: StoreReport? {
         // An adopted directory only suspects a loss, and marks the head itself.
         guard let watermark = self.watermark, watermark != .unreachable(in: watermark.cluster)

@@ -77,7 +77,7 @@ extension Node {
             afterWrite: write > self.acceptor.durableWrite ? write : 0)
     }
 
-    /// Handles what a host of this cluster knows of the store, whatever its configuration version.
+    /// Handles a member's report on the store, regardless of its configuration version.
     mutating func receive(_ report: StoreReport, in envelope: Envelope, from host: HostName) {
         guard report.watermark.cluster == envelope.cluster,
             [.member, .leaving].contains(self.membership.status(of: host, envelope.acceptor))

@@ -150,7 +150,7 @@ package enum PeerMessage: Hashable, Sendable {
     case clock(WallTime, [TimeZoneFingerprint], wantsResponse: Bool)
 }
 
-/// What a host knows of its cluster's external store.
+/// A host's knowledge of its cluster's external store.
 package struct StoreReport: Hashable, Sendable {
     /// The latest change, which covers all state that the host's messages reflect (V7).
     package var watermark: StoreWatermark
@@ -272,7 +272,7 @@ package struct Envelope: Hashable, Sendable {
     ///
     /// Another directory may have taken over the host name.
     package var receiver: AcceptorID?
-    /// What the sender knows of the cluster's external store, if it has one.
+    /// The sender's report on the cluster's external store, if there is one.
     package var store: StoreReport?
     /// One message of any kind, or up to `messageLimit` messages that may share an envelope.
     package var messages: [PeerMessage]
