@@ -123,9 +123,11 @@ extension EndToEndTests {
                     (puts.map(\.startTime).max() ?? 0) - (puts.map(\.startTime).min() ?? 0)
                 print("figure: \(puts.count) puts, \(Int(Double(puts.count) / duration)) a second")
                 try #require(puts.count > 1000)
-                let readers = ThreadGroup(clients.count) { reader in
-                    puts.indices.filter { $0 % clients.count == reader }.filter { index in
-                        (try? clients[reader].send(
+                // On a busy machine, a few readers would spend minutes waiting for a processor.
+                let (readerCount, readStart) = (written.count, MonotonicClock.now())
+                let readers = ThreadGroup(readerCount) { reader in
+                    stride(from: reader, to: puts.count, by: readerCount).filter { index in
+                        (try? clients[reader % clients.count].send(
                             EndpointRequest(
                                 .getEntry, puts[index].entry.bucket.text, puts[index].entry.key.text
                             )))?.text
@@ -133,6 +135,7 @@ extension EndToEndTests {
                     }.count
                 }
                 #expect(readers.join().reduce(0, +) == 0)
+                print("figure: read back in \(Int(MonotonicClock.now() - readStart)) s")
                 log.readNewLines()
                 #expect(log.violations == [] && log.runs.count == 1)
             }
