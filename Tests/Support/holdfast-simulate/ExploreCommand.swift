@@ -9,6 +9,7 @@ enum ModelGroup: String, ExpressibleByArgument, CaseIterable {
     case sessions
     case claims
     case sequences
+    case outages
     case all
 }
 
@@ -86,6 +87,13 @@ struct ExploreCommand: ParsableCommand {
         }
         if self.includes(.sequences) {
             status = max(status, self.check("sequences: one split", SequenceModel.split))
+        }
+        if self.includes(.outages) {
+            for (name, bounds) in self.isDeep
+                ? OutageModel.Bounds.deep : OutageModel.Bounds.thorough
+            {
+                status = max(status, self.check("outages: \(name)", OutageModel(bounds)))
+            }
         }
         return status
     }

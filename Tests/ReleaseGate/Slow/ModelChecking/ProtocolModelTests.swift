@@ -64,7 +64,20 @@ struct ProtocolModelTests {
         try Self.verify("sequences", [("one split", SequenceModel.split)])
     }
 
+    @Test("Promises satisfy I6 under late swaps, restarts and changes of the standbys")
+    func outages() throws {
+        try Self.verify("outages", OutageModel.Bounds.small.map { ($0, OutageModel($1)) })
+    }
+
     // MARK: - Bugs that the checker must detect
+
+    @Test(
+        "The checker detects the removal of each clause of V12",
+        arguments: OutageModel.Clause.allCases)
+    func outageClauses(clause: OutageModel.Clause) {
+        let model = OutageModel(OutageModel.Bounds.small[0].1, without: clause)
+        #expect(Self.findViolation(model)?.message.hasPrefix("I6: ") == true)
+    }
 
     @Test("The checker detects two proposers that share an incarnation (P2)")
     func sharedIncarnation() {
