@@ -44,6 +44,7 @@ struct SimulatorTests {
         case .members: ([1, 3], [\.admissions, \.removals, \.reconfigurations])
         case .recovery: ([1, 2], [\.backups, \.recoveries, \.restores])
         case .stores: ([6], [\.recoveries])
+        case .outages: ([1], [\.storeOutages, \.promisedRenewals, \.takeovers])
         case .undying: ([15], [\.slowKills])
         }
     }

@@ -91,6 +91,7 @@ package struct Node: Sendable {
         /// Ends a turn when the next call to the external store is due.
         case externalStore
         case isolationCheck
+        case promiseRequest
     }
 
     let settings: NodeSettings
@@ -388,6 +389,7 @@ package struct Node: Sendable {
         case .rebalance: self.continueRebalance()
         case .externalStore: break
         case .isolationCheck: self.checkIsolation()
+        case .promiseRequest: self.requestPromisesIfDue()
         }
     }
 

@@ -784,6 +784,8 @@ package enum Mutant: UInt16, Hashable, Sendable, CaseIterable {
     case v2ReplyWaitsForCommit
     /// A reply joins the commit that is already in flight.
     case v2ReplyWaitsForLaterCommit
+    /// The commit that is already in flight renews a lease.
+    case v2RenewalWaitsForLaterCommit
     /// Every response to a commit counts as its success.
     case v3ReturnedHeadDecides
     /// A commit that has timed out is replaced by the next one, which lacks its rows.
@@ -808,4 +810,22 @@ package enum Mutant: UInt16, Hashable, Sendable, CaseIterable {
     case v10UploadIsMarked
     /// A commit is repeated after h/2, although the store is only slow.
     case v11TimeoutExceedsSlowCommit
+    /// The voter renews no lease without a commit.
+    case v12PromisesAreRequested
+    /// A promise counts for a heartbeat that arrived after it was requested.
+    case v12PromiseFollowsHeartbeat
+    /// The promise of one standby is enough.
+    case v12EveryStandbyPromises
+    /// The voter does not ask a standby that its commit in flight adds.
+    case v12AddedStandbyCounts
+    /// The voter does not ask a standby that its commit in flight removes.
+    case v12RemovedStandbyCounts
+    /// A host takes over although the head does not name it.
+    case v12OnlyStandbysTakeOver
+    /// A quarantine starts before the new voter's last promise.
+    case v12QuarantineFollowsPromise
+    /// A standby promises although the voter has seen a later state of its disk.
+    case v12RolledBackDiskDoesNotPromise
+    /// A restarted standby promises before the other members can tell it of a later version.
+    case v12RestartedStandbyAsksMembers
 }

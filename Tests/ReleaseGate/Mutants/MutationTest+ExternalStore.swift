@@ -1,18 +1,21 @@
 import HoldfastCore
 import HoldfastPaxos
+import HoldfastRecords
 import HoldfastSimulation
 
 /// Mutation tests that run simulations on an external store.
 extension MutationTest {
     static let externalStoreTests: [MutationTest] = [
         Self.onStore(
-            .partitions, .v2ReplyWaitsForCommit, violates: [.durableBeforeReply, .linearizable]),
+            .partitions, .v2ReplyWaitsForCommit,
+            violates: [.durableBeforeReply, .linearizable, .leaseIsCovered]),
+        Self.onStore(.partitions, .v2RenewalWaitsForLaterCommit, violates: [.leaseIsCovered]),
         Self.onStore(
             .partitions, .v2ReplyWaitsForLaterCommit,
             violates: [.durableBeforeReply, .linearizable]),
         Self.onStore(
             .partitions, .v3ReturnedHeadDecides,
-            violates: [.durableBeforeReply, .linearizable, .oneConfiguration]),
+            violates: [.durableBeforeReply, .linearizable, .oneConfiguration, .leaseIsCovered]),
         Self.onStore(
             .crowd, .v3SameCommitIsRepeated, violates: [.durableBeforeReply, .linearizable]),
         Self.onStore(.crashes, .v4PageFollowsSwap, violates: Self.lostRowInvariants),
@@ -23,12 +26,21 @@ extension MutationTest {
             violates: [.oneConfiguration], maxSeeds: 1, Self.takeOverDuringCollection(_:)),
         Self.onStore(
             .partitions, .v5TakeoverStartsQuarantine,
-            violates: [.noExecutionAfterClose, .mutualExclusion]),
+            violates: [.noExecutionAfterClose, .mutualExclusion, .leaseIsCovered]),
         Self.onStore(.recovery, .v7OlderHeadIsMarked, violates: Self.lostRowInvariants),
         Self.onStore(.stores, .v7WatermarkIsStored, violates: [.lossIsNoticed]),
         Self.onStore(.stores, .v7HostsReportCommits, violates: [.lossIsNoticed]),
         Self.onStore(.recovery, .v10UploadIsMarked, violates: Self.lostRowInvariants),
         Self.onStore(.stores, .v11TimeoutExceedsSlowCommit, violates: [.slowStoreIsHarmless]),
+        Self.onStore(.stores, .v12PromisesAreRequested, violates: [.outageIsHarmless]),
+        Self.onStore(.outages, .v12PromiseFollowsHeartbeat, violates: [.leaseIsCovered]),
+        Self.onStore(.outages, .v12EveryStandbyPromises, violates: [.leaseIsCovered]),
+        Self.onStore(.outages, .v12AddedStandbyCounts, violates: [.leaseIsCovered]),
+        Self.onStore(.outages, .v12RemovedStandbyCounts, violates: [.leaseIsCovered]),
+        Self.onStore(.outages, .v12OnlyStandbysTakeOver, violates: [.leaseIsCovered]),
+        Self.onStore(.outages, .v12QuarantineFollowsPromise, violates: [.leaseIsCovered]),
+        Self.rollBackSuccessor(.v12RolledBackDiskDoesNotPromise, hasWorker: false),
+        Self.rollBackSuccessor(.v12RestartedStandbyAsksMembers, hasWorker: true),
     ]
 
     private static let lostRowInvariants = Self.lostWriteInvariants.union([
@@ -46,6 +58,30 @@ extension MutationTest {
             scenario.simulation.triggerTombstoneGC(on: host, thenWait: .zero)
             scenario.simulation.killAgent(host)
             scenario.simulation.run(for: .seconds(5))
+        }
+    }
+
+    /// Creates a test in which a standby takes over, loses that from its disk, and meets the old voter.
+    ///
+    /// Either a host without the engine knows the later version, or the old voter has seen a later
+    /// state of the disk.
+    private static func rollBackSuccessor(_ mutant: Mutant, hasWorker: Bool) -> MutationTest {
+        MutationTest(
+            mutant, .scenario("a standby that has taken over is rolled back"),
+            violates: [.noExecutionAfterClose, .mutualExclusion], maxSeeds: 10
+        ) { seed in
+            var spec = MutationScenario.spec
+            spec.placement.prefer = [Label(name: "host", value: "h0")]
+            let configure = { (settings: inout SimulationSettings) in
+                settings = settings.on(.etcd)
+                settings.hasWorker = hasWorker
+                settings.convergencePhase = .seconds(40)
+            }
+            return MutationScenario.run(
+                seed, hosts: hasWorker ? 3 : 2, spec: spec, configure: configure
+            ) {
+                $0.simulation.rollBackSuccessor(losingEarlierWrite: !hasWorker)
+            }
         }
     }
 

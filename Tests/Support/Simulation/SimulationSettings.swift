@@ -15,6 +15,8 @@ package struct SimulationSettings: Sendable {
     ///
     /// It has no effect on an external store.
     package var hasWitness = false
+    /// Whether the last host of a cluster on an external store only runs jobs.
+    package var hasWorker = false
     package var keyCount: Int
     /// The number of key-value entries that clients put, get and delete.
     package var entryCount = 0

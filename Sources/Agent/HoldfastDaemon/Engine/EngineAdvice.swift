@@ -32,7 +32,7 @@ struct EngineAdvice {
     var standbys: [HostName] {
         let down = self.status.peers.filter { $0.isUnreachable(for: self.status.livenessTimeout) }
         // Without a quorum, non-voters know nothing about each other.
-        guard self.voterPeer == nil || self.status.quorum.isAvailable else {
+        guard self.voterPeer == nil || self.status.quorum.renewsLeases else {
             return self.store.standbys
         }
         return Set(self.store.standbys).subtracting(down.map(\.host)).sorted()
@@ -84,6 +84,13 @@ struct EngineAdvice {
     var unavailableStore: Description? {
         guard let problem = self.lastingProblem, problem != .notConfigured, self.lostStore == nil
         else { return nil }
+        guard problem != .notStandby else {
+            return (
+                problem.text(of: self.engine),
+                "\(Self.hint(for: problem)). Only if all of them are lost permanently, run "
+                    + "\(QuorumLossAdvice.command(without: [self.voter], self.status)) here."
+            )
+        }
         let effect = self.status.quorum.isAvailable && self.voterPeer != nil
         return (
             problem.text(of: self.engine) + (effect ? ", so this host cannot take over" : ""),
@@ -117,7 +124,7 @@ struct EngineAdvice {
             "no quorum: this host cannot reach the voter \(self.voter)",
             self.store.problem == .notConfigured
                 ? "start or reconnect \(self.voter) or a standby. If all of them are lost, "
-                    + "\(addEngine), so that this host takes over."
+                    + "\(addEngine), and then run 'holdfast status' again."
                 : "a standby takes over within seconds if \(self.voter) is down. Otherwise, repair "
                     + "the network between this host and \(self.voter)."
         )
@@ -143,6 +150,7 @@ struct EngineAdvice {
         case .failed(let error): error.advice
         case .notConfigured: "use a host that has 'engine' in its host configuration"
         case .restored: "run 'holdfast recover'"
+        case .notStandby: "start or reconnect the voter or a standby"
         case .empty:
             "set 'engine' to the same store as on the other hosts, and restart the agent"
         case .foreign:

@@ -389,7 +389,7 @@ struct KeyDocumentBuilder {
         if let configuration = self.cache.configuration, configuration.voter(self.host) == nil {
             // A non-voter is connected only to the voters, and learns from them which hosts are
             // down.
-            return self.status.quorum.isAvailable
+            return self.status.quorum.renewsLeases
                 ? nil : (.unknown, "this host cannot reach a majority of the voters")
         }
         guard let silence = self.cache.silence(of: owner, at: self.now) else { return nil }

@@ -216,8 +216,7 @@ enum MembershipFormatter {
                 problem.text(of: engine), next: EngineAdvice.hint(for: problem), .configuration)
         case .storeIsIntact(let engine):
             return refused(
-                "\(engine) still has the cluster's data, so any host with 'engine' in its host "
-                    + "configuration can take over",
+                "\(engine) still has the cluster's data, so a standby can take over",
                 next: "run 'holdfast status' for the next steps, and 'holdfast remove' for a "
                     + "failed host", .temporary)
         case .busy:

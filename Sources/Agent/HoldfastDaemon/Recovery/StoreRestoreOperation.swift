@@ -1,10 +1,12 @@
 import HoldfastAPI
+import HoldfastAddresses
 import HoldfastCore
 import HoldfastEngine
 import HoldfastNode
 import HoldfastPaxos
 import HoldfastRecords
 import HoldfastSessions
+import HoldfastTransport
 import NIOCore
 
 /// Reads a cluster whose hosts are all lost from its external store, for a restore (R4).
@@ -23,6 +25,10 @@ final class StoreRestoreOperation {
     private let loop: any EventLoop
     private let fail: (APIFailure) -> Void
     private var head: StoreHead?
+    private let security: PeerTLSContext?
+    /// The record of the old voter's host, and the addresses at which it was last known.
+    private var voterRecord: HostRecord?
+    private var voterAddresses: Set<String> = []
     private var rowCount = 0
     private var longestLease: Duration
     private var newestTime = WallTime(milliseconds: 0)
@@ -34,7 +40,7 @@ final class StoreRestoreOperation {
     ) {
         (self.store, self.name, self.loop, self.fail) = (store, name, loop, fail)
         self.localVoter = .init(host: host.host, acceptor: host.acceptor)
-        self.longestLease = host.lease.leaseDuration
+        (self.longestLease, self.security) = (host.lease.leaseDuration, host.security)
     }
 
     /// A warning if the old hosts have found that the rows are incomplete.
@@ -54,7 +60,9 @@ final class StoreRestoreOperation {
         completion: @escaping Step
     ) {
         self.call(.list(after: last, limit: Self.pageLimit)) { page in
-            guard let rows = try? page.rows.map(RegisterRow.init).filter(\.register.isBackedUp),
+            let all = try? page.rows.map(RegisterRow.init)
+            for row in all ?? [] { self.findVoter(in: row) }
+            guard let rows = all?.filter(\.register.isBackedUp),
                 rows.allSatisfy({ RecoveryService.isReadable($0.register, $0.accepted.value) })
             else {
                 return self.refuse(
@@ -69,9 +77,43 @@ final class StoreRestoreOperation {
                 let lease = self.longestLease
                 let wait = TimeAmount(max(min(lease * 2 / 3, .seconds(30)), lease / 5))
                 self.loop.assumeIsolated().scheduleTask(in: wait) {
-                    self.call(.readHead) { _ in completion() }
+                    self.call(.readHead) { _ in self.checkThatVoterIsGone(completion) }
                 }
             }
+        }
+    }
+
+    private func findVoter(in row: RegisterRow) {
+        guard let voter = self.head?.voter.host else { return }
+        if row.register == .host(voter), let record = try? HostRecord(bytes: row.accepted.value) {
+            self.voterRecord = record
+            self.voterAddresses.insert(record.address)
+        } else if row.register == .session(of: voter),
+            let details = (try? SessionRecord(bytes: row.accepted.value))?.details
+        {
+            self.voterAddresses.insert(details.address)
+        }
+    }
+
+    /// Dials the old voter, which keeps the jobs running if it has only lost the store (V12).
+    private func checkThatVoterIsGone(_ completion: @escaping Step) {
+        guard let text = self.voterAddresses.popFirst(), let voter = self.head?.voter,
+            voter != self.localVoter, let security = self.security
+        else { return completion() }
+        guard let address = try? PeerAddress(text) else {
+            return self.checkThatVoterIsGone(completion)
+        }
+        // An agent rejects this malformed request, but only after it has presented its key.
+        let response = OneShotPeerRequest.send(to: address, with: security, on: self.loop) { _ in
+            [0]
+        }
+        response.assumeIsolated().whenComplete {
+            guard let key = try? $0.get().key,
+                key.authenticates(self.voterRecord?.key ?? voter.acceptor)
+            else { return self.checkThatVoterIsGone(completion) }
+            self.refuse(
+                "the cluster is still running, on \(voter.host) at \(address)",
+                next: "run 'holdfast status' there", .configuration)
         }
     }
 

@@ -22,6 +22,11 @@ extension ExternalStore {
         self.observed = (bytes, since)
         let configuration = context.configuration
         let head = bytes.flatMap { try? StoreHead(bytes: $0) }
+        self.promiser.isVoterReplaced =
+            head.map {
+                $0.cluster != configuration.cluster || $0.state == .diverged
+                    || $0.state == .restored && configuration.voters != [$0.voter]
+            } ?? true
         // V10: a marked head must be that of a predecessor, or this host must have marked it (R4).
         let isReplaceable = head.map {
             $0.state.needsRecovery
@@ -41,6 +46,10 @@ extension ExternalStore {
         }
         if head.state.needsRecovery {
             self.record(.restored, &outbox)
+            return []
+        }
+        if self.isSalvagingIntactStore, context.isCollecting, !hasAdvanced {
+            self.mark(head, as: .restored, outbox)
             return []
         }
         // mutant v7OlderHeadIsMarked: false
@@ -63,20 +72,31 @@ extension ExternalStore {
             self.record(.foreign, &outbox)
             return []
         }
-        self.record(nil, &outbox)
+        // mutant v12OnlyStandbysTakeOver: true
+        let isListed =
+            head.voter == self.localVoter || head.standbys.contains(self.localVoter.acceptor)
+        let isAbandoned = outbox.now.clocks.voterElapsed(since: since) >= self.lease.leaseDuration
+        self.record(!isListed && isAbandoned ? .notStandby : nil, &outbox)
         // Only renewals are missing, but an old primary also looks like this. Try another server first.
         guard exchange(&self.lastCommitNumber, with: head.commitNumber) <= head.commitNumber else {
             self.isConnectionSuspect = true
             return []
         }
         self.raiseWatermark(to: head.watermark)
-        self.takeOverIfDue(from: head, unchangedSince: since, hasAdvanced, context, &outbox)
+        if hasAdvanced { self.promiser.hasSeenCommit = true }
+        if isListed {
+            self.takeOverIfDue(from: head, unchangedSince: since, hasAdvanced, context, &outbox)
+        }
         return [.configuration(head.configuration(like: configuration))]
     }
 
     private mutating func mark(_ head: StoreHead, as state: StoreHead.State, _ outbox: Outbox) {
         var marked = head
         marked.state = state
+        // The voter and its standbys must not continue beside an operator's recovery.
+        if self.distrustsStore || self.isSalvagingIntactStore {
+            (marked.voter, marked.nonce) = (self.localVoter, 0)
+        }
         self.headCall = PendingCall(
             call: .commit(StoreCommit(expected: head.bytes, head: marked.bytes)),
             created: outbox.now.clocks)
@@ -98,15 +118,17 @@ extension ExternalStore {
             self.inquiry
             ?? Inquiry(
                 id: outbox.nextID(), start: outbox.now.clocks,
-                pending: Set(context.hosts).subtracting([self.localVoter.host]))
+                pending: Set(context.members.map(\.host)).subtracting([self.localVoter.host]))
         self.inquiry = inquiry
         for host in inquiry.pending.sorted() {
             outbox.send(.storeInquiry(attempt: inquiry.id), to: host)
         }
         return inquiry.pending.isEmpty
             || outbox.now.clocks.voterElapsed(since: inquiry.start)
-                >= self.lease.heartbeatInterval * 2 / 5
+                >= self.inquiryTimeout
     }
+
+    var inquiryTimeout: Duration { self.lease.heartbeatInterval * 2 / 5 }
 
     /// Records a member's response to the inquiry, and reads the head at once after the last one.
     mutating func recordResponse(_ id: UInt64, of host: HostName) {
@@ -145,7 +167,7 @@ extension ExternalStore {
         // V7: only the voter may know that the store has lost commits, so it gets time to return.
         var wait = interval * (self.isAfterOutage ? 3 : 1)
         // V11: a voter that responds may be waiting for a slow commit.
-        if context.hosts.contains(head.voter.host),
+        if context.members.contains(where: { $0.host == head.voter.host }),
             self.inquiry?.pending.contains(head.voter.host) == false
         {
             wait = max(wait, self.callTimeout + interval * 2 / 5)
@@ -156,6 +178,8 @@ extension ExternalStore {
         // mutant v5VersionRisesByTwo: head.version + 1
         next.version = head.version + 2
         next.voter = self.localVoter
+        let standbys = Set(head.standbys + [head.voter.acceptor]).subtracting([next.voter.acceptor])
+        next.standbys = standbys.sorted()
         next.nonce = outbox.randomness.next()
         next.state = .serving
         next.commitNumber += 1
@@ -164,7 +188,7 @@ extension ExternalStore {
         self.headCall = PendingCall(
             call: .commit(StoreCommit(expected: head.bytes, head: next.bytes)),
             result: Ownership(
-                head: next, version: next.version, stage: .acquired,
+                head: next, version: next.version, stage: .acquired, standbys: standbys,
                 silence: min(silence, interval * 3 / 2),
                 replacesOther: head.voter != self.localVoter),
             created: now)
@@ -237,6 +261,12 @@ extension ExternalStore {
     }
 
     // MARK: Reading the rows
+
+    /// Starts to read the rows for a recovery, which are accepted once the head is marked.
+    mutating func startSalvage(_ outbox: Outbox) {
+        self.isSalvagingIntactStore = self.health(at: outbox.now.clocks)?.problem == .notStandby
+        self.startListing(outbox)
+    }
 
     /// Starts to read all rows, either after a takeover or to salvage those of a restored store.
     mutating func startListing(_ outbox: Outbox) {

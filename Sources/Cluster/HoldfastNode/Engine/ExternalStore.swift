@@ -4,7 +4,7 @@ import HoldfastPaxos
 import HoldfastSessions
 
 /// Makes an external store the disk of a sole voter, and decides when a standby takes over (V1 to
-/// V11).
+/// V12).
 ///
 ///     watching ──swap──▶ acquired ──▶ loading ──▶ loaded ──▶ serving ──commit fails──▶ watching
 ///                        creating ──────────upload─────────▶
@@ -22,13 +22,15 @@ struct ExternalStore: Sendable {
         let highestCounter: UInt64
         /// Whether this host has started a recovered cluster, and has not activated it yet.
         let isRecovering: Bool
+        /// Whether this host is collecting the rows for a recovery.
+        let isCollecting: Bool
         let isMember: Bool
         let isDiskStalled: Bool
         let isShuttingDown: Bool
         /// Whether the voter's messages have stopped arriving.
         let isVoterSilent: Bool
         /// All members, including this host.
-        let hosts: [HostName]
+        let members: [Member]
     }
 
     /// A result that other components must handle.
@@ -66,6 +68,8 @@ struct ExternalStore: Sendable {
         /// The version for the next head.
         var version: UInt64
         var stage: Stage
+        /// The standbys for the next head (V12).
+        var standbys: Set<AcceptorID> = []
         /// How long the previous voter had made no commit before the takeover (V5).
         var silence = Duration.zero
         /// Whether the previous voter was another host.
@@ -78,6 +82,8 @@ struct ExternalStore: Sendable {
         /// The ownership that results if this commit succeeds.
         var result: Ownership?
         let created: ClockReading
+        /// The ID with which this commit renews leases, or 0 if it renews none.
+        var renewalID: UInt64 = 0
         /// The ID and the start of the current attempt, or `nil` before the next attempt.
         var attempt: (id: UInt64, start: ClockReading)?
         var retryNanoseconds: Int64 = 0
@@ -115,7 +121,11 @@ struct ExternalStore: Sendable {
     var headCall: PendingCall?
     var listCall: PendingCall?
     private var queue = StoreCommitQueue()
-    /// Whether the commit in flight is so late that no request is answered.
+    var renewals = LeaseRenewalQueue()
+    var promiser = Promiser()
+    /// The time since which another host, the voter, has been unable to commit.
+    var reportedOutage: ClockReading?
+    /// Whether the commit in flight is so late that only heartbeats and probes are answered.
     private(set) var isStalled = false
     /// Whether this voter reaches fewer than half of the hosts (V9).
     var isIsolated = false
@@ -131,6 +141,8 @@ struct ExternalStore: Sendable {
     /// When this host last tried to take over from an isolated voter (V9).
     var lastRescue: ClockReading?
     var inquiry: Inquiry?
+    /// Whether this host, which cannot take over, must mark the head for its current recovery (V12).
+    var isSalvagingIntactStore = false
     /// The number of the latest commit that this process has read or made.
     var lastCommitNumber: UInt64 = 0
     /// Whether the connection has shown an absent, foreign or old head, and may lead to the wrong server.
@@ -159,6 +171,7 @@ struct ExternalStore: Sendable {
         self.engine = engine ?? .builtin
         self.watermark = durable.storeWatermark
         self.storedWatermark = durable.storeWatermark
+        self.promiser.isRolledBack = durable.lostWrites != nil
     }
 
     // MARK: State
@@ -197,6 +210,7 @@ struct ExternalStore: Sendable {
     /// Follows a configuration that has taken effect, and gives up a head that it supersedes.
     mutating func reconfigure(with configuration: ClusterConfiguration) {
         self.engine = configuration.engine
+        self.reportedOutage = nil
         guard let owned = self.ownership else {
             self.listCall = nil
             return
@@ -210,7 +224,7 @@ struct ExternalStore: Sendable {
 
     private mutating func resign() {
         self.ownership = nil
-        self.queue = StoreCommitQueue()
+        (self.queue, self.renewals) = (StoreCommitQueue(), LeaseRenewalQueue())
         (self.headCall, self.listCall, self.observed) = (nil, nil, nil)
         (self.isStalled, self.isIsolated) = (false, false)
     }
@@ -229,12 +243,20 @@ struct ExternalStore: Sendable {
         // mutant v2ReplyWaitsForCommit: true
         if self.areDisksAuthoritative {
             outbox.reply(message, to: host, afterWrite: number)
-        } else if self.allowsVoting, !self.isStalled {
-            self.queue.add(.init(message: message, host: host, afterWrite: number))
+        } else if self.allowsVoting {
+            let reply = StoreCommitQueue.Reply(message: message, host: host, afterWrite: number)
+            if message.isKeepAlive {
+                self.renewals.add(reply, self.lease, outbox)
+            } else if !self.isStalled {
+                self.queue.add(reply)
+            }
         }
     }
 
-    mutating func discardReplies() { self.queue.discardReplies() }
+    mutating func discardReplies() {
+        self.queue.discardReplies()
+        self.renewals.discardReplies()
+    }
 
     /// Starts to commit the voter's changes, because it has activated `version` with the right rows.
     mutating func didActivate(_ version: UInt64, _ acceptor: Acceptor) {
@@ -272,7 +294,7 @@ struct ExternalStore: Sendable {
         let interval = self.lease.heartbeatInterval.wholeNanoseconds
         guard let owned = self.ownership else { return self.lastCallNanoseconds + interval / 4 }
         var due = self.lastCallNanoseconds + interval / 2
-        if self.queue.hasRenewals { due = min(due, self.renewalNanoseconds) }
+        if !self.renewals.isEmpty { due = min(due, self.renewalNanoseconds) }
         if self.queue.hasUrgentWork { due = self.lastCallNanoseconds }
         guard owned.head.state == .leaving || owned.head.state == .isolated else { return due }
         // V9: a standby's swap succeeds only between two commits.
@@ -283,10 +305,15 @@ struct ExternalStore: Sendable {
     ///
     /// `context` is `nil` until this host is in a cluster.
     mutating func advance(_ context: Context?, _ outbox: inout Outbox) {
+        // After an aborted recovery, the mark would stop a cluster whose voter has returned.
+        if self.isSalvagingIntactStore, context?.isCollecting != true {
+            (self.isSalvagingIntactStore, self.listCall) = (false, nil)
+            if self.headCall?.result == nil { self.headCall = nil }
+        }
         if let context, let due = self.nextCallNanoseconds, outbox.hasExpired(due) {
             self.lastCallNanoseconds = outbox.deadline(after: .zero)
             if let owned = self.ownership {
-                self.commit(after: owned, context, outbox)
+                self.commit(after: owned, context, &outbox)
             } else {
                 self.headCall = PendingCall(call: .readHead, created: outbox.now.clocks)
             }
@@ -309,9 +336,10 @@ struct ExternalStore: Sendable {
         }
     }
 
-    private mutating func commit(after owned: Ownership, _ context: Context, _ outbox: Outbox) {
+    private mutating func commit(after owned: Ownership, _ context: Context, _ outbox: inout Outbox)
+    {
         invariant(self.headCall == nil, "V3: one commit is in flight")
-        if !self.queue.hasUrgentWork, self.queue.hasRenewals {
+        if !self.queue.hasUrgentWork, !self.renewals.isEmpty {
             // Heartbeats cause at most ten commits in each interval, in bursts of any size.
             let interval = self.lease.heartbeatInterval.wholeNanoseconds
             self.renewalNanoseconds =
@@ -323,7 +351,10 @@ struct ExternalStore: Sendable {
         next.head.version = owned.version
         next.head.commitNumber += 1
         next.head.ceiling = max(owned.head.ceiling, context.highestCounter)
-        if !commit.puts.isEmpty || !commit.deletes.isEmpty {
+        next.head.standbys = owned.standbys.sorted()
+        if !commit.puts.isEmpty || !commit.deletes.isEmpty
+            || next.head.standbys != owned.head.standbys
+        {
             next.head.lastChange = next.head.commitNumber
         }
         let cannotLoad = self.listCall?.failureCount ?? 0 > 8
@@ -337,6 +368,7 @@ struct ExternalStore: Sendable {
         }
         commit.head = next.head.bytes
         self.headCall = PendingCall(call: .commit(commit), result: next, created: outbox.now.clocks)
+        if next.head.state != .uploading { self.headCall?.renewalID = outbox.nextID() }
     }
 
     // MARK: Responses
@@ -390,7 +422,9 @@ struct ExternalStore: Sendable {
         self.ownership?.head = result.head
         // The pages share the connection, so slow commits must leave time for them.
         if self.listCall != nil { self.lastCallNanoseconds = outbox.deadline(after: .zero) }
-        return [.replies(self.queue.popCommitted())]
+        // mutant v2RenewalWaitsForLaterCommit: self.renewals.pop(before: .max)
+        let renewed = self.renewals.pop(before: pending.renewalID)
+        return [.replies(renewed + self.queue.popCommitted())]
     }
 
     private mutating func handleFailure(
@@ -411,7 +445,7 @@ struct ExternalStore: Sendable {
         // mutant v3SameCommitIsRepeated: if self.ownership != nil { self.headCall = nil; return [] }
         self.headCall?.scheduleRetry(self.lease, outbox)
         if outbox.now.clocks.voterElapsed(since: pending.created) > self.lease.hardDeadline {
-            // No lease can use a reply of this age, and further ones would accumulate in memory.
+            // No request still waits for a reply of this age, and further ones would accumulate.
             self.isStalled = self.ownership != nil
             self.queue.discardReplies()
         }
@@ -420,13 +454,22 @@ struct ExternalStore: Sendable {
 
     // MARK: The watermark (V7)
 
-    /// The report that this host sends with each message.
-    var report: StoreReport? {
+    /// Returns the report that this host sends with each message.
+    func report(at now: ClockReading) -> StoreReport? {
         // An adopted directory only suspects a loss, and marks the head itself.
-        guard let watermark = self.watermark, watermark != .unreachable(in: watermark.cluster)
-        else { return nil }
-        return StoreReport(watermark: watermark, commitTime: self.commitTime)
+        guard let watermark = self.watermark, !self.distrustsStore else { return nil }
+        var report = StoreReport(watermark: watermark, commitTime: self.commitTime)
+        // A host whose 'engine' leads to another store would never promise.
+        let isMisdirected =
+            [.empty, .foreign].contains(self.statistics.problem)
+            && self.problemStart.map(now.voterElapsed(since:)) ?? .zero >= self.lease.leaseDuration
+        report.isStandby = self.isActive && !isMisdirected
+        if self.ownership != nil { report.outage = self.outage(at: now) }
+        return report
     }
+
+    /// Whether an operator's recovery requires this host to mark any head of its cluster (R9).
+    var distrustsStore: Bool { self.watermark.map { $0 == .unreachable(in: $0.cluster) } ?? false }
 
     mutating func raiseWatermark(to other: StoreWatermark) {
         self.watermark = self.watermark?.merged(with: other) ?? other

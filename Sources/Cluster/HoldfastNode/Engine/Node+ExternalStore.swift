@@ -15,10 +15,11 @@ extension Node {
             highestCounter: self.acceptor.highestCounter,
             // While a recovery is written, the acceptor is reset and the configuration is the old one.
             isRecovering: self.isRecovering && !self.membership.isSealing,
+            isCollecting: self.recovery.isCollecting,
             isMember: self.isMember(self.localVoter) && self.admissions.removedAt == nil,
             isDiskStalled: self.session.isDiskStalled,
             isShuttingDown: self.session.guardLink?.isShuttingDown == true,
-            isVoterSilent: self.isSilent(configuration.voters[0].host), hosts: self.hosts)
+            isVoterSilent: self.isSilent(configuration.voters[0].host), members: self.members)
     }
 
     /// Returns the calls that are due at the end of a turn, so that its changes share one commit.
@@ -27,9 +28,15 @@ extension Node {
             self.cloneState == .original
         else { return [] }
         self.outbox.now = now
-        guard self.externalStore.isDue(&self.outbox) else { return [] }
-        self.externalStore.advance(self.storeContext, &self.outbox)
-        _ = self.externalStore.isDue(&self.outbox)
+        if self.externalStore.isDue(&self.outbox) {
+            self.externalStore.advance(self.storeContext, &self.outbox)
+            _ = self.externalStore.isDue(&self.outbox)
+        }
+        if let due = self.externalStore.nextPromiseRequestNanoseconds {
+            self.outbox.timers.set(.promiseRequest, dueNanoseconds: due)
+        } else {
+            self.outbox.timers.cancel(.promiseRequest)
+        }
         return self.outbox.popEffects()
     }
 
@@ -58,7 +65,9 @@ extension Node {
                     isLast: isLast,
                     timeout: self.settings.requestTimeout, self.outbox)
                 self.commitRecoveryIfReady()
-            case .replies(let replies): for reply in replies { self.send(reply) }
+            case .replies(let replies):
+                for reply in replies { self.send(reply) }
+                if self.quorumHistory.lostAt != nil { self.updateQuorumState() }
             }
         }
     }
@@ -79,16 +88,39 @@ extension Node {
 
     /// Handles a member's report on the store, regardless of its configuration version.
     mutating func receive(_ report: StoreReport, in envelope: Envelope, from host: HostName) {
-        guard report.watermark.cluster == envelope.cluster,
-            [.member, .leaving].contains(self.membership.status(of: host, envelope.acceptor))
+        let status = self.membership.status(of: host, envelope.acceptor)
+        guard report.watermark.cluster == envelope.cluster, [.member, .leaving].contains(status)
         else { return }
+        if report.isStandby, status == .member {
+            self.externalStore.ownership?.standbys.insert(envelope.acceptor)
+        } else {
+            self.externalStore.ownership?.standbys.remove(envelope.acceptor)
+        }
         // mutant v7HostsReportCommits: ()
         self.externalStore.raiseWatermark(to: report.watermark)
         if host == self.soleVoter {
             self.externalStore.commitTime = min(report.commitTime, self.settings.lease.hardDeadline)
         }
+        if host == self.soleVoter, envelope.version == self.configuration?.version {
+            let start = report.outage.map { self.now.clocks.advanced(by: .zero - $0) }
+            let before = exchange(&self.externalStore.reportedOutage, with: start)
+            if (before == nil) != (start == nil) { self.updateQuorumState() }
+        }
         // A host that takes no part in the changes does not write to its disk for them.
         if !envelope.messages[0].isKeepAlive { self.storeWatermark() }
+    }
+
+    /// Asks the standbys for promises if a commit is late (V12).
+    mutating func requestPromisesIfDue() {
+        guard let context = self.storeContext else { return }
+        self.externalStore.requestPromisesIfDue(context, &self.outbox)
+    }
+
+    mutating func promise(_ id: UInt64, to voter: HostName) {
+        guard !self.externalStore.areDisksAuthoritative, let context = self.storeContext else {
+            return
+        }
+        self.externalStore.promise(id, to: voter, context, &self.outbox)
     }
 
     private mutating func storeWatermark() {
@@ -181,8 +213,10 @@ extension Node {
             "V4: a voter activates only the rows that it loaded after its swap")
         let (writes, number) = self.acceptor.activate(
             version: owned.version, adopting: [], dropping: [], ceiling: owned.head.ceiling)
+        // mutant v12QuarantineFollowsPromise: Duration?.none
+        let promiseAge = self.externalStore.promiser.lastPromise.map(self.now.clocks.voterElapsed)
         // mutant v5TakeoverStartsQuarantine: self.settings.lease.leaseDuration
-        let silence = owned.silence
+        let silence = min(owned.silence, promiseAge ?? owned.silence)
         self.reconfiguration.activate(
             with: Reconfiguration.Activation(
                 write: number, sessions: nil, collectedTombstones: [],
@@ -250,6 +284,8 @@ extension Node {
     }
 
     /// Determines whether this voter reaches fewer than half of the hosts that have a session.
+    ///
+    /// It also drops the standbys that are no longer members.
     mutating func checkIsolation() {
         guard self.externalStore.ownership != nil else { return }
         self.outbox.setTimer(.isolationCheck, after: self.settings.lease.heartbeatInterval / 2)
@@ -258,14 +294,16 @@ extension Node {
             balance += self.isSilent(host) ? -1 : 1
         }
         self.externalStore.isIsolated = balance < 0
+        let members = self.members.lazy.filter { !$0.isLeaving }.map(\.acceptor)
+        self.externalStore.ownership?.standbys.formIntersection(members)
         self.recordHosts(of: [self.localVoter])
     }
 
     // MARK: Recovery (V7)
 
-    /// Whether the store has been restored, and has rows that a recovery merges with the others.
-    var hasRestoredStore: Bool {
-        self.externalStore.health(at: self.now.clocks)?.problem == .restored
+    /// Whether the store has rows that a recovery merges with the others.
+    var canSalvageStore: Bool {
+        [.restored, .notStandby].contains(self.externalStore.health(at: self.now.clocks)?.problem)
     }
 
     /// Returns a rejection if the cluster can continue without a recovery, or if this host cannot
@@ -278,7 +316,7 @@ extension Node {
             return self.refusalIfMajoritySurvives(without: lost, configuration)
         }
         switch health.problem {
-        case .restored, .empty:
+        case .restored, .empty, .notStandby:
             return self.quorum.isAvailable ? .storeIsIntact(configuration.engine) : nil
         case nil: return .storeIsIntact(configuration.engine)
         case let problem?: return .store(configuration.engine, problem)

@@ -23,10 +23,6 @@ struct StoreCommitQueue: Sendable {
     }
 
     private var entries: ArraySlice<Entry> = []
-    /// The replies that maintain leases.
-    ///
-    /// They report no row, so they overtake all changes.
-    private var renewals: [Reply] = []
     /// The updates for the replica, which start no commit of their own (R10).
     private var replicaUpdates: [Reply] = []
     /// The replies that the commit in flight releases.
@@ -36,7 +32,6 @@ struct StoreCommitQueue: Sendable {
 
     /// Whether a change, or a reply to a user's request, is waiting.
     var hasUrgentWork: Bool { !self.entries.isEmpty }
-    var hasRenewals: Bool { !self.renewals.isEmpty }
 
     /// Queues all rows of a new cluster.
     mutating func upload(_ acceptor: Acceptor) {
@@ -58,7 +53,6 @@ struct StoreCommitQueue: Sendable {
     mutating func add(_ reply: Reply) {
         // mutant v2ReplyWaitsForLaterCommit: return self.committing.append(reply)
         switch reply.message {
-        case .heartbeatAcknowledged, .probeResponse: self.renewals.append(reply)
         case .replica: self.replicaUpdates.append(reply)
         default: self.entries.append(.reply(reply))
         }
@@ -90,7 +84,6 @@ struct StoreCommitQueue: Sendable {
             self.entries = []
             self.committing += exchange(&self.replicaUpdates, with: [])
         }
-        if !self.isUploading { self.committing += exchange(&self.renewals, with: []) }
     }
 
     /// Removes and returns the replies that waited for the commit in flight.
@@ -98,6 +91,6 @@ struct StoreCommitQueue: Sendable {
 
     mutating func discardReplies() {
         self.entries.removeAll { if case .reply = $0 { true } else { false } }
-        (self.renewals, self.replicaUpdates, self.committing) = ([], [], [])
+        (self.replicaUpdates, self.committing) = ([], [])
     }
 }

@@ -31,13 +31,15 @@ package struct StoreHead: Hashable, Sendable {
     package var state: State
     /// A counter that increases with each commit of this cluster.
     package var commitNumber: UInt64 = 1
-    /// The number of the latest commit that changed the rows or the voter.
+    /// The number of the latest commit that changed the rows, the voter or the standbys.
     package var lastChange: UInt64 = 1
     /// The version and the commit number of the latest takeover.
     package var takeoverVersion: UInt64 = 0
     package var takeoverCommit: UInt64 = 0
     /// An upper bound on all ballot counters that a reply has reflected (P5).
     package var ceiling: UInt64 = 0
+    /// The data directories that may take over from the voter, in sorted order (V12).
+    package var standbys: [AcceptorID] = []
 
     /// The latest change up to this head.
     ///
@@ -62,7 +64,7 @@ package struct StoreHead: Hashable, Sendable {
 }
 
 extension StoreHead {
-    private static let format: UInt8 = 1
+    private static let format: UInt8 = 2
 
     /// The encoded head: a format version, followed by the fields in order.
     package var bytes: [UInt8] {
@@ -79,6 +81,7 @@ extension StoreHead {
         out.write(self.takeoverVersion)
         out.write(self.takeoverCommit)
         out.write(self.ceiling)
+        out.write(list: self.standbys) { $0.write($1) }
         return out.bytes
     }
 
@@ -95,7 +98,10 @@ extension StoreHead {
             nonce: try input.integer(), state: try input.tag(State.self),
             commitNumber: try input.counter(), lastChange: try input.counter(),
             takeoverVersion: try input.counter(), takeoverCommit: try input.counter(),
-            ceiling: try input.counter())
+            ceiling: try input.counter(),
+            standbys: try input.list(limit: Limits.listedHostCount) { (r) throws(WireFormatError) in
+                try r.identifier()
+            })
         try input.finish()
     }
 }

@@ -15,6 +15,8 @@ package struct StoreHealth: Hashable, Sendable {
         case foreign
         /// The store has lost commits (V7).
         case restored
+        /// The voter has stopped committing, and its head does not name this host as a standby (V12).
+        case notStandby
     }
 
     package var problem: Problem?
@@ -42,6 +44,8 @@ extension StoreHealth.Problem {
         case .failed(let error): error.reason
         case .empty: "\(engine) has no data of this cluster"
         case .foreign: "\(engine) has the data of another cluster in this cluster's place"
+        case .notStandby:
+            "this host cannot take over, because the voter has not recorded it as a standby"
         case .restored where engine == .postgresql:
             "\(engine) has lost changes, as it does when a backup is restored or a lagging standby "
                 + "is promoted"

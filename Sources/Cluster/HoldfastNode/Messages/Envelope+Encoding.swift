@@ -7,7 +7,7 @@ import HoldfastSessions
 ///
 /// Each frame contains exactly one envelope.
 extension Envelope {
-    private static let format: UInt8 = 6
+    private static let format: UInt8 = 7
 
     package var bytes: [UInt8] {
         var out = ByteWriter(reserving: 128 + 256 * self.messages.count)
@@ -25,6 +25,8 @@ extension Envelope {
             out.write(report.watermark.takeoverVersion)
             out.write(report.watermark.takeoverCommit)
             out.write(UInt64(report.commitTime.wholeNanoseconds))
+            out.write(report.isStandby)
+            out.write(report.outage) { $0.write(UInt64($1.wholeNanoseconds)) }
         }
         return out.bytes
     }
@@ -46,11 +48,16 @@ extension Envelope {
                 try r.message()
             })
         self.store = try input.optional { (r) throws(WireFormatError) in
-            StoreReport(
+            var report = StoreReport(
                 watermark: StoreWatermark(
                     cluster: try r.identifier(), commitNumber: try r.counter(),
                     takeoverVersion: try r.counter(), takeoverCommit: try r.counter()),
                 commitTime: .nanoseconds(try r.counter()))
+            report.isStandby = try r.bool()
+            report.outage = try r.optional { (r) throws(WireFormatError) in
+                .nanoseconds(try r.counter())
+            }
+            return report
         }
         try input.finish()
         guard !self.messages.isEmpty,
@@ -67,6 +74,7 @@ private enum PeerMessageTag: UInt8 {
     case forward, forwardResponse
     case relay = 21
     case watermarkRequest, watermarkResponse, storeInquiry, storeInquiryResponse
+    case standbyPromiseRequest, standbyPromise
     case chosenBallot = 32
     case acceptChosen
     case clock = 48
@@ -199,6 +207,8 @@ extension ByteWriter {
         case .watermarkResponse(let attempt): self.writeHeader(.watermarkResponse, attempt)
         case .storeInquiry(let attempt): self.writeHeader(.storeInquiry, attempt)
         case .storeInquiryResponse(let attempt): self.writeHeader(.storeInquiryResponse, attempt)
+        case .standbyPromiseRequest(let attempt): self.writeHeader(.standbyPromiseRequest, attempt)
+        case .standbyPromise(let attempt): self.writeHeader(.standbyPromise, attempt)
         case .amnesic: self.write(PeerMessageTag.amnesic.rawValue)
         case .clock(let wall, let zones, let wantsResponse):
             self.write(PeerMessageTag.clock.rawValue)
@@ -426,6 +436,8 @@ extension ByteReader {
         case .replica: return .replica(try self.replicaMessage())
         case .watermarkRequest: return .watermarkRequest(attempt: try self.integer())
         case .watermarkResponse: return .watermarkResponse(attempt: try self.integer())
+        case .standbyPromiseRequest: return .standbyPromiseRequest(attempt: try self.integer())
+        case .standbyPromise: return .standbyPromise(attempt: try self.integer())
         case .storeInquiry: return .storeInquiry(attempt: try self.integer())
         case .storeInquiryResponse: return .storeInquiryResponse(attempt: try self.integer())
         case .amnesic: return .amnesic

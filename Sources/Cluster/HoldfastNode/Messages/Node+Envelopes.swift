@@ -16,7 +16,7 @@ extension Node {
             for var envelope in queue.envelopes {
                 envelope.receiverWatermark =
                     envelope.receiver.map { self.rollbackDetector.watermark(of: $0) } ?? 0
-                envelope.store = self.externalStore.report
+                envelope.store = self.externalStore.report(at: now.clocks)
                 effects.append(.send(envelope, to: host))
             }
         }

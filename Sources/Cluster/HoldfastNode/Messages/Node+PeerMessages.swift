@@ -99,6 +99,9 @@ extension Node {
                 .preCloseResponse, .preExpireResponse:
                 guard voter != nil else { continue }
             case .amnesic: return self.voterChange.recordAmnesia(envelope.acceptor, of: host)
+            case .standbyPromise(let attempt):
+                return self.externalStore.recordPromise(
+                    attempt, of: envelope.acceptor, &self.outbox)
             default: break
             }
             self.dispatch(message, from: host, watermark: watermark)
@@ -242,7 +245,9 @@ extension Node {
             self.outbox.send(.storeInquiryResponse(attempt: attempt), to: host)
         case .storeInquiryResponse(let attempt):
             self.externalStore.recordResponse(attempt, of: host)
-        // `receive` handles this message for other hosts.
+        case .standbyPromiseRequest(let attempt): self.promise(attempt, to: host)
+        // `receive` handles these messages for other hosts.
+        case .standbyPromise: break
         case .amnesic: self.voterChange.recordAmnesia(self.membership.acceptor, of: host)
         case .clock(let wall, let zones, let wantsResponse):
             self.handleClock(wall, zones, wantsResponse: wantsResponse, from: host)

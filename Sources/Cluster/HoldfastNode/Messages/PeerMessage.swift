@@ -136,6 +136,9 @@ package enum PeerMessage: Hashable, Sendable {
     /// The response carries it in its envelope, like every message.
     case storeInquiry(attempt: UInt64)
     case storeInquiryResponse(attempt: UInt64)
+    /// Asks a standby to promise that it has not taken over, because a commit is late (V12).
+    case standbyPromiseRequest(attempt: UInt64)
+    case standbyPromise(attempt: UInt64)
     /// Announces that the sender's disk has lost writes, so that the sender no longer votes (D4).
     case amnesic
 
@@ -156,6 +159,10 @@ package struct StoreReport: Hashable, Sendable {
     package var watermark: StoreWatermark
     /// How long the voter's recent commits have taken (V11).
     package var commitTime: Duration
+    /// Whether the host is configured to take over (V12).
+    package var isStandby = false
+    /// The time for which the host, if it is the voter, has been unable to commit.
+    package var outage: Duration?
 
     package init(watermark: StoreWatermark, commitTime: Duration) {
         (self.watermark, self.commitTime) = (watermark, commitTime)
@@ -166,7 +173,9 @@ extension PeerMessage {
     /// Whether hosts exchange this message periodically, and it reports no record.
     var isKeepAlive: Bool {
         switch self {
-        case .heartbeat, .heartbeatAcknowledged, .probe, .probeResponse, .clock, .digest: true
+        case .heartbeat, .heartbeatAcknowledged, .probe, .probeResponse, .clock, .digest,
+            .standbyPromiseRequest, .standbyPromise:
+            true
         default: false
         }
     }

@@ -21,9 +21,9 @@ extension Node {
         }
         self.recovery.start(
             without: lostVoters, survivors: self.survivors(without: lost, configuration),
-            includesStore: self.hasRestoredStore, above: above, id,
+            includesStore: self.canSalvageStore, above: above, id,
             within: self.settings.requestTimeout, &self.outbox)
-        if self.hasRestoredStore { self.externalStore.startListing(self.outbox) }
+        if self.canSalvageStore { self.externalStore.startSalvage(self.outbox) }
         self.continueRecovery()
     }
 

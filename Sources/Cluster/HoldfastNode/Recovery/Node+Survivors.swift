@@ -33,7 +33,7 @@ extension Node {
         report.isSource = configuration.isTransferSource(
             self.localVoter, activeVersion: activeVersion)
         report.isAmnesic = self.rollbackDetector.isAmnesic
-        report.hasQuorum = self.quorum.isAvailable
+        report.hasQuorum = self.quorum.renewsLeases
         if self.hasVoterRows, !self.areVoterRowsMarked {
             report.mark = self.voterRowsMark
         } else if self.acceptor.count > 0 {
@@ -177,7 +177,7 @@ extension Node {
         if !local.isVoter {
             // A host without rows recovers only if other hosts have rows but cannot run the
             // recovery.
-            if local.mark == nil, !self.hasRestoredStore, !eligible.isEmpty || others.isEmpty {
+            if local.mark == nil, !self.canSalvageStore, !eligible.isEmpty || others.isEmpty {
                 return .hasNoData(others: eligible)
             }
             if let voter = others.first(where: { $0.isVoter && $0.canRecover }) {
@@ -189,6 +189,8 @@ extension Node {
             }
         }
         guard unreachable.isEmpty else { return .unreachableMembers(unreachable) }
+        // The other hosts have their leases from this one, which ends them (V12).
+        guard self.externalStore.ownership == nil else { return nil }
         // The lost voters are alive if another host still reaches them.
         return self.hosts.first { $0 != host && self.report(of: $0)?.hasQuorum == true }
             .map { .reachesQuorum($0) }

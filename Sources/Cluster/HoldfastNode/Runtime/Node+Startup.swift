@@ -133,8 +133,13 @@ extension Node {
     /// Compares a peer's watermark with the local disk, and stops voting if the disk has lost
     /// writes (D4).
     mutating func checkForRollback(_ watermark: UInt64) {
-        guard self.externalStore.areDisksAuthoritative else { return }
         let durable = self.acceptor.durableWrite
+        guard self.externalStore.areDisksAuthoritative else {
+            if watermark > self.rollbackDetector.reportedCommitNumber(durable: durable) {
+                self.externalStore.promiser.isRolledBack = true
+            }
+            return
+        }
         guard let amnesia = self.rollbackDetector.compare(watermark, durable: durable, &self.outbox)
         else {
             return

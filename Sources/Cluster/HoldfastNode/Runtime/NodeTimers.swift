@@ -47,7 +47,7 @@ extension Node.TimerName {
         switch self {
         case .heartbeat, .sessionExpiryCheck, .closePreVote, .readSession, .watermarkRetry,
             .livenessCheck,
-            .stateTransfer, .snapshot, .externalStore, .isolationCheck:
+            .stateTransfer, .snapshot, .externalStore, .isolationCheck, .promiseRequest:
             true
         case .ballotTimeout, .hedge, .retryProposal, .readTimeout, .forwardTimeout, .claim,
             .reconcile,

@@ -123,7 +123,10 @@ extension Node {
     }
 
     private mutating func recordResponse(from voter: HostName) {
-        guard let configuration = self.configuration else { return }
+        // S13 also applies after an outage of the store, in which a voter may hear only itself.
+        guard let configuration = self.configuration,
+            self.externalStore.outage(at: self.now.clocks) == nil
+        else { return }
         let wasLost = self.quorumContact.isLost(at: self.now.clocks)
         if wasLost { self.recordInterruptionIfAny() }
         self.quorumContact.recordResponse(from: voter, configuration, at: self.now.clocks)

@@ -20,6 +20,10 @@ package struct NodeStatus: Hashable, Sendable {
         package var reachable: Int
         package var required: Int
         package var total: Int
+        /// Whether the voter responds but cannot commit to the external store (V12).
+        ///
+        /// It then does not count as reachable, because nothing can be decided.
+        package var awaitsStore = false
 
         package init(reachable: Int, required: Int, total: Int) {
             self.reachable = reachable
@@ -28,6 +32,8 @@ package struct NodeStatus: Hashable, Sendable {
         }
 
         package var isAvailable: Bool { self.reachable >= self.required }
+        /// Whether running jobs and lock holders can continue.
+        package var renewsLeases: Bool { self.isAvailable || self.awaitsStore }
     }
 
     /// The reachability of another host, as observed by this host.
@@ -139,6 +145,14 @@ extension Node {
     var voterCount: Int { self.configuration?.voters.count ?? self.hosts.count }
 
     package var quorum: NodeStatus.Quorum {
+        var quorum = self.respondingVoters
+        if quorum.isAvailable, self.externalStore.outage(at: self.now.clocks) != nil {
+            (quorum.reachable, quorum.awaitsStore) = (0, true)
+        }
+        return quorum
+    }
+
+    private var respondingVoters: NodeStatus.Quorum {
         let size = self.voterCount
         let required = size / 2 + 1
         // V11: the newest acknowledgment ages while the next one waits for a slow commit.
@@ -190,7 +204,7 @@ extension Node {
 
     private func peers(at now: EventTime) -> [NodeStatus.Peer] {
         // Without a quorum, the session records may be out of date.
-        let judgesBySession = !self.isVoter && self.quorum.isAvailable
+        let judgesBySession = !self.isVoter && self.quorum.renewsLeases
         return self.hosts.filter { $0 != self.settings.host }.map { host in
             NodeStatus.Peer(
                 host: host,

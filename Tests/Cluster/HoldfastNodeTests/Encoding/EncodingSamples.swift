@@ -253,7 +253,8 @@ enum EncodingSamples {
             .forwardResponse(attempt: 15, .refused(.running, accepted)),
             .relay([]), .relay([0, 255]), .watermarkRequest(attempt: 19),
             .watermarkResponse(attempt: .max), .storeInquiry(attempt: 20),
-            .storeInquiryResponse(attempt: 21),
+            .storeInquiryResponse(attempt: 21), .standbyPromiseRequest(attempt: 22),
+            .standbyPromise(attempt: 23),
             .clock(time, [], wantsResponse: true),
             .clock(
                 time, [TimeZoneFingerprint(name: "Europe/Berlin", fingerprint: .max)],
@@ -332,6 +333,8 @@ enum EncodingSamples {
             cluster: nonce, commitNumber: 9, takeoverVersion: 3, takeoverCommit: 7)
         if case .storeInquiryResponse = message {
             envelope.store = StoreReport(watermark: watermark, commitTime: .milliseconds(4))
+            envelope.store?.isStandby = true
+            envelope.store?.outage = .seconds(3)
         }
         return envelope
     }

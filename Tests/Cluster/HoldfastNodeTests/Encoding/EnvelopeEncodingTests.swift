@@ -85,7 +85,7 @@ struct EnvelopeEncodingTests {
         #expect(Self.decode(bytes) == .failure(.unknown))
         // The message kind follows the format version, the absent cluster ID, the configuration
         // version, the acceptor ID, two commit numbers, the absent receiver and the count.
-        for kind in [UInt8(0), 26, 255] {
+        for kind in [UInt8(0), 28, 255] {
             bytes = EncodingSamples.envelopes[1].bytes
             bytes[44] = kind
             #expect(Self.decode(bytes) == .failure(.unknown))

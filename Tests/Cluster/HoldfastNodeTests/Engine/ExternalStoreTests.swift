@@ -101,22 +101,119 @@ struct ExternalStoreTests {
         #expect(try (40...211).contains(self.head(cluster).commitNumber - before.commitNumber))
     }
 
-    @Test("During an outage no request is answered or kept, and afterward every session continues")
-    func outage() throws {
-        var cluster = try self.cluster()
-        let sessions = Self.names.map { cluster.hosts[$0]?.node?.localSessionID }
+    /// Runs the cluster, and expects that none of `hosts` reaches its soft deadline.
+    private func expectLeases(
+        _ cluster: inout TestCluster, _ hosts: [HostName] = Self.names, for time: Duration,
+        sourceLocation: SourceLocation = #_sourceLocation
+    ) {
+        let hasLostLease = cluster.run(
+            until: { cluster in hosts.contains { cluster.hosts[$0]?.node?.mayLaunch != true } },
+            within: time)
+        #expect(!hasLostLease, sourceLocation: sourceLocation)
+    }
+
+    @Test(
+        "During an outage every lease is renewed, and no request is answered or kept (V12)",
+        arguments: 0...2)
+    func outage(standbys: Int) throws {
+        var cluster = try self.cluster(standbys: standbys)
+        let job = try self.startJob(on: c, &cluster)
+        let run = cluster.liveRun(of: job, on: c)
         cluster.isStoreDown = true
+        self.expectLeases(&cluster, for: .seconds(5))
+        #expect(Self.names.allSatisfy { cluster.hosts[$0]?.node?.quorum.awaitsStore == true })
         #expect(cluster.perform(.read(key("x")), at: a) == .noQuorum)
         func size() -> Int { "\(cluster.hosts[a]?.node?.externalStore as Any)".utf8.count }
-        cluster.run(for: .seconds(5))
         let before = size()
         for number in 0..<100 { _ = cluster.submit(.read(key("k\(number)")), at: b) }
-        cluster.run(for: .seconds(20))
-        #expect(size() < before + 200)
+        self.expectLeases(&cluster, for: .seconds(30))
+        #expect(size() < before + 2000)
         cluster.isStoreDown = false
+        self.expectLeases(&cluster, for: .seconds(8))
+        #expect(Self.names.allSatisfy(cluster.isServing) && cluster.liveRun(of: job, on: c) == run)
+    }
+
+    @Test("Leases end while a standby is down, but not while a host without the engine is (V12)")
+    func secondFailure() throws {
+        var cluster = try self.cluster(standbys: 1)
+        cluster.isStoreDown = true
+        cluster.crashMachine(c)
+        self.expectLeases(&cluster, [a, b], for: .seconds(10))
+        cluster.crashAgent(b)
+        cluster.start(b)
+        self.expectLeases(&cluster, [a], for: .seconds(10))
+        cluster.crashAgent(b)
+        cluster.run(for: .seconds(4))
+        #expect(cluster.hosts[a]?.node?.mayLaunch == false)
+        cluster.run(for: .seconds(20))
+        cluster.start(b)
+        cluster.run(for: .seconds(3))
+        self.expectLeases(&cluster, [a, b], for: .seconds(5))
+    }
+
+    @Test(
+        "If the store returns for only one host, no lease ends (V12)",
+        arguments: Self.names.prefix(2))
+    func partialReturn(host: HostName) throws {
+        var cluster = try self.cluster()
+        cluster.cutFromStore = Set(Self.names)
+        cluster.run(for: .seconds(10))
+        cluster.cutFromStore.remove(host)
+        self.expectLeases(&cluster, for: .seconds(10))
+        #expect(cluster.voterNames(at: c) == host.text && cluster.isServing(c))
+    }
+
+    @Test(
+        "A host that gets the engine after the voter's loss needs a recovery, which keeps all rows (V12)"
+    )
+    func unrecordedStandby() throws {
+        var cluster = try self.cluster(standbys: 0)
+        cluster.set("x", to: "1", at: a)
+        let survivor = cluster.hosts[a]?.node?.replicaHost == b ? c : b
+        let lost = Self.names.filter { $0 != survivor }
+        for host in lost { cluster.crashMachine(host) }
+        cluster.crashAgent(survivor)
+        cluster.storeHosts.insert(survivor)
+        cluster.start(survivor)
+        cluster.run(for: .seconds(10))
+        #expect(
+            try self.health(cluster, survivor)?.problem == .notStandby
+                && self.head(cluster).voter.host == a)
+        try cluster.changeMembership(.recover(lost: lost), at: survivor)
         cluster.run(for: .seconds(15))
-        #expect(Self.names.map { cluster.hosts[$0]?.node?.localSessionID } == sessions)
+        #expect(cluster.value(of: "x", at: survivor) == "1")
+    }
+
+    @Test("A recovery that could not mark the head does not stop the cluster later (V12)")
+    func abortedRecovery() throws {
+        var cluster = try self.cluster(standbys: 0)
+        for host in [a, b] { cluster.crashAgent(host) }
+        cluster.storeHosts.insert(b)
+        cluster.start(b)
+        cluster.run(for: .seconds(10))
+        let request = cluster.submit(.recover(lost: [a]), at: b)
+        cluster.isStoreDown = true
+        cluster.run(for: .seconds(10))
+        #expect(cluster.responses[request] != nil)
+        cluster.isStoreDown = false
+        cluster.run(for: .seconds(2))
+        cluster.start(a)
+        cluster.run(for: .seconds(15))
         #expect(Self.names.allSatisfy(cluster.isServing))
+    }
+
+    @Test("A host that reconnects later than the store keeps its session (S13, V12)")
+    func graceAfterOutage() throws {
+        var cluster = try self.cluster(standbys: 0)
+        let session = try #require(cluster.hosts[c]?.node?.localSessionID)
+        cluster.isolate(c)
+        cluster.isStoreDown = true
+        cluster.run(for: .seconds(15))
+        cluster.isStoreDown = false
+        cluster.run(for: .seconds(2))
+        cluster.shouldDeliver = { _, _, _ in true }
+        cluster.run(for: .seconds(10))
+        #expect(cluster.hosts[c]?.node?.localSessionID == session)
     }
 
     @Test("With commits of a fifth of the lease, everything works and nothing is repeated (V11)")
@@ -125,11 +222,7 @@ struct ExternalStoreTests {
         let (kept, moved) = (try self.startJob(on: b, &cluster), try self.startJob(on: c, &cluster))
         let (run, version) = (cluster.liveRun(of: kept, on: b), try self.head(cluster).version)
         cluster.commitTime = .milliseconds(1200)
-        let hasLostLease = cluster.run(
-            until: { cluster in
-                Self.names.contains { cluster.hosts[$0]?.node?.mayLaunch != true }
-            }, within: .seconds(20))
-        #expect(!hasLostLease)
+        self.expectLeases(&cluster, for: .seconds(20))
         for host in Self.names {
             cluster.set("\(host)", to: "1", at: host)
             #expect(cluster.value(of: "\(host)", at: c) == "1")
@@ -160,11 +253,8 @@ struct ExternalStoreTests {
     func cutVoter() throws {
         var cluster = try self.cluster(standbys: 1)
         cluster.cutFromStore = [a]
-        let hasLostLease = cluster.run(
-            until: { cluster in
-                Self.names.contains { cluster.hosts[$0]?.node?.mayLaunch != true }
-            }, within: .seconds(10))
-        #expect(!hasLostLease && cluster.voterNames(at: c) == "b")
+        self.expectLeases(&cluster, for: .seconds(10))
+        #expect(cluster.voterNames(at: c) == "b")
     }
 
     @Test("A voter that reaches only the store gives way before other hosts lose their leases (V9)")

@@ -137,6 +137,10 @@ package struct FaultPlan: Equatable, Sendable {
     ///
     /// It must not be combined with faults that keep a host from reporting what it knows.
     package var laggingPromotions = 0.0
+    /// The number of times per minute that the store stops or is read-only, with no other fault.
+    package var harmlessOutages = 0.0
+    /// The number of times per minute that the last host gains or loses the engine.
+    package var standbyChanges = 0.0
     package var maximumOutageDuration = Duration.seconds(10)
 
     /// The probability that the agent fails to prepare a launch.

@@ -33,8 +33,10 @@ package enum FaultProfile: String, CaseIterable, Sendable {
     case members
     /// An operator takes backups, and recovers or restores the cluster after it loses a majority.
     case recovery
-    /// An external store is slow or loses its last commits, in a cluster without other faults.
+    /// An external store is slow, is down or loses its last commits, in a cluster without other faults.
     case stores
+    /// An external store is often down, while hosts are partitioned, restart and become standbys.
+    case outages
     /// Partitions, with kills that take effect too late.
     ///
     /// This breaks an assumption, so violations are expected.
@@ -73,6 +75,7 @@ package enum FaultProfile: String, CaseIterable, Sendable {
         case .members: return Self.members(seed)
         case .recovery: return Self.recovery(seed)
         case .stores: return Self.stores(seed)
+        case .outages: return Self.outages(seed)
         case .undying:
             var settings = Self.short(seed, keys: 1, Self.partitions(_:))
             settings.plan.slowKills = 1
@@ -95,6 +98,7 @@ package enum FaultProfile: String, CaseIterable, Sendable {
     private static func stores(_ seed: UInt64) -> SimulationSettings {
         var settings = Self.short(seed, keys: 3) { plan in
             (plan.slowStores, plan.laggingPromotions, plan.backups) = (10, 10, 20)
+            plan.harmlessOutages = 8
             (plan.requests, plan.lockRequests) = (8, 1)
             (plan.spontaneousExits, plan.maximumLifetime) = (0.3, .seconds(4))
         }
@@ -102,6 +106,20 @@ package enum FaultProfile: String, CaseIterable, Sendable {
         settings.hostCount = [2, 3, 5][Int(seed % 3)]
         settings.entryCount = 3
         (settings.faultPhase, settings.convergencePhase) = (.seconds(45), .seconds(45))
+        return settings
+    }
+
+    private static func outages(_ seed: UInt64) -> SimulationSettings {
+        var settings = Self.short(seed, keys: 3, Self.partitions(_:))
+        (settings.engine, settings.hostCount) = (.etcd, [2, 3, 4][Int(seed % 3)])
+        settings.plan.maximumOutageDuration = settings.lease.leaseDuration * 4
+        (settings.plan.storeOutages, settings.plan.storeCuts) = (10, 4)
+        (settings.plan.oneWayCuts, settings.plan.partialCuts, settings.plan.agentCrashes) = (
+            2, 2, 2
+        )
+        (settings.plan.lateCommits, settings.plan.lostResponses) = (0.01, 0.01)
+        (settings.plan.standbyChanges, settings.plan.staleReads) = (8, 0.05)
+        (settings.plan.powerCuts, settings.plan.lockRequests) = (1, 1)
         return settings
     }
 

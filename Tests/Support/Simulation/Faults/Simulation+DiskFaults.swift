@@ -49,8 +49,16 @@ extension Simulation {
     /// Returns whether enough other voters have persisted a watermark that reveals a rollback to
     /// `state`.
     private func isRollbackDetectable(_ state: DurableAcceptorState, of host: Int) -> Bool {
-        // No vote depends on the local disk (V4).
-        if self.hasExternalStore { return state.configuration != nil }
+        if self.hasExternalStore {
+            // No vote depends on the local disk (V4), but a promise to a deposed voter would (V12).
+            guard let stored = state.configuration.flatMap({ try? ClusterConfiguration(bytes: $0) })
+            else { return false }
+            return stored.version == self.store.head?.version
+                || !self.hosts.contains {
+                    $0.node?.isVoter == true
+                        && $0.node?.configurationVersion != self.store.head?.version
+                }
+        }
         // A host asks the voters in its stored configuration, and earlier voters may have no
         // watermark for it.
         guard state.configuration == nil || state.configuration == self.chosenConfiguration?.bytes

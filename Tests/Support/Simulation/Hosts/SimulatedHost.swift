@@ -73,7 +73,7 @@ struct SimulatedHost: Sendable {
     var acceptedSessions: [RegisterID: Accepted] = [:]
 
     /// The first arrival of each heartbeat that this host may acknowledge, on an external store.
-    var heartbeatArrivals: [InvariantChecker.HeartbeatID: VirtualTime] = [:]
+    var heartbeatArrivals: [InvariantChecker.HeartbeatID: (time: VirtualTime, epoch: Epoch)] = [:]
 
     var slewTimerID: UInt64 = 0
     var resumeTimerID: UInt64 = 0

@@ -28,6 +28,18 @@ struct SimulatedStore: Sendable {
     var committed = DurableAcceptorState(acceptor: AcceptorID(high: 0, low: 0))
     /// For each host, the time at which it created its latest successful commit.
     var lastCommit: [Int: VirtualTime] = [:]
+    /// For each host, the standbys in its latest successful commit.
+    var standbys: [Int: [AcceptorID]] = [:]
+    /// For each data directory, the time of its latest promise.
+    var lastPromise: [AcceptorID: VirtualTime] = [:]
+    /// For each session, the arrival of its latest acknowledged heartbeat.
+    var lastRenewal: [SessionID: VirtualTime] = [:]
+    /// Whether the configuration of the last host lacks the engine at the moment.
+    var isLastHostWorker = false
+    /// The time until which reads succeed and commits fail.
+    var readOnlyUntil = VirtualTime.zero
+    /// The number of freezes at the start of an outage that must cause none, and its end (I33).
+    var harmlessOutage: (freezes: Int, until: VirtualTime)?
 
     var head: StoreHead? { self.current.head.flatMap { try? StoreHead(bytes: $0) } }
 

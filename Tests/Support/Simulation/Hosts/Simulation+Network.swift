@@ -37,7 +37,7 @@ extension Simulation {
         for message in envelope.messages {
             self.checker.checkMessage(message, by: from, to: to, sender)
             self.checkSilence(message, of: from)
-            if self.hasExternalStore { self.checkAcknowledgment(message, by: from, to: name) }
+            if self.hasExternalStore { self.checkRenewal(message, by: from, to: name) }
             if case .nack(_, .some) = message { self.statistics.conflicts += 1 }
         }
         self.recordReplicaPoll(envelope)
@@ -231,6 +231,8 @@ extension PeerMessage {
         case .watermarkResponse(let attempt): "watermark response \(attempt)"
         case .storeInquiry(let attempt): "store inquiry \(attempt)"
         case .storeInquiryResponse(let attempt): "store inquiry response \(attempt)"
+        case .standbyPromiseRequest(let attempt): "promise request \(attempt)"
+        case .standbyPromise(let attempt): "standby promise \(attempt)"
         case .clock(let wall, _, _): "clock \(wall.milliseconds)"
         }
     }

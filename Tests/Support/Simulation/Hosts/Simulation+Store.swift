@@ -23,7 +23,10 @@ extension Simulation {
     ///
     /// The fifth host of a cluster with fixed members only runs jobs.
     func reachesStore(_ host: Int) -> Bool {
-        self.hasExternalStore && (host != 4 || self.settings.initialMemberCount != nil)
+        guard
+            host != self.names.count - 1 || !self.settings.hasWorker && !self.store.isLastHostWorker
+        else { return false }
+        return self.hasExternalStore && (host != 4 || self.settings.initialMemberCount != nil)
     }
 
     // MARK: Calls
@@ -54,8 +57,16 @@ extension Simulation {
     mutating func performStoreCall(_ call: StoreCallInFlight) {
         let deadline = call.sent + call.request.timeout
         let isAwaited = self.now < deadline
+        var downUntil = self.store.downUntil
+        if case .commit(let commit) = call.request.call {
+            guard !self.interruptsChangeOfStandbys(commit, call) else {
+                if isAwaited { self.failStoreCall(call) }
+                return
+            }
+            downUntil = max(downUntil, self.store.readOnlyUntil)
+        }
         guard call.generation == self.store.generation,
-            max(self.store.downUntil, self.store.cutUntil[call.host] ?? .zero) <= self.now
+            max(downUntil, self.store.cutUntil[call.host] ?? .zero) <= self.now
         else {
             if isAwaited { self.failStoreCall(call, isRefused: self.random.chance(0.5)) }
             return
@@ -67,6 +78,22 @@ extension Simulation {
             return self.failStoreCall(call)
         }
         self.respond(.success(response), to: call, at: arrival)
+    }
+
+    /// Sometimes starts an outage just before or after a commit that changes the standbys.
+    private mutating func interruptsChangeOfStandbys(
+        _ commit: StoreCommit, _ call: StoreCallInFlight
+    )
+        -> Bool
+    {
+        guard self.plan.standbyChanges > 0, self.now >= self.store.downUntil,
+            commit.expected == self.store.current.head,
+            (try? StoreHead(bytes: commit.head))?.standbys != self.store.head?.standbys,
+            self.drawsStoreFault(0.4)
+        else { return false }
+        if self.random.chance(0.5) { _ = self.storeResponse(to: call) }
+        self.stopStore(for: self.random.duration(upTo: self.plan.maximumOutageDuration))
+        return true
     }
 
     private mutating func storeResponse(to call: StoreCallInFlight) -> StoreResponse? {
@@ -142,7 +169,12 @@ extension Simulation {
         if head.state != .uploading, let previous, previous.nonce != head.nonce {
             self.statistics.takeovers += 1
             self.checker.recordTakeover(head)
+            if head.voter != previous.voter, !previous.standbys.contains(head.voter.acceptor) {
+                self.checker.fail(
+                    .leaseIsCovered, "\(self.names[host]) takes over, but is no standby")
+            }
         }
+        self.store.standbys[host] = head.standbys
         self.store.committed.ceiling = max(self.store.committed.ceiling, head.ceiling)
         let vote = MembershipCheckerState.Vote(
             voterIndex: 0, version: head.version, majority: 1,
@@ -153,7 +185,21 @@ extension Simulation {
                 self.store.committed.registers[row.register] = row.accepted
             }
             self.recordAcceptance(row.register, row.accepted, by: vote)
+            self.checkExpiry(in: row)
         }
+    }
+
+    /// Checks that a session expires only after the lease of its latest heartbeat (I34).
+    private mutating func checkExpiry(in row: RegisterRow) {
+        let lease = self.settings.lease
+        guard row.register.bucket == RegisterID.sessionBucket,
+            let host = try? HostName(row.register.key),
+            let record = try? SessionRecord(bytes: row.accepted.value),
+            record.phase == .closed(.expired),
+            let renewal = self.store.lastRenewal[SessionID(host: host, epoch: record.epoch)],
+            self.now - renewal < lease.hardDeadline + lease.wakeUpLatency + lease.killDuration
+        else { return }
+        self.checker.fail(.leaseIsCovered, "\(host) expires \(self.now - renewal) after a renewal")
     }
 
     /// Records the heartbeats that a host may acknowledge, because it has accepted no close (I7).
@@ -169,25 +215,36 @@ extension Simulation {
             guard record?.proves(closed: heartbeat.epoch) != true,
                 self.hosts[host].heartbeatArrivals[id] == nil
             else { continue }
-            self.hosts[host].heartbeatArrivals[id] = self.now
+            self.hosts[host].heartbeatArrivals[id] = (self.now, heartbeat.epoch)
         }
     }
 
-    /// Checks that a voter has made a commit since an acknowledged heartbeat arrived (I5, I7).
-    mutating func checkAcknowledgment(_ message: PeerMessage, by host: Int, to name: HostName) {
+    /// Checks that a commit or all promises have followed an acknowledged heartbeat (I7, I34).
+    mutating func checkRenewal(_ message: PeerMessage, by host: Int, to name: HostName) {
+        if case .standbyPromise = message {
+            self.store.lastPromise[self.hosts[host].disk.durable.acceptor] = self.now
+        }
         guard case .heartbeatAcknowledged(let agentNumber, let sequence, _) = message else {
             return
         }
         let id = InvariantChecker.HeartbeatID(
             host: name, agentNumber: agentNumber, sequence: sequence)
-        guard let arrival = self.hosts[host].heartbeatArrivals[id] else {
+        guard let (arrival, epoch) = self.hosts[host].heartbeatArrivals[id] else {
             return self.checker.fail(
                 .noAcknowledgmentAfterClose,
                 "\(self.names[host]) acknowledges \(name) after it accepted its close")
         }
+        let session = SessionID(host: name, epoch: epoch)
+        self.store.lastRenewal[session] = max(arrival, self.store.lastRenewal[session] ?? .zero)
         guard self.store.lastCommit[host] ?? .zero < arrival else { return }
+        self.statistics.promisedRenewals += 1
+        let standbys = self.store.standbys[host] ?? []
+        guard standbys.contains(where: { self.store.lastPromise[$0] ?? .zero < arrival }) else {
+            return
+        }
         self.checker.fail(
-            .durableBeforeReply, "\(self.names[host]) acknowledges \(name) without a later commit")
+            .leaseIsCovered,
+            "\(self.names[host]) acknowledges \(name) without a commit or all promises")
     }
 
     // MARK: Faults
@@ -199,16 +256,58 @@ extension Simulation {
         }
         if host == 0, self.occurs(self.plan.storeOutages) {
             let duration = self.random.duration(upTo: self.plan.maximumOutageDuration)
-            self.statistics.storeOutages += 1
-            self.log(nil, "store", "is down for \(duration)")
-            self.store.downUntil = self.now + duration
+            self.stopStore(for: duration)
+            // The store may return for only one host at first.
+            if self.random.chance(0.3) {
+                let (first, delay) = (
+                    self.random.below(self.names.count), self.settings.lease.leaseDuration * 2
+                )
+                for other in self.names.indices where other != first {
+                    self.cutFromStore(other, for: self.store.downUntil - self.now + delay)
+                }
+            }
+        }
+        if host == self.names.count - 1, self.occurs(self.plan.standbyChanges) {
+            self.store.isLastHostWorker.toggle()
+            let change = self.store.isLastHostWorker ? "loses" : "gets"
+            self.log(host, "agent", "\(change) 'engine'")
+            self.killAgent(host)
+            self.restartAgent(host, after: self.restartDelay())
         }
         if host == 0, self.occurs(self.plan.refusedConnections) {
             let duration = self.random.duration(upTo: self.plan.maximumOutageDuration * 2)
             self.log(nil, "store", "refuses new connections for \(duration)")
             self.store.refusesConnectionsUntil = self.now + duration
         }
-        if host == 0 { self.stepSlowStore() }
+        guard host == 0 else { return }
+        self.stepSlowStore()
+        self.stepHarmlessOutage()
+    }
+
+    /// Stops the store for all hosts.
+    private mutating func stopStore(for duration: Duration) {
+        self.statistics.storeOutages += 1
+        self.log(nil, "store", "is down for \(duration)")
+        self.store.downUntil = self.now + duration
+    }
+
+    /// Starts an outage in a cluster without other faults, or checks the current one (I33).
+    private mutating func stepHarmlessOutage() {
+        let lease = self.settings.lease.leaseDuration
+        if let (freezes, until) = self.store.harmlessOutage {
+            if self.statistics.freezes > freezes {
+                self.checker.fail(.outageIsHarmless, "a job froze")
+            }
+            if self.now > until + lease * 2 { self.store.harmlessOutage = nil }
+            return
+        }
+        guard self.plan.harmlessOutages > 0, self.isSettled, self.occurs(self.plan.harmlessOutages)
+        else { return }
+        let duration = self.random.duration(upTo: lease * 4)
+        self.store.harmlessOutage = (self.statistics.freezes, self.now + duration)
+        guard self.random.chance(0.3) else { return self.stopStore(for: duration) }
+        self.log(nil, "store", "is read-only for \(duration)")
+        self.store.readOnlyUntil = self.now + duration
     }
 
     /// Starts a period of slow commits, or checks the current one (I32).
@@ -230,9 +329,10 @@ extension Simulation {
         if isChecked { self.store.disruptionsBeforeSlowness = disruptions }
     }
 
-    /// Whether every host has had time to return since the last recovery or slow period.
+    /// Whether every host has had time to return since the last recovery, slow period or outage.
     private var isSettled: Bool {
         !self.recovery.isBusy && self.store.disruptionsBeforeSlowness == nil
+            && self.store.harmlessOutage == nil
             && self.now - self.recovery.since > self.settings.lease.leaseDuration * 3
             && self.originalHosts.allSatisfy(self.isMember)
     }
@@ -310,8 +410,10 @@ extension Simulation {
 
     /// Returns whether a member other than `lost` could be the voter.
     func hasStandby(besides lost: Int?) -> Bool {
-        self.originalHosts.contains {
+        let listed = self.store.head.map { $0.standbys + [$0.voter.acceptor] }
+        return self.originalHosts.contains {
             $0.index != lost && self.reachesStore($0.index) && $0.diskFaults.isUsable
+                && listed?.contains($0.disk.durable.acceptor) != false
                 && self.isMember($0)
         }
     }

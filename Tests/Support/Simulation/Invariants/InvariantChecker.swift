@@ -399,6 +399,7 @@ struct InvariantChecker: Sendable {
             .breakLock,
             .relay,
             .watermarkRequest, .watermarkResponse, .storeInquiry, .storeInquiryResponse, .clock,
+            .standbyPromiseRequest, .standbyPromise,
             .configuration, .prefetch,
             .prefetchStatus, .transferRequest, .transferPage,
             .activated,

@@ -52,6 +52,10 @@ package struct Violation: Error, Hashable, Sendable, CustomStringConvertible {
         case lossIsNoticed = "I31"
         /// A store that commits within T/5 causes no freeze and no takeover.
         case slowStoreIsHarmless = "I32"
+        /// An outage of the store freezes nothing while the voter reaches every standby.
+        case outageIsHarmless = "I33"
+        /// On an external store, every later voter respects an acknowledged heartbeat.
+        case leaseIsCovered = "I34"
         /// A view allocates each sequence number once, and none that a member knows to be in use.
         case allocatedOnce = "N3"
         /// A returned sequence number is durable on all members of the view.

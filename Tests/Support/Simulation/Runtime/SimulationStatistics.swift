@@ -59,6 +59,8 @@ package struct SimulationStatistics: Equatable, Sendable {
     package var lostResponses = 0
     package var staleReads = 0
     package var storeOutages = 0
+    /// The number of heartbeats that were acknowledged without a commit (V12).
+    package var promisedRenewals = 0
     package var requests = 0
     /// The number of entry deletions that were proposed because a binding ended (C5).
     package var bindingEnds = 0
@@ -185,7 +187,7 @@ package struct SimulationStatistics: Equatable, Sendable {
             ("frozen runners", \.frozenRunners),
             ("takeovers", \.takeovers), ("late store calls", \.lateCommits),
             ("lost store responses", \.lostResponses), ("stale store reads", \.staleReads),
-            ("store outages", \.storeOutages),
+            ("store outages", \.storeOutages), ("renewals without a commit", \.promisedRenewals),
             ("backups", \.backups), ("restores", \.restores), ("recoveries", \.recoveries),
             ("recoveries abandoned", \.failedRecoveries), ("clocks rejected", \.clockRejections),
             ("claims", \.claims),

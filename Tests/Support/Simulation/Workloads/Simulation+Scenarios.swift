@@ -17,6 +17,29 @@ extension Simulation {
         for host in self.names.indices { self.isolate(host, for: duration + stagger * host) }
     }
 
+    /// Lets the second host take over from the first, and restarts it with its earlier disk (V12).
+    ///
+    /// It then reaches the old voter, but not the store. A third host stays cut off from the old voter.
+    package mutating func rollBackSuccessor(losingEarlierWrite: Bool) {
+        let lease = self.settings.lease.leaseDuration
+        var state = self.hosts[1].disk.durable
+        _ = self.put(Self.entry(0), on: 0)
+        self.run(for: lease)
+        if !losingEarlierWrite { state = self.hosts[1].disk.durable }
+        self.cutFromStore(0, for: lease * 6)
+        self.isolate(0, for: lease * 3)
+        for other in self.names.indices.dropFirst(2) {
+            self.cut(0, other, for: lease * 6)
+            self.cut(other, 0, for: lease * 6)
+        }
+        self.run(for: lease * 3)
+        self.cutFromStore(1, for: lease * 3)
+        self.killAgent(1)
+        self.rollBackDisk(1, state)
+        self.restartAgent(1, after: .milliseconds(1))
+        self.run(for: lease * 3)
+    }
+
     /// Deletes an entry through `host` and waits for the response.
     package mutating func delete(_ entry: EntryID, on host: Int) {
         let deletion = EntryDeletion(at: WallTime(milliseconds: 0))
