@@ -107,7 +107,7 @@ package struct DashboardPage: Sendable {
         guard self.cluster.isComplete else {
             return "Some jobs may be missing, because \(status.host) cannot load them all."
         }
-        return status.quorum.ok
+        return status.quorum.ok || status.engine?.isInToleratedOutage == true
             ? nil : "This page may be out of date, because \(status.host) has no quorum."
     }
 

@@ -41,6 +41,9 @@ struct EngineAdvice {
     var document: EngineDocument {
         var document = EngineDocument(
             name: "\(self.engine)", voter: self.voter.text, standbys: self.standbys.map(\.text))
+        document.outageSeconds = self.outage?.inSeconds
+        document.toleratesOutage =
+            self.status.quorum.renewsLeases && self.store.missingStandby == nil
         guard self.store.problem != .notConfigured else { return document }
         document.ok = self.lastingProblem == nil
         document.error = self.lastingProblem?.text(of: self.engine)
@@ -48,6 +51,9 @@ struct EngineAdvice {
         (document.commits, document.failures) = (self.store.commitCount, self.store.failureCount)
         return document
     }
+
+    /// The time for which the voter has been unable to commit, if this host knows it.
+    private var outage: Duration? { self.isVoterReachable ? self.store.outage : nil }
 
     /// This host's problem with the store, unless a retry at another server may still clear it.
     private var lastingProblem: StoreHealth.Problem? {
@@ -82,8 +88,10 @@ struct EngineAdvice {
     }
 
     var unavailableStore: Description? {
-        guard let problem = self.lastingProblem, problem != .notConfigured, self.lostStore == nil
-        else { return nil }
+        guard self.lostStore == nil else { return nil }
+        let problem = self.lastingProblem == .notConfigured ? nil : self.lastingProblem
+        if self.outage != nil { return self.describeOutage(problem) }
+        guard let problem else { return nil }
         guard problem != .notStandby else {
             return (
                 problem.text(of: self.engine),
@@ -98,6 +106,43 @@ struct EngineAdvice {
                 + (self.status.quorum.isAvailable || problem == .foreign
                     ? "" : " Jobs then resume automatically.")
         )
+    }
+
+    /// Describes a voter that responds but cannot commit, given this host's own problem with the store.
+    private func describeOutage(_ problem: StoreHealth.Problem?) -> Description {
+        let cause =
+            problem?.text(of: self.engine)
+            ?? "the voter \(self.voter) cannot commit to \(self.engine)"
+        let remedy =
+            problem.map(Self.hint(for:))
+            ?? (self.voterPeer == nil
+                ? "check \(self.engine)" : "run 'holdfast status' on \(self.voter) to see why")
+        guard self.status.quorum.awaitsStore else {
+            let standby = self.store.missingStandby.map {
+                ", or start or reconnect the standby \($0)"
+            }
+            return (cause, "\(remedy)\(standby ?? ""). Jobs then resume automatically.")
+        }
+        return (
+            cause,
+            "\(remedy). Meanwhile, \(NodeStatus.Quorum.outageEffect). Restarting or upgrading "
+                + "\(self.voter), or stopping a standby, would freeze all jobs."
+        )
+    }
+
+    /// Returns why nothing can be decided while leases are renewed, or `nil` in any other state.
+    static func cause(ofOutage status: NodeStatus) -> String? {
+        status.quorum.awaitsStore ? Self(status)?.unavailableStore?.text : nil
+    }
+
+    /// A warning if an outage of the store would freeze all jobs (V12).
+    var outageToleranceWarning: String? {
+        guard self.status.quorum.isAvailable, let standby = self.store.missingStandby else {
+            return nil
+        }
+        return
+            "an outage of \(self.engine) would freeze all jobs, because the standby \(standby) is "
+            + "unreachable. Start or reconnect it. If it is lost, run 'holdfast remove \(shell: standby)'."
     }
 
     /// The reason why this host gets no responses from the voter.

@@ -88,6 +88,13 @@ extension MetricsSnapshot {
                 "store_up", "Whether the external store responds and has the cluster's data.",
                 here(engine.ok == true ? "1" : "0"))
             metric(
+                "store_outage_seconds", "Time for which the voter has been unable to commit, or 0.",
+                [("", "\(engine.outageSeconds ?? 0)")])
+            metric(
+                "store_outage_tolerated",
+                "Whether running jobs continue without the external store.",
+                [("", engine.toleratesOutage ? "1" : "0")])
+            metric(
                 "store_latency_seconds",
                 "Duration of the last successful call to the external store.",
                 here(engine.latencySeconds.map { "\($0)" }))

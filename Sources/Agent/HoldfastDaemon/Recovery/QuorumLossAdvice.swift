@@ -63,6 +63,13 @@ enum QuorumLossAdvice {
 extension APIFailure {
     /// Returns the error for a request that had no effect because this host has no quorum.
     static func noQuorum(_ summary: String, _ status: NodeStatus, next: String? = nil) -> Self {
+        if let cause = EngineAdvice.cause(ofOutage: status) {
+            return APIFailure(
+                status: 503, summary: summary, why: cause,
+                next:
+                    "try again when the store is available, and see 'holdfast status'. Nothing was changed",
+                exit: .unavailable)
+        }
         // The default hint is to bring voters back, which does not help with an external store.
         let hint = status.store == nil ? next : QuorumLossAdvice.hint(status) ?? next
         return .noQuorum(

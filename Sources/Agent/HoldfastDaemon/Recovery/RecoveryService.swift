@@ -436,9 +436,3 @@ extension APIServiceContext {
             desiredVoterCount: configuration?.desiredVoterCount ?? 0, summary: summary)
     }
 }
-
-extension WallTime {
-    fileprivate func subtracting(_ duration: Duration) -> WallTime {
-        WallTime(milliseconds: self.milliseconds - duration.wholeNanoseconds / 1_000_000)
-    }
-}

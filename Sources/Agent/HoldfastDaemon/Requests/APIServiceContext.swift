@@ -94,6 +94,12 @@ struct APIServiceContext {
                 next: "try again in a few seconds, or run the command on another host",
                 exit: .unavailable)
         }
+        if let cause = EngineAdvice.cause(ofOutage: status), voters[0].host != self.hostInfo.host {
+            return APIFailure(
+                status: 503, summary: summary, why: cause,
+                next: "run the command on the voter \(voters[0].host), which has all records",
+                exit: .unavailable)
+        }
         guard !voters.contains(where: { $0.host == self.hostInfo.host }) else {
             return .noQuorum(
                 summary, status,
@@ -125,9 +131,11 @@ struct APIServiceContext {
                 status: 413, summary: summary, why: APIFailure.oversizedRecord,
                 next: "reduce its size; nothing was changed", exit: .badData)
         case .unknown, .chosen, .refused, .entry, .keys, .synced, .membership, .backup:
+            let cause = EngineAdvice.cause(ofOutage: self.node.cache.health.status)
             return .outcomeUnknown(
                 summary,
-                why: "no quorum confirmed the change in time, but it may still take effect",
+                why: cause.map { "\($0); the change may still take effect" }
+                    ?? "no quorum confirmed the change in time, but it may still take effect",
                 checkWith: command)
         }
     }

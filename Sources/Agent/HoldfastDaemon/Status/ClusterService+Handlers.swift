@@ -85,7 +85,9 @@ extension APIRequest {
     /// Sends the status summary, with status 503 if this host cannot start jobs or list them.
     func reply(readinessOf status: StatusDocument) where Response == String {
         // A host without a guard, or a paused machine, has no open session and cannot launch jobs.
-        let isReady = status.quorum.ok && status.session.state == "open" && status.loading != true
+        // During an outage of the store, a load balancer must keep using the jobs that still run.
+        let hasLease = status.quorum.ok || status.engine?.isInToleratedOutage == true
+        let isReady = hasLease && status.session.state == "open" && status.loading != true
         self.reply(text: "\(status.summary)\n", status: isReady ? 200 : 503)
     }
 

@@ -317,6 +317,7 @@ final class ClusterService {
                 "'engine' has no effect, because the cluster was created without \(engine). To "
                     + "move it there, use 'holdfast backup' and 'holdfast init --from'")
         }
+        if let warning = EngineAdvice(status)?.outageToleranceWarning { warnings.append(warning) }
         if let warning = status.store?.warning { warnings.append(warning) }
         if let warning = self.keyWarning { warnings.append(warning) }
         if case .verifying(let responses, let need) = status.votingState, responses < need,

@@ -259,7 +259,7 @@ package struct HostDiagnosis {
 
     private var lostQuorum: Description? {
         // A host with a stalled disk sends no heartbeats, so it cannot tell which voters respond.
-        guard let configuration = self.status.configuration, !self.status.quorum.isAvailable,
+        guard let configuration = self.status.configuration, !self.status.quorum.renewsLeases,
             !self.isRemoved, !self.status.isDiskStalled, self.refusedKey == nil
         else { return nil }
         if configuration.origin != nil, configuration.previousVoters.isEmpty,

@@ -33,6 +33,11 @@ package enum StatusFormatter {
         guard !status.isDiskStalled else {
             return "disk writes are stalled; \(Self.localJobsSummary(status))"
         }
+        if status.quorum.awaitsStore, let engine = status.configuration?.engine {
+            return
+                "\(engine) is unavailable: \(Self.count(status.runCount, "job")) still running here; "
+                + "nothing can start or change"
+        }
         guard status.quorum.isAvailable else {
             return "no quorum: \(voters); \(Self.localJobsSummary(status))"
         }

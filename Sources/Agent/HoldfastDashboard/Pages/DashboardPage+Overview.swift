@@ -63,8 +63,11 @@ extension DashboardPage {
         func count(_ number: Int, _ noun: String, _ suffix: String = "") -> [String] {
             number == 0 ? [] : ["\(number) \(noun)\(number == 1 ? "" : "s")\(suffix)"]
         }
-        return (status.quorum.ok ? [] : ["no quorum"])
-            + count(status.problems.count { $0.kind != .noQuorum }, "cluster problem")
+        let isOutage = status.engine?.isInToleratedOutage == true
+        return (status.quorum.ok ? [] : [isOutage ? "the store is unavailable" : "no quorum"])
+            + count(
+                status.problems.count { $0.kind != (isOutage ? .storeUnavailable : .noQuorum) },
+                "cluster problem")
             + count(status.missing.count, "host", " missing") + count(failed, "job", " failed")
     }
 

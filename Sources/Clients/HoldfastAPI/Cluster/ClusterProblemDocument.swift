@@ -22,7 +22,7 @@ public struct ClusterProblemDocument: Codable, Hashable, Sendable {
         case diskSlow = "disk-slow"
         /// The external store has lost data of this cluster, so nothing runs until a recovery.
         case storeLost = "store-lost"
-        /// This host cannot use the external store.
+        /// This host or the voter cannot use the external store.
         case storeUnavailable = "store-unavailable"
         /// A majority of the voters is unreachable or rolled back.
         case noQuorum = "no-quorum"

@@ -12,6 +12,14 @@ public struct EngineDocument: Codable, Hashable, Sendable {
     public var ok: Bool?
     /// The reason why `ok` is `false`.
     public var error: String?
+    /// The time for which the voter has been unable to commit, in seconds.
+    ///
+    /// It is absent if the voter commits, or if this host does not reach it.
+    public var outageSeconds: Double?
+    /// Whether running jobs and locks continue without the store.
+    ///
+    /// They do while this host reaches the voter, and the voter reaches every standby.
+    public var toleratesOutage = false
     /// The duration of this host's latest successful call to the store, in seconds.
     public var latencySeconds: Double?
     /// The number of commits that this agent has made since it started.
@@ -27,7 +35,9 @@ public struct EngineDocument: Codable, Hashable, Sendable {
 
     /// A phrase such as "etcd responds; voter: h1; standby: h2".
     package var summary: String {
-        let state = self.ok.map { $0 ? "responds" : "is unusable" } ?? "is not configured here"
+        let state =
+            self.outageSeconds.map { "has not committed for \(Int($0)) s" }
+            ?? self.ok.map { $0 ? "responds" : "is unusable" } ?? "is not configured here"
         let names = self.standbys.prefix(5) + (self.standbys.count > 5 ? ["…"] : [])
         let standbys =
             names.isEmpty
@@ -36,9 +46,14 @@ public struct EngineDocument: Codable, Hashable, Sendable {
         return "\(self.name) \(state); voter: \(self.voter); \(standbys)"
     }
 
+    /// Whether nothing can be decided, while running jobs and locks continue.
+    package var isInToleratedOutage: Bool { self.outageSeconds != nil && self.toleratesOutage }
+
     enum CodingKeys: String, CodingKey {
         case name, voter, standbys, ok, error, commits, failures
         case latencySeconds = "latency_seconds"
+        case outageSeconds = "outage_seconds"
+        case toleratesOutage = "tolerates_outage"
     }
 }
 

@@ -23,6 +23,8 @@ package struct AlertPolicy: Sendable {
         package var taskFailures: [TaskFailure] = []
         /// The text with which an alert is resolved.
         package var recoveryReason = "recovered"
+        /// The end of a past event that `alert` reports, which needs no delay.
+        package var eventEnd: WallTime?
         /// Whether the key no longer exists.
         package var isDeleted = false
 
@@ -174,7 +176,8 @@ package struct AlertPolicy: Sendable {
             let missedSince =
                 job.taskFailures.first?.seenAt.milliseconds ?? (alert != job.alert ? since : now)
             let isMissedByFirstVoter = now - missedSince >= Self.fallbackDelayMilliseconds
-            let grace = job.spec.alertHooks.clusterDelay ?? Self.startGrace
+            let grace =
+                job.eventEnd == nil ? job.spec.alertHooks.clusterDelay ?? Self.startGrace : .zero
             if state.isOver, job.isWanted, state.relapses ?? 0 >= 2,
                 now - since < Self.probationMilliseconds
             {
@@ -266,8 +269,9 @@ package struct AlertPolicy: Sendable {
             && job.spec.queue == nil
         // mutant c24EachTaskIsReported: false
         let hasNewTasks = !job.taskFailures.isEmpty
-        // An escalation, a newly failed task and the end of a silence bypass the repeat interval.
-        if let state, !isWorse, !hasNewTasks, job.silenceEnd?.milliseconds ?? .min <= state.at {
+        // An escalation, a new task failure or event, and the end of a silence bypass the repeat interval.
+        let newest = max(job.silenceEnd?.milliseconds ?? .min, job.eventEnd?.milliseconds ?? .min)
+        if let state, !isWorse, !hasNewTasks, newest <= state.at {
             let repeatMilliseconds =
                 state.count > 1 ? Self.laterRepeatMilliseconds : Self.firstRepeatMilliseconds
             // mutant c14AlertIsNotRepeated: true

@@ -71,11 +71,17 @@ extension ClusterCache {
         let tolerance = ClusterAlerts.Problem.noFailureTolerated.key(of: self.host)
         problems[tolerance] = self.faultToleranceProblem(
             isReported: self.alerts.states[tolerance]?.isOver == false)
+        let outageKey = ClusterAlerts.Problem.storeOutage.key(of: self.host)
+        let outage = self.recentOutage
+        (problems[outageKey], reasons[outageKey]) = (
+            outage?.text, "the external store is available"
+        )
         return self.alerts.clusterKeys.union(problems.keys).sorted().map { key in
             let alert = problems[key].map { KeyAlert(.waiting, token: 0, host: nil, $0) }
             var status = self.status(of: key, spec, alert, isHealthy: alert == nil)
             if let reason = reasons[key] { status.recoveryReason = reason }
-            if alert == nil, status.state?.isOver == false, key != tolerance,
+            if key == outageKey { status.eventEnd = outage?.end }
+            if alert == nil, status.state?.isOver == false, key != tolerance, key != outageKey,
                 let host = key.text.split(separator: "/", maxSplits: 2).last,
                 !self.hosts.contains(where: { $0.text == host })
             {
@@ -83,6 +89,33 @@ extension ClusterCache {
             }
             return status
         }
+    }
+
+    /// Describes an outage of the external store that has just ended, because no alert can be sent during it.
+    ///
+    /// It counts as a problem for long enough to pass the rate limit of the alerts.
+    private var recentOutage: (text: String, end: WallTime)? {
+        guard let outage = self.health.status.store?.lastOutage, outage.age < .seconds(60),
+            let engine = self.configuration?.engine
+        else { return nil }
+        let end = self.health.clusterTime.subtracting(outage.age)
+        let start = end.subtracting(outage.duration)
+        let missed = self.calendars.compactMap { key, calendar -> (key: Key, count: UInt32)? in
+            let outcomes = self.keys[key]?.record.schedule?.outcomes ?? []
+            let outcome = outcomes.last {
+                $0.kind == .missed(.noHost) && calendar.due($0.last) >= start
+            }
+            return outcome.map { (key, $0.count) }
+        }.sorted { $0.key < $1.key }
+        let shown =
+            missed.prefix(10).map { "\($0.key) (\($0.count))" }
+            + (missed.count > 10 ? ["\(missed.count - 10) more jobs"] : [])
+        let duration = DurationFormat.format(.seconds(outage.duration.components.seconds))
+        return (
+            "\(engine) was unavailable for \(duration), and nothing could start"
+                + (shown.isEmpty ? "" : "; missed ticks: " + shown.joined(separator: ", ")),
+            end
+        )
     }
 
     /// Describes a cluster that loses its quorum with the next voter.

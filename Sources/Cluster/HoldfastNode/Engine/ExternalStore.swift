@@ -125,6 +125,11 @@ struct ExternalStore: Sendable {
     var promiser = Promiser()
     /// The time since which another host, the voter, has been unable to commit.
     var reportedOutage: ClockReading?
+    /// A standby that the voter cannot reach, according to the voter.
+    var missingStandby: HostName?
+    /// The start of the outage that keeps this host from having a quorum.
+    private var outageStart: ClockReading?
+    private var lastOutage: (duration: Duration, end: ClockReading)?
     /// Whether the commit in flight is so late that only heartbeats and probes are answered.
     private(set) var isStalled = false
     /// Whether this voter reaches fewer than half of the hosts (V9).
@@ -187,8 +192,11 @@ struct ExternalStore: Sendable {
 
     func health(at now: ClockReading) -> StoreHealth? {
         guard !self.areDisksAuthoritative else { return nil }
-        guard self.isActive else { return StoreHealth(problem: .notConfigured) }
-        var health = self.statistics
+        var health = self.isActive ? self.statistics : StoreHealth(problem: .notConfigured)
+        (health.outage, health.missingStandby) = (self.outage(at: now), self.missingStandby)
+        health.lastOutage = self.lastOutage.map {
+            .init(duration: $0.duration, age: now.voterElapsed(since: $0.end))
+        }
         health.problemDuration = self.problemStart.map(now.voterElapsed(since:)) ?? .zero
         // V4: a new voter's commits succeed while it cannot load the rows.
         if health.problem == nil, self.ownership != nil, let listing = self.listCall,
@@ -210,7 +218,7 @@ struct ExternalStore: Sendable {
     /// Follows a configuration that has taken effect, and gives up a head that it supersedes.
     mutating func reconfigure(with configuration: ClusterConfiguration) {
         self.engine = configuration.engine
-        self.reportedOutage = nil
+        (self.reportedOutage, self.missingStandby) = (nil, nil)
         guard let owned = self.ownership else {
             self.listCall = nil
             return
@@ -464,7 +472,9 @@ struct ExternalStore: Sendable {
             [.empty, .foreign].contains(self.statistics.problem)
             && self.problemStart.map(now.voterElapsed(since:)) ?? .zero >= self.lease.leaseDuration
         report.isStandby = self.isActive && !isMisdirected
-        if self.ownership != nil { report.outage = self.outage(at: now) }
+        if self.ownership != nil {
+            (report.outage, report.missingStandby) = (self.outage(at: now), self.missingStandby)
+        }
         return report
     }
 
@@ -486,6 +496,23 @@ struct ExternalStore: Sendable {
     }
 
     // MARK: Problems
+
+    /// Measures the periods without a quorum that the store has caused.
+    mutating func recordQuorum(_ isAvailable: Bool, at now: ClockReading) {
+        guard isAvailable else {
+            // This host may have lacked the store long before the voter failed.
+            let own = self.problemStart.map { _ in Duration.zero }
+            guard self.outageStart == nil, let duration = self.outage(at: now) ?? own else {
+                return
+            }
+            self.outageStart = now.advanced(by: .zero - duration)
+            return
+        }
+        guard let duration = self.outageStart.take().map(now.voterElapsed(since:)),
+            duration >= self.lease.leaseDuration
+        else { return }
+        self.lastOutage = (duration, now)
+    }
 
     /// Records the current problem, and logs it once it has lasted for a heartbeat interval.
     mutating func record(_ problem: StoreHealth.Problem?, _ outbox: inout Outbox) {

@@ -102,6 +102,7 @@ extension Node {
             self.externalStore.commitTime = min(report.commitTime, self.settings.lease.hardDeadline)
         }
         if host == self.soleVoter, envelope.version == self.configuration?.version {
+            self.externalStore.missingStandby = report.missingStandby
             let start = report.outage.map { self.now.clocks.advanced(by: .zero - $0) }
             let before = exchange(&self.externalStore.reportedOutage, with: start)
             if (before == nil) != (start == nil) { self.updateQuorumState() }
@@ -267,7 +268,8 @@ extension Node {
         for member in self.members
         where !member.isLeaving && self.configuration?.voter(member.host) == nil
             && self.canVote(member.host)
-            && (member.host != self.settings.host || self.externalStore.isReachable(at: now))
+            && (member.host != self.settings.host || health.outage != nil
+                || self.externalStore.isReachable(at: now))
         {
             health.standbys.append(member.host)
         }
@@ -285,7 +287,7 @@ extension Node {
 
     /// Determines whether this voter reaches fewer than half of the hosts that have a session.
     ///
-    /// It also drops the standbys that are no longer members.
+    /// It also drops the standbys that are no longer members, and finds one that it cannot reach.
     mutating func checkIsolation() {
         guard self.externalStore.ownership != nil else { return }
         self.outbox.setTimer(.isolationCheck, after: self.settings.lease.heartbeatInterval / 2)
@@ -296,6 +298,9 @@ extension Node {
         self.externalStore.isIsolated = balance < 0
         let members = self.members.lazy.filter { !$0.isLeaving }.map(\.acceptor)
         self.externalStore.ownership?.standbys.formIntersection(members)
+        let successors = self.externalStore.successors
+        self.externalStore.missingStandby =
+            self.members.first { successors.contains($0.acceptor) && self.isSilent($0.host) }?.host
         self.recordHosts(of: [self.localVoter])
     }
 

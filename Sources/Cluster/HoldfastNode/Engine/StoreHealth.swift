@@ -19,6 +19,13 @@ package struct StoreHealth: Hashable, Sendable {
         case notStandby
     }
 
+    /// A period in which nothing could be decided because of the store.
+    package struct PastOutage: Hashable, Sendable {
+        package var duration: Duration
+        /// The time since its end.
+        package var age: Duration
+    }
+
     package var problem: Problem?
     /// The time since this host last found the store in order, or zero if it has no problem.
     package var problemDuration = Duration.zero
@@ -32,6 +39,12 @@ package struct StoreHealth: Hashable, Sendable {
     package var failureCount: UInt64 = 0
     /// The members other than the voter that have a session and reach the store, sorted by name.
     package var standbys: [HostName] = []
+    /// The time for which the voter has been unable to commit, or `nil` if it is at most slow (V12).
+    package var outage: Duration?
+    /// A standby that the voter cannot reach, so that an outage would freeze all jobs.
+    package var missingStandby: HostName?
+    /// The latest outage that has ended and lasted for at least a lease.
+    package var lastOutage: PastOutage?
 
     package init(problem: Problem? = nil) { self.problem = problem }
 }

@@ -26,6 +26,7 @@ extension Envelope {
             out.write(report.watermark.takeoverCommit)
             out.write(UInt64(report.commitTime.wholeNanoseconds))
             out.write(report.isStandby)
+            out.write(report.missingStandby) { $0.write($1.text) }
             out.write(report.outage) { $0.write(UInt64($1.wholeNanoseconds)) }
         }
         return out.bytes
@@ -54,6 +55,8 @@ extension Envelope {
                     takeoverVersion: try r.counter(), takeoverCommit: try r.counter()),
                 commitTime: .nanoseconds(try r.counter()))
             report.isStandby = try r.bool()
+            report.missingStandby = try r.optional { (r) throws(WireFormatError) in try r.hostName()
+            }
             report.outage = try r.optional { (r) throws(WireFormatError) in
                 .nanoseconds(try r.counter())
             }

@@ -163,6 +163,8 @@ package struct StoreReport: Hashable, Sendable {
     package var isStandby = false
     /// The time for which the host, if it is the voter, has been unable to commit.
     package var outage: Duration?
+    /// A standby that the host, if it is the voter, cannot reach.
+    package var missingStandby: HostName?
 
     package init(watermark: StoreWatermark, commitTime: Duration) {
         (self.watermark, self.commitTime) = (watermark, commitTime)

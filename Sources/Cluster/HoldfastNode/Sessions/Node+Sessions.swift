@@ -143,16 +143,22 @@ extension Node {
 
     mutating func updateQuorumState() {
         let quorum = self.quorum
-        let hasQuorum = quorum.reachable >= quorum.required
+        let hasQuorum = quorum.isAvailable
+        self.externalStore.recordQuorum(hasQuorum, at: self.now.clocks)
         guard
             self.quorumHistory.record(
                 hasQuorum, at: self.now.clocks, minimumOutage: self.settings.lease.heartbeatInterval
             )
         else { return }
         let summary = "\(quorum.reachable) of \(quorum.total) voters reachable"
+        let loss =
+            quorum.awaitsStore
+            ? "the voter cannot commit to \(self.configuration?.engine ?? .builtin); "
+                + NodeStatus.Quorum.outageEffect
+            : "\(summary), \(quorum.required) needed"
         self.outbox.logEvent(
             hasQuorum ? .quorumReached : .quorumLost, host: self.settings.host,
-            hasQuorum ? summary : "\(summary), \(quorum.required) needed")
+            hasQuorum ? summary : loss)
         if hasQuorum { self.reconcileAll() }
     }
 

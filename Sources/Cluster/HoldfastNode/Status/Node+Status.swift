@@ -34,6 +34,10 @@ package struct NodeStatus: Hashable, Sendable {
         package var isAvailable: Bool { self.reachable >= self.required }
         /// Whether running jobs and lock holders can continue.
         package var renewsLeases: Bool { self.isAvailable || self.awaitsStore }
+
+        /// Describes what runs and what waits while `awaitsStore` is true.
+        package static let outageEffect =
+            "running jobs and locks continue, but all starts, ticks, tasks and requests wait"
     }
 
     /// The reachability of another host, as observed by this host.

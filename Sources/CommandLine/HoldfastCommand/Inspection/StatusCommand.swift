@@ -57,7 +57,7 @@ struct StatusCommand: ParsableCommand {
         var rows = [
             ("cluster", status.cluster.isEmpty ? "none" : status.cluster + id),
             ("host", "\(status.host), version \(status.version)"),
-            ("socket", socket), ("quorum", Self.describeQuorum(quorum)),
+            ("socket", socket), ("quorum", Self.describeQuorum(status)),
             ("voter", Self.describeVoterState(status.voterState)),
             (
                 "lease",
@@ -93,7 +93,9 @@ struct StatusCommand: ParsableCommand {
             }
     }
 
-    private static func describeQuorum(_ quorum: StatusDocument.Quorum) -> String {
+    private static func describeQuorum(_ status: StatusDocument) -> String {
+        guard status.engine?.isInToleratedOutage != true else { return "only for leases" }
+        let quorum = status.quorum
         let lost = quorum.lostSeconds.map { "; lost \(Formatting.duration($0)) ago" } ?? ""
         guard quorum.of > 0 else { return "none" }
         let votes = quorum.of == 1 ? "voter reachable" : "voters reachable"

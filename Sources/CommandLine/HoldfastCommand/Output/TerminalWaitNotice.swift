@@ -16,12 +16,14 @@ final class TerminalWaitNotice: Sendable {
             return
         }
         let status = try? client.send(EndpointRequest(.status), timeout: .milliseconds(300))
+        let store = status?.engine.flatMap { $0.outageSeconds == nil ? nil : $0.name }
         let cause = status.map(\.quorum).map {
             $0.ok || $0.of == 0
                 ? "the other hosts" : "a quorum: \($0.have) of \($0.of) voters reachable"
         }
         Output.error(
-            "waiting for \(cause ?? "the agent to respond") (press Ctrl-C to stop waiting)")
+            "waiting for \(store ?? cause ?? "the agent to respond") (press Ctrl-C to stop waiting)"
+        )
     }
 
     /// Runs `body`, and prints "waiting for `text`" on the terminal if it takes longer than

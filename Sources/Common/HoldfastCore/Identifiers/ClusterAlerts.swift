@@ -6,6 +6,7 @@ package enum ClusterAlerts {
     package enum Problem: String, Codable, Hashable, Sendable, CaseIterable {
         case hostDown = "host-down"
         case noFailureTolerated = "no-failure-tolerated"
+        case storeOutage = "store-outage"
         case diskFull = "disk-full"
         case diskSlow = "disk-slow"
         case invalidConfiguration = "config-invalid"
@@ -14,7 +15,7 @@ package enum ClusterAlerts {
         ///
         /// `host` is ignored for a problem of the whole cluster.
         package func key(of host: HostName) -> Key {
-            let suffix = self == .noFailureTolerated ? "" : "/\(host)"
+            let suffix = self == .noFailureTolerated || self == .storeOutage ? "" : "/\(host)"
             return ClusterAlerts.key(ClusterAlerts.prefix + self.rawValue + suffix)
         }
     }

@@ -87,6 +87,10 @@ package struct WallTime: Hashable, Comparable, Sendable {
     package static func < (left: Self, right: Self) -> Bool {
         left.milliseconds < right.milliseconds
     }
+
+    package func subtracting(_ duration: Duration) -> WallTime {
+        WallTime(milliseconds: self.milliseconds - duration.wholeNanoseconds / 1_000_000)
+    }
 }
 
 /// The time of an event, on both the monotonic clocks and the wall clock.

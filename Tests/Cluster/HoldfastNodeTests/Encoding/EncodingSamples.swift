@@ -334,6 +334,7 @@ enum EncodingSamples {
         if case .storeInquiryResponse = message {
             envelope.store = StoreReport(watermark: watermark, commitTime: .milliseconds(4))
             envelope.store?.isStandby = true
+            envelope.store?.missingStandby = name("b")
             envelope.store?.outage = .seconds(3)
         }
         return envelope

@@ -131,6 +131,10 @@ struct ExternalStoreTests {
         cluster.isStoreDown = false
         self.expectLeases(&cluster, for: .seconds(8))
         #expect(Self.names.allSatisfy(cluster.isServing) && cluster.liveRun(of: job, on: c) == run)
+        for host in Self.names {
+            let outage = try #require(self.health(cluster, host)?.lastOutage)
+            #expect((35...42).contains(outage.duration.components.seconds))
+        }
     }
 
     @Test("Leases end while a standby is down, but not while a host without the engine is (V12)")
@@ -145,6 +149,7 @@ struct ExternalStoreTests {
         cluster.crashAgent(b)
         cluster.run(for: .seconds(4))
         #expect(cluster.hosts[a]?.node?.mayLaunch == false)
+        #expect(self.health(cluster, a)?.missingStandby == b)
         cluster.run(for: .seconds(20))
         cluster.start(b)
         cluster.run(for: .seconds(3))

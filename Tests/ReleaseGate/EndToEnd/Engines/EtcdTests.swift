@@ -134,35 +134,65 @@ extension EndToEndTests {
             }
         }
 
-        @Test("An outage freezes the jobs, every host explains it, and the same processes resume")
+        @Test("Jobs run through an outage unless a standby is down, and the operator is told (V12)")
         func outage() throws {
             try Cluster.runFormed(Self.options(3)) { cluster in
                 let (etcd, worker) = (try #require(cluster.etcd), cluster.hosts[2])
+                let alerts = cluster.scratch.path + "/alerts"
                 try Self.reconfigure(worker, engine: nil)
                 try cluster.waitUntilServing()
-                try cluster.apply("  web: {command: [sleep, '1000'], hosts: {require: {host: h3}}}")
+                try cluster.apply(
+                    """
+                      web: {command: [sleep, '1000'], hosts: {require: {host: h3}}}
+                      tick: {command: ['true'], schedule: {every: 1s}}
+                    cluster_alerts: {on_failure: [sh, -c, 'cat >> \(alerts)']}
+                    """)
                 let before = try cluster.waitUntilRunning("web")
                 try cluster.expectCommand("holdfast status", at: worker, prints: "standby: h2\n")
                 try cluster.expectCommand("holdfast voters 3", status: 78, prints: "has one voter")
                 etcd.kill()
-                MonotonicClock.sleep(cluster.leaseSeconds * 3)
+                // A tick is missed after 30 seconds.
+                MonotonicClock.sleep(35)
                 var output = try cluster.expectCommand(
-                    "holdfast status", at: worker, status: 69, prints: "1 job frozen")
+                    "holdfast status", at: worker, status: 69, prints: "1 job still running here")
+                output += try cluster.expectCommand(
+                    "holdfast kv put a b", at: worker, status: 69, prints: "cannot commit to etcd")
                 for host in cluster.hosts.prefix(2) {
                     output += try cluster.expectCommand(
                         "holdfast status", at: host, status: 69, prints: "cannot reach etcd at")
                     output += try cluster.expectCommand(
                         "holdfast kv put a b", at: host, status: 69, prints: "cannot reach etcd at")
                 }
+                #expect(!output.contains("frozen"))
+                cluster.hosts[1].kill()
+                try cluster.retryUntilSuccess("holdfast status | grep '1 job frozen'", at: worker)
+                output += try cluster.expectCommand(
+                    "holdfast status | tr -s ' \\n' ' '", at: worker, prints: "the standby h2")
                 for advice in ["recover", "voters back", "there is no standby"] {
                     #expect(!output.contains(advice))
                 }
                 try cluster.expectCommand("holdfast recover --name test", status: 78)
                 try etcd.start()
+                try cluster.retryUntilSuccess(
+                    "holdfast status | grep 'an outage of etcd would freeze'", at: worker)
+                try cluster.retryUntilSuccess("grep 'etcd was unavailable.*tick (' \(alerts)")
+                try cluster.hosts[1].start()
                 try cluster.waitUntilServing()
-                MonotonicClock.sleep(cluster.leaseSeconds * 2)
                 #expect(try cluster.waitUntilRunning("web").pid == before.pid)
                 try cluster.retryUntilSuccess("holdfast status")
+            }
+        }
+
+        @Test("A restore from the store is refused while the old voter runs without it (V12)")
+        func restoreDuringOutage() throws {
+            try Cluster.run(Self.options(2)) { cluster in
+                let etcd = try #require(cluster.etcd)
+                try cluster.startUnjoined()
+                try cluster.expectCommand("holdfast kv put kept 1")
+                try Self.reconfigure(cluster.hosts[0], engine: etcd.configuration("prefix: /other"))
+                try cluster.expectCommand(
+                    "holdfast init test --from store", at: cluster.hosts[1], status: 78,
+                    prints: "still running, on h1")
             }
         }
 
