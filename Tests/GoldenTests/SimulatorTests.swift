@@ -43,7 +43,7 @@ struct SimulatorTests {
         case .supervision: ([1], [\.hooksAndProbes, \.isolations])
         case .members: ([1, 3], [\.admissions, \.removals, \.reconfigurations])
         case .recovery: ([1, 2], [\.backups, \.recoveries, \.restores])
-        case .stores: ([6], [\.recoveries])
+        case .stores: ([9], [\.recoveries, \.repairs])
         case .outages: ([1], [\.storeOutages, \.promisedRenewals, \.takeovers])
         case .undying: ([15], [\.slowKills])
         }

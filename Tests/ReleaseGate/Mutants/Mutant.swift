@@ -828,4 +828,10 @@ package enum Mutant: UInt16, Hashable, Sendable, CaseIterable {
     case v12RolledBackDiskDoesNotPromise
     /// A restarted standby promises before the other members can tell it of a later version.
     case v12RestartedStandbyAsksMembers
+    /// The voter resigns when it finds its own older head.
+    case v13LossIsRepaired
+    /// The voter repairs the store without asking the standbys.
+    case v13StandbysConfirm
+    /// A repair only empties the store.
+    case v13AllRowsAreUploaded
 }

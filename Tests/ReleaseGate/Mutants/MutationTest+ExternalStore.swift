@@ -41,6 +41,9 @@ extension MutationTest {
         Self.onStore(.outages, .v12QuarantineFollowsPromise, violates: [.leaseIsCovered]),
         Self.rollBackSuccessor(.v12RolledBackDiskDoesNotPromise, hasWorker: false),
         Self.rollBackSuccessor(.v12RestartedStandbyAsksMembers, hasWorker: true),
+        Self.onStore(.stores, .v13LossIsRepaired, violates: [.outageIsHarmless]),
+        Self.onStore(.stores, .v13StandbysConfirm, violates: [.lossIsNoticed]),
+        Self.onStore(.stores, .v13AllRowsAreUploaded, violates: Self.lostRowInvariants),
     ]
 
     private static let lostRowInvariants = Self.lostWriteInvariants.union([

@@ -43,7 +43,8 @@ struct EngineAdvice {
             name: "\(self.engine)", voter: self.voter.text, standbys: self.standbys.map(\.text))
         document.outageSeconds = self.outage?.inSeconds
         document.toleratesOutage =
-            self.status.quorum.renewsLeases && self.store.missingStandby == nil
+            self.status.quorum.awaitsStore
+            || self.status.quorum.isAvailable && self.store.missingStandby == nil
         guard self.store.problem != .notConfigured else { return document }
         document.ok = self.lastingProblem == nil
         document.error = self.lastingProblem?.text(of: self.engine)
@@ -67,11 +68,19 @@ struct EngineAdvice {
     // MARK: Problems
 
     var lostStore: Description? {
-        guard let problem = self.store.problem,
-            problem == .restored || problem == .empty && !self.status.quorum.isAvailable
+        guard let problem = self.store.problem, !self.status.quorum.renewsLeases,
+            problem == .restored || problem == .empty
         else { return nil }
         let host = self.status.recoverySources.first { $0.isVoter && $0.canRecover }?.host
         let lost = self.status.unreachableMembers.map(\.text).joined(separator: ",")
+        if problem == .restored, self.outage != nil, let standby = self.store.missingStandby {
+            return (
+                problem.text(of: self.engine) + ", so nothing runs",
+                "start or reconnect the standby \(standby), so that \(self.voter) can repair it. Only if "
+                    + "that host is lost permanently, run "
+                    + "\(QuorumLossAdvice.command(without: [standby], self.status)) on \(self.voter)."
+            )
+        }
         let steps =
             (problem == .empty
                 ? "check that 'engine' names the right store. If the data is lost, "
@@ -117,6 +126,14 @@ struct EngineAdvice {
             problem.map(Self.hint(for:))
             ?? (self.voterPeer == nil
                 ? "check \(self.engine)" : "run 'holdfast status' on \(self.voter) to see why")
+        if problem == .restored, let standby = self.store.missingStandby {
+            return (
+                cause,
+                "\(self.voter) repairs this once the standby \(standby) reaches the store; run 'holdfast status' "
+                    + "there. Meanwhile, \(NodeStatus.Quorum.outageEffect). If \(standby) cannot be fixed, "
+                    + "run 'holdfast recover' on \(self.voter), which ends all runs."
+            )
+        }
         guard self.status.quorum.awaitsStore else {
             let standby = self.store.missingStandby.map {
                 ", or start or reconnect the standby \($0)"
@@ -194,7 +211,9 @@ struct EngineAdvice {
         switch problem {
         case .failed(let error): error.advice
         case .notConfigured: "use a host that has 'engine' in its host configuration"
-        case .restored: "run 'holdfast recover'"
+        case .restored:
+            "the voter repairs this as soon as it and every standby reach the store; check "
+                + "'holdfast status' on each"
         case .notStandby: "start or reconnect the voter or a standby"
         case .empty:
             "set 'engine' to the same store as on the other hosts, and restart the agent"

@@ -149,6 +149,7 @@ final class StoreRestoreOperation {
     func markHead(completion: @escaping Step) {
         let expected = self.head?.bytes
         self.head?.voter = self.localVoter
+        self.head?.nonce = 0
         if self.head?.state != .diverged { self.head?.state = .restored }
         self.call(.commit(StoreCommit(expected: expected, head: self.head?.bytes ?? []))) { _ in
             completion()

@@ -25,6 +25,7 @@ extension ExternalStore {
     /// The hosts that can take over from this voter, whether or not its commit in flight has succeeded.
     var successors: Set<AcceptorID> {
         guard let owned = self.ownership else { return [] }
+        if let loss = owned.loss { return Set(loss.head.standbys) }
         let next = self.headCall?.result ?? owned
         // mutant v12AddedStandbyCounts: Set(owned.head.standbys)
         // mutant v12RemovedStandbyCounts: Set(next.head.standbys)
@@ -35,11 +36,12 @@ extension ExternalStore {
     private var waitStart: ClockReading? {
         guard let owned = self.ownership, owned.stage == .serving, owned.head.state != .uploading
         else { return nil }
-        return self.headCall?.created
+        return owned.loss?.start ?? self.headCall?.created
     }
 
     /// The monotonic time of the next request for promises, or `nil` if none is needed.
     var nextPromiseRequestNanoseconds: Int64? {
+        if self.ownership?.loss != nil { return self.renewals.nextRequestNanoseconds(self.lease) }
         // mutant v12PromisesAreRequested: false
         guard !self.renewals.isEmpty,
             let start = self.waitStart
@@ -58,8 +60,11 @@ extension ExternalStore {
         if successors.isEmpty { self.sendPromisedReplies(&outbox) }
     }
 
-    mutating func recordPromise(_ id: UInt64, of standby: AcceptorID, _ outbox: inout Outbox) {
+    mutating func recordPromise(
+        _ id: UInt64, seesLoss: Bool, of standby: AcceptorID, _ outbox: inout Outbox
+    ) {
         guard self.ownership?.stage == .serving else { return }
+        if seesLoss { self.recordConfirmation(id, of: standby) }
         self.renewals.recordPromise(id, of: standby)
         self.sendPromisedReplies(&outbox)
     }
@@ -95,7 +100,8 @@ extension ExternalStore {
             self.promiser.hasSeenCommit || self.isVersionVerified(context, &outbox)
         else { return }
         self.promiser.lastPromise = outbox.now.clocks
-        outbox.send(.standbyPromise(attempt: id), to: voter)
+        let seesLoss = self.health(at: outbox.now.clocks)?.problem == .restored
+        outbox.send(.standbyPromise(attempt: id, seesLoss: seesLoss), to: voter)
     }
 
     /// Returns whether nothing suggests that the local disk has lost a takeover (D4).

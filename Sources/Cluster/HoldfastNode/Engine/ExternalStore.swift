@@ -4,7 +4,7 @@ import HoldfastPaxos
 import HoldfastSessions
 
 /// Makes an external store the disk of a sole voter, and decides when a standby takes over (V1 to
-/// V12).
+/// V13).
 ///
 ///     watching ──swap──▶ acquired ──▶ loading ──▶ loaded ──▶ serving ──commit fails──▶ watching
 ///                        creating ──────────upload─────────▶
@@ -19,7 +19,7 @@ struct ExternalStore: Sendable {
         let configuration: ClusterConfiguration
         /// The newest version that this host knows, including one that is not durable yet.
         let newestVersion: UInt64
-        let highestCounter: UInt64
+        let acceptor: Acceptor
         /// Whether this host has started a recovered cluster, and has not activated it yet.
         let isRecovering: Bool
         /// Whether this host is collecting the rows for a recovery.
@@ -70,6 +70,7 @@ struct ExternalStore: Sendable {
         var stage: Stage
         /// The standbys for the next head (V12).
         var standbys: Set<AcceptorID> = []
+        var loss: Loss?
         /// How long the previous voter had made no commit before the takeover (V5).
         var silence = Duration.zero
         /// Whether the previous voter was another host.
@@ -120,7 +121,7 @@ struct ExternalStore: Sendable {
     /// There is at most one (V3).
     var headCall: PendingCall?
     var listCall: PendingCall?
-    private var queue = StoreCommitQueue()
+    var queue = StoreCommitQueue()
     var renewals = LeaseRenewalQueue()
     var promiser = Promiser()
     /// The time since which another host, the voter, has been unable to commit.
@@ -131,7 +132,7 @@ struct ExternalStore: Sendable {
     private var outageStart: ClockReading?
     private var lastOutage: (duration: Duration, end: ClockReading)?
     /// Whether the commit in flight is so late that only heartbeats and probes are answered.
-    private(set) var isStalled = false
+    var isStalled = false
     /// Whether this voter reaches fewer than half of the hosts (V9).
     var isIsolated = false
 
@@ -302,6 +303,7 @@ struct ExternalStore: Sendable {
         let interval = self.lease.heartbeatInterval.wholeNanoseconds
         guard let owned = self.ownership else { return self.lastCallNanoseconds + interval / 4 }
         var due = self.lastCallNanoseconds + interval / 2
+        guard owned.loss == nil else { return due }
         if !self.renewals.isEmpty { due = min(due, self.renewalNanoseconds) }
         if self.queue.hasUrgentWork { due = self.lastCallNanoseconds }
         guard owned.head.state == .leaving || owned.head.state == .isolated else { return due }
@@ -347,6 +349,7 @@ struct ExternalStore: Sendable {
     private mutating func commit(after owned: Ownership, _ context: Context, _ outbox: inout Outbox)
     {
         invariant(self.headCall == nil, "V3: one commit is in flight")
+        if let loss = owned.loss { return self.commit(after: owned, loss, context, &outbox) }
         if !self.queue.hasUrgentWork, !self.renewals.isEmpty {
             // Heartbeats cause at most ten commits in each interval, in bursts of any size.
             let interval = self.lease.heartbeatInterval.wholeNanoseconds
@@ -358,7 +361,7 @@ struct ExternalStore: Sendable {
         var next = owned
         next.head.version = owned.version
         next.head.commitNumber += 1
-        next.head.ceiling = max(owned.head.ceiling, context.highestCounter)
+        next.head.ceiling = max(owned.head.ceiling, context.acceptor.highestCounter)
         next.head.standbys = owned.standbys.sorted()
         if !commit.puts.isEmpty || !commit.deletes.isEmpty
             || next.head.standbys != owned.head.standbys
@@ -368,7 +371,7 @@ struct ExternalStore: Sendable {
         let cannotLoad = self.listCall?.failureCount ?? 0 > 8
         // mutant v10UploadIsMarked: false
         if owned.stage == .creating || self.queue.isUploading {
-            next.head.state = .uploading
+            next.head.state = owned.head.state == .diverged ? .diverged : .uploading
         } else if !context.isWillingToVote || cannotLoad {
             next.head.state = .leaving
         } else {
@@ -404,12 +407,14 @@ struct ExternalStore: Sendable {
         case .failure(let error): return self.handleFailure(error, of: pending, &outbox)
         }
         self.headCall = nil
-        self.isStalled = false
+        self.isStalled = self.ownership?.loss != nil
         let latency = outbox.now.clocks.voterElapsed(since: attempt.start)
         (self.statistics.latency, self.statistics.warning) = (latency, response.warning)
         // mutant v3ReturnedHeadDecides: pending.result != nil
         let isCommitted = pending.result != nil && response.head == pending.result?.head.bytes
         guard isCommitted, let result = pending.result else {
+            // mutant v13LossIsRepaired: false
+            if self.startRepair(over: response.head, after: pending, outbox) { return [] }
             let outputs: [Output] = self.ownership == nil ? [] : [.deposed]
             if self.ownership != nil { self.resign() }
             guard let context else { return self.continueCreation(over: response.head, &outbox) }
@@ -419,11 +424,11 @@ struct ExternalStore: Sendable {
         self.lastCommitNumber = result.head.commitNumber
         let estimate = max(min(latency, self.lease.hardDeadline), self.commitTime * 3 / 4)
         self.commitTime = .nanoseconds(estimate.wholeNanoseconds)
-        self.record(nil, &outbox)
+        self.record(self.ownership?.loss == nil ? nil : .restored, &outbox)
         guard self.ownership != nil else { return self.acquire(result, context, outbox) }
         self.raiseWatermark(to: result.head.watermark)
         // V7: a host has returned with a commit that was lost before this takeover.
-        guard !self.lacksKnownChange(result.head) else {
+        guard !self.lacksKnownChange(self.ownership?.loss?.head ?? result.head) else {
             self.resign()
             return [.deposed]
         }

@@ -12,7 +12,7 @@ extension Node {
         guard let configuration = self.configuration else { return nil }
         return ExternalStore.Context(
             configuration: configuration, newestVersion: self.membership.newestVersion,
-            highestCounter: self.acceptor.highestCounter,
+            acceptor: self.acceptor,
             // While a recovery is written, the acceptor is reset and the configuration is the old one.
             isRecovering: self.isRecovering && !self.membership.isSealing,
             isCollecting: self.recovery.isCollecting,
@@ -299,16 +299,23 @@ extension Node {
         let members = self.members.lazy.filter { !$0.isLeaving }.map(\.acceptor)
         self.externalStore.ownership?.standbys.formIntersection(members)
         let successors = self.externalStore.successors
-        self.externalStore.missingStandby =
-            self.members.first { successors.contains($0.acceptor) && self.isSilent($0.host) }?.host
+        let unconfirmed = self.externalStore.ownership?.loss?.unconfirmed ?? []
+        let missing =
+            self.members.first { successors.contains($0.acceptor) && self.isSilent($0.host) }
+            ?? self.members.first { unconfirmed.contains($0.acceptor) }
+        self.externalStore.missingStandby = missing?.host
         self.recordHosts(of: [self.localVoter])
     }
 
     // MARK: Recovery (V7)
 
     /// Whether the store has rows that a recovery merges with the others.
+    ///
+    /// A voter that waits to repair the store has them all (V13).
     var canSalvageStore: Bool {
-        [.restored, .notStandby].contains(self.externalStore.health(at: self.now.clocks)?.problem)
+        self.externalStore.ownership == nil
+            && [.restored, .notStandby].contains(
+                self.externalStore.health(at: self.now.clocks)?.problem)
     }
 
     /// Returns a rejection if the cluster can continue without a recovery, or if this host cannot

@@ -19,7 +19,6 @@ struct StoreCommitQueue: Sendable {
         /// Stores a row, or deletes it if the value is `nil`.
         case change(RegisterID, Accepted?)
         case reply(Reply)
-        case endOfUpload
     }
 
     private var entries: ArraySlice<Entry> = []
@@ -27,17 +26,17 @@ struct StoreCommitQueue: Sendable {
     private var replicaUpdates: [Reply] = []
     /// The replies that the commit in flight releases.
     private var committing: [Reply] = []
-    /// Whether the store lacks some of the rows with which the cluster starts (V10).
-    private(set) var isUploading = false
+    /// The rows that precede all entries, and the last one that a commit has taken.
+    private var upload: (rows: Acceptor, last: RegisterID?)?
 
+    /// Whether the store lacks some of the rows of a new cluster (V10) or of a repair (V13).
+    var isUploading: Bool { self.upload != nil }
     /// Whether a change, or a reply to a user's request, is waiting.
-    var hasUrgentWork: Bool { !self.entries.isEmpty }
+    var hasUrgentWork: Bool { self.isUploading || !self.entries.isEmpty }
 
-    /// Queues all rows of a new cluster.
+    /// Replaces the waiting changes with all rows.
     mutating func upload(_ acceptor: Acceptor) {
-        acceptor.forEachRow { self.entries.append(.change($0.register, $0.accepted)) }
-        self.entries.append(.endOfUpload)
-        self.isUploading = true
+        (self.entries, self.upload) = ([], (acceptor, nil))
     }
 
     mutating func add(_ writes: [DurableAcceptorWrite]) {
@@ -60,6 +59,7 @@ struct StoreCommitQueue: Sendable {
 
     /// Moves the oldest changes into `commit`, as far as its limits permit (V6).
     mutating func fill(_ commit: inout StoreCommit) {
+        if let (rows, last) = self.upload { return self.fill(&commit, with: rows, after: last) }
         var registers: Set<RegisterID> = []
         var size = 0
         taking: while let entry = self.entries.first {
@@ -76,7 +76,6 @@ struct StoreCommitQueue: Sendable {
                     commit.deletes.append(register.storeKey)
                 }
             case .reply(let reply): self.committing.append(reply)
-            case .endOfUpload: self.isUploading = false
             }
             self.entries.removeFirst()
         }
@@ -84,6 +83,23 @@ struct StoreCommitQueue: Sendable {
             self.entries = []
             self.committing += exchange(&self.replicaUpdates, with: [])
         }
+    }
+
+    private mutating func fill(
+        _ commit: inout StoreCommit, with rows: Acceptor, after last: RegisterID?
+    ) {
+        let page = rows.rows(
+            after: last, since: 0, scanLimit: StoreCommit.rowLimit, byteLimit: StoreCommit.byteLimit
+        )
+        var size = 0
+        for row in page.rows {
+            let stored = row.storeRow
+            size += stored.key.count + stored.value.count
+            guard size <= StoreCommit.byteLimit else { return }
+            commit.puts.append(stored)
+            self.upload?.last = row.register
+        }
+        self.upload = page.last.map { (rows, $0) }
     }
 
     /// Removes and returns the replies that waited for the commit in flight.

@@ -211,7 +211,9 @@ extension ByteWriter {
         case .storeInquiry(let attempt): self.writeHeader(.storeInquiry, attempt)
         case .storeInquiryResponse(let attempt): self.writeHeader(.storeInquiryResponse, attempt)
         case .standbyPromiseRequest(let attempt): self.writeHeader(.standbyPromiseRequest, attempt)
-        case .standbyPromise(let attempt): self.writeHeader(.standbyPromise, attempt)
+        case .standbyPromise(let attempt, let seesLoss):
+            self.writeHeader(.standbyPromise, attempt)
+            self.write(seesLoss)
         case .amnesic: self.write(PeerMessageTag.amnesic.rawValue)
         case .clock(let wall, let zones, let wantsResponse):
             self.write(PeerMessageTag.clock.rawValue)
@@ -440,7 +442,8 @@ extension ByteReader {
         case .watermarkRequest: return .watermarkRequest(attempt: try self.integer())
         case .watermarkResponse: return .watermarkResponse(attempt: try self.integer())
         case .standbyPromiseRequest: return .standbyPromiseRequest(attempt: try self.integer())
-        case .standbyPromise: return .standbyPromise(attempt: try self.integer())
+        case .standbyPromise:
+            return .standbyPromise(attempt: try self.integer(), seesLoss: try self.bool())
         case .storeInquiry: return .storeInquiry(attempt: try self.integer())
         case .storeInquiryResponse: return .storeInquiryResponse(attempt: try self.integer())
         case .amnesic: return .amnesic

@@ -99,9 +99,9 @@ extension Node {
                 .preCloseResponse, .preExpireResponse:
                 guard voter != nil else { continue }
             case .amnesic: return self.voterChange.recordAmnesia(envelope.acceptor, of: host)
-            case .standbyPromise(let attempt):
+            case .standbyPromise(let attempt, let seesLoss):
                 return self.externalStore.recordPromise(
-                    attempt, of: envelope.acceptor, &self.outbox)
+                    attempt, seesLoss: seesLoss, of: envelope.acceptor, &self.outbox)
             default: break
             }
             self.dispatch(message, from: host, watermark: watermark)

@@ -138,7 +138,10 @@ package enum PeerMessage: Hashable, Sendable {
     case storeInquiryResponse(attempt: UInt64)
     /// Asks a standby to promise that it has not taken over, because a commit is late (V12).
     case standbyPromiseRequest(attempt: UInt64)
-    case standbyPromise(attempt: UInt64)
+    /// Makes that promise.
+    ///
+    /// `seesLoss` means that the sender's latest read showed a store that has lost commits (V13).
+    case standbyPromise(attempt: UInt64, seesLoss: Bool)
     /// Announces that the sender's disk has lost writes, so that the sender no longer votes (D4).
     case amnesic
 

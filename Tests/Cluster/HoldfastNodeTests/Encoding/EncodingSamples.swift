@@ -254,7 +254,7 @@ enum EncodingSamples {
             .relay([]), .relay([0, 255]), .watermarkRequest(attempt: 19),
             .watermarkResponse(attempt: .max), .storeInquiry(attempt: 20),
             .storeInquiryResponse(attempt: 21), .standbyPromiseRequest(attempt: 22),
-            .standbyPromise(attempt: 23),
+            .standbyPromise(attempt: 23, seesLoss: true),
             .clock(time, [], wantsResponse: true),
             .clock(
                 time, [TimeZoneFingerprint(name: "Europe/Berlin", fingerprint: .max)],

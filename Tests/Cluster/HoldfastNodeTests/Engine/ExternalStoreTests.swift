@@ -292,9 +292,65 @@ struct ExternalStoreTests {
     }
 
     @Test(
-        "A restored store decides nothing until a recovery, which loses nothing (V7)",
+        "The voter repairs a store that has lost its commits, and no lease ends (V13)",
+        arguments: 0...2)
+    func repair(standbys: Int) throws {
+        var cluster = try self.cluster(standbys: standbys)
+        cluster.set("deleted", to: "1", at: a)
+        let snapshot = cluster.store
+        let deletion = EntryDeletion(at: cluster.currentTime.wall)
+        _ = cluster.perform(
+            .changeEntry(EntryID(key: key("deleted")), .delete(deletion), within: nil), at: a)
+        let large = String(repeating: "x", count: 60_000)
+        for number in 0..<150 { cluster.set("k\(number)", to: number < 20 ? large : "1", at: a) }
+        (cluster.store, cluster.isStoreDown) = (snapshot, true)
+        self.expectLeases(&cluster, for: .seconds(5))
+        cluster.isStoreDown = false
+        self.expectLeases(&cluster, for: .seconds(5))
+        #expect(try self.head(cluster).state == .serving)
+        cluster.crashAgent(a)
+        cluster.start(a)
+        cluster.run(for: .seconds(3))
+        #expect(
+            ["k19", "k99", "deleted"].map { cluster.value(of: $0, at: c) } == [large, "1", nil])
+    }
+
+    @Test(
+        "A repair waits for a standby that is down, unless the operator recovers (V13)",
         arguments: [false, true])
-    func restoredStore(restartsAgents: Bool) throws {
+    func unconfirmedRepair(recovers: Bool) throws {
+        var cluster = try self.cluster(standbys: 1)
+        let snapshot = cluster.store
+        cluster.set("x", to: "1", at: a)
+        cluster.crashAgent(b)
+        cluster.store = snapshot
+        cluster.run(for: .seconds(15))
+        #expect(try self.head(cluster).state == .restored && !cluster.isServing(a))
+        if recovers {
+            try cluster.changeMembership(.recover(lost: [b]), at: a)
+        } else {
+            cluster.start(b)
+        }
+        cluster.run(for: .seconds(15))
+        #expect(cluster.value(of: "x", at: c) == "1")
+    }
+
+    @Test("A recovery ends the wait for a standby that promises, but cannot read the store (V13)")
+    func recoveryInsteadOfRepair() throws {
+        var cluster = try self.cluster(standbys: 1)
+        let snapshot = cluster.store
+        cluster.set("x", to: "1", at: a)
+        (cluster.store, cluster.cutFromStore) = (snapshot, [b])
+        self.expectLeases(&cluster, for: .seconds(10))
+        #expect(self.health(cluster, c)?.missingStandby == b)
+        try cluster.changeMembership(.recover(lost: []), at: a)
+        cluster.run(for: .seconds(15))
+        #expect(cluster.value(of: "x", at: c) == "1")
+    }
+
+    @Test(
+        "After a restart of the voter, a restored store needs a recovery, which loses nothing (V7)")
+    func restoredStore() throws {
         var cluster = try self.cluster()
         let snapshot = cluster.store
         let refusal = NodeResponse.membership(.refused(.storeIsIntact(.etcd)))
@@ -302,7 +358,7 @@ struct ExternalStoreTests {
         cluster.set("x", to: "1", at: b)
         cluster.run(for: .seconds(2))
         cluster.store = snapshot
-        for host in Self.names where restartsAgents {
+        for host in Self.names {
             cluster.crashAgent(host)
             cluster.start(host)
         }

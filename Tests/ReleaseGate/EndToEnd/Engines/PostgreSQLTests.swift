@@ -126,6 +126,29 @@ extension EndToEndTests {
             }
         }
 
+        @Test(
+            "A job runs through a read-only period and the promotion of a lagging standby (V12, V13)"
+        )
+        func outages() throws {
+            try Cluster.runFormed(.init(size: 2, postgresql: .init(hasStandby: true))) { cluster in
+                let (database, standby) = (try #require(cluster.postgresql), cluster.hosts[1])
+                try cluster.apply("  web: {command: [sleep, '1000'], on_quorum_loss: kill}")
+                let before = try cluster.waitUntilRunning("web")
+                try database.set("synchronous_standby_names", to: "")
+                database.stop(database.servers[1])
+                try cluster.expectCommand("holdfast kv put unreplicated 1", at: standby)
+                try database.set("default_transaction_read_only", to: "on")
+                MonotonicClock.sleep(cluster.leaseSeconds * 2)
+                try cluster.expectCommand(
+                    "holdfast status", status: 69, prints: "still running here")
+                try database.promoteStandby()
+                try cluster.retryUntilSuccess("holdfast kv get unreplicated", at: standby)
+                #expect(try cluster.waitUntilRunning("web").token == before.token)
+                cluster.hosts[0].kill()
+                try cluster.retryUntilSuccess("holdfast kv get unreplicated", at: standby)
+            }
+        }
+
         @Test("While commits wait for a standby, none counts and the connections stay few")
         func missingStandby() throws {
             try Cluster.runFormed(.init(size: 2, postgresql: .init(hasStandby: true))) { cluster in

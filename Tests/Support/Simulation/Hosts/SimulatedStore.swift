@@ -23,6 +23,12 @@ struct SimulatedStore: Sendable {
     var disruptionsBeforeSlowness: Int?
     /// The cluster whose acknowledged changes the store has lost (I31).
     var damagedCluster: ClusterID?
+    /// The nonce of the last voter before the latest loss, which alone may repair it (V13).
+    var repairer: UInt64?
+    /// The time of that loss.
+    var lostAt = VirtualTime.zero
+    /// Whether a repair has been completed that the operator has not seen yet.
+    var isRepaired = false
 
     /// The highest ballots and the highest ceiling that were ever committed (I5).
     var committed = DurableAcceptorState(acceptor: AcceptorID(high: 0, low: 0))

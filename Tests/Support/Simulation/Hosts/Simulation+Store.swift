@@ -157,11 +157,18 @@ extension Simulation {
             host, "store",
             "commit \(head.commitNumber): version \(head.version), \(head.state), "
                 + "\(commit.puts.count) puts, \(commit.deletes.count) deletes")
+        if head.state == .diverged, commit.deletesAllRows { self.checkRepair(head, by: host) }
         guard !head.state.needsRecovery else {
             if self.store.generation == 0, previous?.state != .uploading {
                 self.checker.fail(.defect, "an intact store is marked")
             }
             return
+        }
+        var puts = commit.puts
+        if previous?.state == .diverged, previous?.nonce == head.nonce {
+            self.statistics.repairs += 1
+            (self.store.damagedCluster, self.store.isRepaired) = (nil, true)
+            puts = (try? self.store.current.perform(.list(after: [], limit: .max)))?.rows ?? []
         }
         if head.cluster == self.store.damagedCluster {
             self.checker.fail(.lossIsNoticed, "\(self.names[host]) commits after a loss of changes")
@@ -179,14 +186,27 @@ extension Simulation {
         let vote = MembershipCheckerState.Vote(
             voterIndex: 0, version: head.version, majority: 1,
             coversAllRows: previous?.state == .uploading)
-        for row in commit.puts.compactMap({ try? RegisterRow($0) }) {
+        for row in puts.compactMap({ try? RegisterRow($0) }) {
             let known = self.store.committed.registers[row.register]?.ballot
+            // A repair writes all rows again.
+            if self.store.isRepaired, known == row.accepted.ballot { continue }
             if known.map({ $0 < row.accepted.ballot }) ?? true {
                 self.store.committed.registers[row.register] = row.accepted
             }
             self.recordAcceptance(row.register, row.accepted, by: vote)
             self.checkExpiry(in: row)
         }
+    }
+
+    /// Checks that only the last voter repairs a loss, and only after every standby has responded (I31).
+    private mutating func checkRepair(_ head: StoreHead, by host: Int) {
+        guard
+            head.nonce != self.store.repairer
+                || head.standbys.contains(where: {
+                    self.store.lastPromise[$0] ?? .zero < self.store.lostAt
+                })
+        else { return }
+        self.checker.fail(.lossIsNoticed, "\(self.names[host]) repairs the store on its own")
     }
 
     /// Checks that a session expires only after the lease of its latest heartbeat (I34).
@@ -298,7 +318,11 @@ extension Simulation {
             if self.statistics.freezes > freezes {
                 self.checker.fail(.outageIsHarmless, "a job froze")
             }
-            if self.now > until + lease * 2 { self.store.harmlessOutage = nil }
+            guard self.now > until + lease * 2 else { return }
+            if self.store.damagedCluster == self.store.head?.cluster {
+                self.checker.fail(.outageIsHarmless, "the store was not repaired")
+            }
+            self.store.harmlessOutage = nil
             return
         }
         guard self.plan.harmlessOutages > 0, self.isSettled, self.occurs(self.plan.harmlessOutages)
@@ -339,7 +363,7 @@ extension Simulation {
 
     /// Promotes a replica that lacks the last few commits, and restarts or cuts off some hosts.
     ///
-    /// - Returns: Whether the store has lost a change that a living host knows.
+    /// - Returns: Whether the store has lost a change that a living host knows, and may need a recovery.
     mutating func promoteLaggingReplica() -> Bool {
         guard self.isSettled, let head = self.store.head,
             let voter = self.names.firstIndex(of: head.voter.host)
@@ -352,9 +376,14 @@ extension Simulation {
         guard let replica else { return false }
         let lease = self.settings.lease.leaseDuration
         self.log(witness, "store", "loses its last commits, which this host knows")
-        self.store.restore(replica)
+        self.restoreStore(replica)
         self.store.damagedCluster = head.cluster
         self.store.downUntil = self.now + self.random.duration(upTo: lease)
+        // If nothing else fails, the voter repairs the store without the operator (I33).
+        guard self.random.chance(0.7) else {
+            self.store.harmlessOutage = (self.statistics.freezes, self.store.downUntil)
+            return false
+        }
         let isVoterLost = witness != voter && self.random.chance(0.3)
         if self.random.chance(0.4) { self.cutFromStore(voter, for: lease * 3) }
         for host in self.hosts.indices {
@@ -367,6 +396,12 @@ extension Simulation {
             }
         }
         return true
+    }
+
+    private mutating func restoreStore(_ state: MemoryStore) {
+        (self.store.repairer, self.store.lostAt) = (self.store.head?.nonce, self.now)
+        self.store.isRepaired = false
+        self.store.restore(state)
     }
 
     private func knowsChange(_ host: Int, missingFrom state: MemoryStore) -> Bool {
@@ -405,7 +440,7 @@ extension Simulation {
         }
         let isEmptied = candidates.isEmpty || self.random.chance(0.25)
         self.log(nil, "store", isEmptied ? "is empty" : "is restored")
-        self.store.restore(isEmptied ? MemoryStore() : self.random.pick(candidates))
+        self.restoreStore(isEmptied ? MemoryStore() : self.random.pick(candidates))
     }
 
     /// Returns whether a member other than `lost` could be the voter.

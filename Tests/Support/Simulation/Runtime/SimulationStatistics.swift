@@ -61,6 +61,8 @@ package struct SimulationStatistics: Equatable, Sendable {
     package var storeOutages = 0
     /// The number of heartbeats that were acknowledged without a commit (V12).
     package var promisedRenewals = 0
+    /// The number of losses of the external store that its voter repaired (V13).
+    package var repairs = 0
     package var requests = 0
     /// The number of entry deletions that were proposed because a binding ended (C5).
     package var bindingEnds = 0
@@ -188,6 +190,7 @@ package struct SimulationStatistics: Equatable, Sendable {
             ("takeovers", \.takeovers), ("late store calls", \.lateCommits),
             ("lost store responses", \.lostResponses), ("stale store reads", \.staleReads),
             ("store outages", \.storeOutages), ("renewals without a commit", \.promisedRenewals),
+            ("store repairs", \.repairs),
             ("backups", \.backups), ("restores", \.restores), ("recoveries", \.recoveries),
             ("recoveries abandoned", \.failedRecoveries), ("clocks rejected", \.clockRejections),
             ("claims", \.claims),

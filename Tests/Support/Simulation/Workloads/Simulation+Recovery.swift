@@ -185,6 +185,11 @@ extension Simulation {
             self.statistics.recoveries += 1
             return self.enter(.waiting)
         }
+        if self.store.isRepaired {
+            let isComplete = self.hosts.allSatisfy { $0.disk.durable.configuration != nil }
+            // Hosts with an empty disk only join a recovered cluster.
+            return isComplete ? self.enter(.normal) : self.loseStore()
+        }
         guard self.now - self.recovery.since < Self.recoveryTimeout else {
             self.statistics.failedRecoveries += 1
             return self.beginRestore()

@@ -84,20 +84,14 @@ extension ChaosFault {
         return etcd.start
     }
 
-    /// Restores a snapshot, and recovers as the hint says.
-    ///
-    /// The voter's disk has every later change.
+    /// Restores a snapshot, which the voter repairs with the changes that it has made since (V13).
     private static let restoreSnapshot = Self.etcdFault("restore etcd", impact: .stopsStore) {
         context, etcd in
         try etcd.saveSnapshot()
         MonotonicClock.sleep(context.cluster.leaseSeconds)
         try etcd.restoreSnapshot()
         try etcd.start()
-        try context.waitForProblem(.storeLost, saying: "snapshot")
-        return {
-            try context.cluster.retryUntilSuccess(
-                "holdfast recover --name test", at: context.cluster.voter)
-        }
+        return { try context.cluster.retryUntilSuccess("holdfast kv put repaired 1 --replace") }
     }
 }
 

@@ -101,7 +101,9 @@ extension ChaosFault {
         return {}
     }
 
-    /// Promotes a standby that lacks acknowledged commits, and recovers as the hint says.
+    /// Promotes a standby that lacks acknowledged commits.
+    ///
+    /// The voter repairs that by itself (V13), unless it has restarted.
     private static func promoteLaggingStandby(
         _ name: String, bySeconds lag: Double, killsAgents: Bool = false
     ) -> ChaosFault {
@@ -116,9 +118,11 @@ extension ChaosFault {
                 for host in cluster.hosts { try host.restartAgent() }
             }
             try database.promoteStandby()
-            try context.waitForProblem(.storeLost, saying: "lagging standby")
+            if killsAgents { try context.waitForProblem(.storeLost, saying: "lagging standby") }
             return {
-                try cluster.retryUntilSuccess("holdfast recover --name test", at: cluster.voter)
+                if killsAgents {
+                    try cluster.retryUntilSuccess("holdfast recover --name test", at: cluster.voter)
+                }
                 try cluster.retryUntilSuccess("holdfast kv get unreplicated | grep -x \(lag)")
             }
         }
