@@ -131,25 +131,39 @@ class Worker:
         return job
 
 
+def child_groups(pid):
+    """Returns the process groups of a process's children. The harness gives each program its own."""
+    groups = set()
+    for file in Path(f"/proc/{pid}/task").glob("*/children"):
+        with contextlib.suppress(OSError):
+            groups |= {os.getpgid(int(child)) for child in file.read_text().split()}
+    return groups
+
+
 def stop(workers):
     """Signals each process group once, and gives the scripts time to remove their machines and mounts."""
     for number in STOP_SIGNALS:
         signal.signal(number, signal.SIG_IGN)
-    for worker in workers:
+    groups = {worker.process.pid for worker in workers}
+    groups |= {group for worker in workers if worker.job.tests for group in child_groups(worker.process.pid)}
+    for group in groups:
         with contextlib.suppress(ProcessLookupError):
-            os.killpg(worker.process.pid, signal.SIGTERM)
+            os.killpg(group, signal.SIGTERM)
+            os.killpg(group, signal.SIGCONT)
+    for worker in workers:
         # The last lines show the test that hung.
         last = worker.read().decode(errors="replace").splitlines()[-3:]
         with contextlib.suppress(OSError):
             print(f"{worker.job.name} was interrupted after:", *(line[:300] for line in last), sep="\n  ")
     deadline = time.monotonic() + 30
-    for worker in workers:
+    for group in groups:
         with contextlib.suppress(ProcessLookupError):
             while time.monotonic() < deadline:
-                worker.process.poll()
-                os.killpg(worker.process.pid, 0)
+                for worker in workers:
+                    worker.process.poll()
+                os.killpg(group, 0)
                 time.sleep(0.1)
-            os.killpg(worker.process.pid, signal.SIGKILL)
+            os.killpg(group, signal.SIGKILL)
 
 
 def run(jobs, capacity, echoes=False):
