@@ -14,6 +14,10 @@ enum JobPortPeerMessage: Equatable {
     /// The error messages for the ports on which the sender cannot listen, and the number of errors
     /// that were omitted.
     case listenErrors([Key: String], omitted: UInt32)
+    /// Asks the voter where a job runs, because a read needs the external store (V12).
+    case locationRequest(Key)
+    /// The run to which the voter routes the job's clients.
+    case location(Key, Token, HostName)
 
     /// The maximum number of jobs with a port in a cluster.
     ///
@@ -44,6 +48,14 @@ enum JobPortPeerMessage: Equatable {
                 $0.write($1.value)
             }
             out.write(omitted)
+        case .locationRequest(let key):
+            out.write(UInt8(4))
+            out.write(key.text)
+        case .location(let key, let token, let host):
+            out.write(UInt8(5))
+            out.write(key.text)
+            out.write(token)
+            out.write(host.text)
         }
     }
 
@@ -62,6 +74,8 @@ enum JobPortPeerMessage: Equatable {
                 (try r.key(), try r.text(limit: Limits.textBytes))
             }
             self = .listenErrors(Dictionary(pairs) { $1 }, omitted: try input.integer())
+        case 4: self = .locationRequest(try input.key())
+        case 5: self = .location(try input.key(), try input.counter(), try input.hostName())
         default: throw .unknown
         }
     }

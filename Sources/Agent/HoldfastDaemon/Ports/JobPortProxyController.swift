@@ -38,6 +38,8 @@ final class JobPortProxyController {
     private var portsFromVoter: [Key: PublishedPort]?
     /// The keys whose ports have client connections on this host.
     private var keysWithClients: Set<Key> = []
+    /// The voter's routes for the keys that have clients, which apply until a read has succeeded.
+    private var routesFromVoter: [Key: PortProxy.Route] = [:]
     private var routes: [Key: PortProxy.Route] = [:]
     /// The hosts that were last passed to the proxy.
     private var peers: [PeerInfo] = []
@@ -198,6 +200,7 @@ final class JobPortProxyController {
                 self.node.request(.change(key, .automatic(change))) { _ in }
             }
             self.keysWithClients.formIntersection(busy.keys)
+            self.routesFromVoter = self.routesFromVoter.filter { busy[$0.key] != nil }
             for (key, hasWaiting) in busy {
                 self.serveClients(of: key, hasWaitingClients: hasWaiting)
             }
@@ -226,6 +229,11 @@ final class JobPortProxyController {
         }
         // Only a fresh record may turn clients away.
         guard !self.isVoter || isDown() else { return start() }
+        if !self.isVoter, self.node.cache.health.status.store != nil,
+            !self.keysWithClients.contains(key), let voter = self.voters.first
+        {
+            self.node.send(.port(.locationRequest(key)), to: voter)
+        }
         self.node.request(.read(key)) { response in
             guard response.isChosen else { return }
             if isDown() {
@@ -234,6 +242,7 @@ final class JobPortProxyController {
                 }
             }
             self.keysWithClients.insert(key)
+            self.routesFromVoter[key] = nil
             start()
             self.scheduleUpdate()
         }
@@ -253,7 +262,12 @@ final class JobPortProxyController {
         let (ports, builder, cache) = (self.ports, self.context.documentBuilder, self.node.cache)
         var changes: [(Key, PortProxy.Route?)] = []
         for key in Set(ports.keys).union(self.routes.keys) {
-            let route = ports[key] == nil ? nil : self.route(of: key, builder)
+            var route = ports[key] == nil ? nil : self.route(of: key, builder)
+            if let known = route, known.host == nil, let other = self.routesFromVoter[key],
+                other.token >= known.token
+            {
+                route = other
+            }
             guard route != self.routes[key] else { continue }
             if route == nil { self.runPorts.release(key) }
             self.routes[key] = route
@@ -421,6 +435,17 @@ final class JobPortProxyController {
             self.node.send(.relay(list, to: host))
         case .list(let ports):
             self.portsFromVoter = ports
+            self.scheduleUpdate()
+        case .locationRequest(let key):
+            guard let route = self.routes[key], let holder = route.host else { return }
+            self.node.send(.port(.location(key, route.token, holder)), to: host)
+        case .location(let key, let token, let holder):
+            guard self.voters.contains(host), holder != self.node.host, self.ports[key] != nil,
+                !self.keysWithClients.contains(key)
+            else { return }
+            var route = PortProxy.Route(token: token)
+            route.host = holder
+            self.routesFromVoter[key] = route
             self.scheduleUpdate()
         case .listenErrors(let texts, let omitted):
             self.recordListenErrors(texts, omitted: omitted, of: host)

@@ -13,7 +13,9 @@ struct OpaquePeerMessageTests {
         let messages: [OpaquePeerMessage] = [
             .log(.end(id: 2)), .sequence([1, 2, 3]),
             .audit(AuditBatch(entries: [.init(key: key, text: "stop", isData: false)])),
-            .port(.listRequest(2)), .deadlockProbe(.init(from: .init(key: key, token: 2))),
+            .port(.listRequest(2)), .port(.locationRequest(key)),
+            .port(.location(key, 2, try HostName("h1"))),
+            .deadlockProbe(.init(from: .init(key: key, token: 2))),
             .clearLockQueue(key), .control(.request(id: 9, key, 2, .reload)),
             .control(.request(id: 9, key, 2, .control(.signal(10)))),
             .control(.response(id: 9, .failed("exited 1"))),

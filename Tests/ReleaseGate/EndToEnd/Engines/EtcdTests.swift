@@ -183,6 +183,26 @@ extension EndToEndTests {
             }
         }
 
+        @Test("During an outage, every host proxies the ports of all others (C10, V12)")
+        func portsDuringOutage() throws {
+            try Cluster.runFormed(.init(size: 3, hasPorts: true, etcd: .init())) { cluster in
+                let (peer, port) = (TestPrograms.peer, Int.random(in: 10_000..<11_990))
+                try cluster.apply(
+                    "  web: {command: [\(peer), serve], port: \(port), hosts: {require: {host: h2}}}"
+                )
+                try cluster.retryUntilSuccess("holdfast restart web && \(peer) ask 1 \(port)")
+                try cluster.retryUntilSuccess("ss -ltn | grep 127.0.0.3:\(port)")
+                cluster.etcd?.kill()
+                for pause in [0, cluster.leaseSeconds * 2] {
+                    MonotonicClock.sleep(pause)
+                    for host in (1...3).reversed() {
+                        try cluster.expectCommand(
+                            "echo hi | \(peer) ask \(host) \(port)", prints: "\nhi\n")
+                    }
+                }
+            }
+        }
+
         @Test("A restore from the store is refused while the old voter runs without it (V12)")
         func restoreDuringOutage() throws {
             try Cluster.run(Self.options(2)) { cluster in
