@@ -107,7 +107,10 @@ package struct DashboardPage: Sendable {
         guard self.cluster.isComplete else {
             return "Some jobs may be missing, because \(status.host) cannot load them all."
         }
-        return status.quorum.ok || status.engine?.isInToleratedOutage == true
+        guard status.engine?.isInToleratedOutage != true else {
+            return "This page does not show the jobs and locks that have ended during the outage."
+        }
+        return status.quorum.ok
             ? nil : "This page may be out of date, because \(status.host) has no quorum."
     }
 

@@ -46,8 +46,9 @@ struct EngineAdvice {
             self.status.quorum.awaitsStore
             || self.status.quorum.isAvailable && self.store.missingStandby == nil
         guard self.store.problem != .notConfigured else { return document }
-        document.ok = self.lastingProblem == nil
-        document.error = self.lastingProblem?.text(of: self.engine)
+        let problem = self.lastingProblem == .notStandby ? nil : self.lastingProblem
+        document.ok = problem == nil
+        document.error = problem?.text(of: self.engine)
         document.latencySeconds = self.store.latency?.inSeconds
         (document.commits, document.failures) = (self.store.commitCount, self.store.failureCount)
         return document
@@ -187,8 +188,8 @@ struct EngineAdvice {
             self.store.problem == .notConfigured
                 ? "start or reconnect \(self.voter) or a standby. If all of them are lost, "
                     + "\(addEngine), and then run 'holdfast status' again."
-                : "a standby takes over within seconds if \(self.voter) is down. Otherwise, repair "
-                    + "the network between this host and \(self.voter)."
+                : "a standby takes over within seconds if \(self.voter) is down; run 'holdfast status' again in a "
+                    + "moment. Otherwise, repair the network between this host and \(self.voter)."
         )
     }
 

@@ -231,8 +231,13 @@ struct KeyDocumentBuilder {
             return quorumLoss
         }
         let others = lock.permits > 1 ? "\(lock.holders.count) of \(lock.permits) permits" : nil
-        let notes = [others, waiting].compactMap(\.self)
+        let notes = [others, waiting, self.outageNote].compactMap(\.self)
         return (.locked, notes.isEmpty ? nil : notes.joined(separator: ", "))
+    }
+
+    /// A caveat for a run or a holder, whose end cannot be recorded without the store.
+    private var outageNote: String? {
+        self.status.quorum.awaitsStore ? "as of the start of the outage" : nil
     }
 
     private func mayStart(_ record: KeyRecord) -> Bool {
@@ -280,7 +285,7 @@ struct KeyDocumentBuilder {
         }
         let isOutdated = holder.generation != record.job?.generation
         if !record.shouldRun || isOutdated || holder.isStopping { return (.stopping, nil) }
-        guard !holder.isReady else { return (.running, nil) }
+        guard !holder.isReady else { return (.running, self.outageNote) }
         return (.starting, record.job?.spec.readinessText)
     }
 

@@ -274,6 +274,7 @@ package struct HostDiagnosis {
             guard advice.lostStore ?? advice.unavailableStore != nil else {
                 return advice.lostQuorum
             }
+            guard self.status.store?.problem != .notStandby else { return nil }
             return (advice.lostQuorum.text, "fix the problem with \(configuration.engine) above.")
         }
         let rolledBack = self.voters.filter(self.isRolledBack)

@@ -180,7 +180,7 @@ final class LockHolderCommandMonitor {
     private var notAcceptedError: CommandFailure {
         CommandFailure(
             summary: "cannot lock '\(self.key)'",
-            why: "the agent did not accept the request in time (it has no quorum, has no guard, "
+            why: "the agent did not accept the request in time (it has no quorum, store or guard, "
                 + "or is stopped)",
             next: "check 'holdfast status', then try again; the lock was not acquired",
             exitStatus: .unavailable)
