@@ -18,7 +18,7 @@ extension ChaosFault {
     ) -> ChaosFault {
         ChaosFault(
             name, impact: impact, requirements: [.etcd],
-            isExclusive: isExclusive || impact == .stopsStore
+            isExclusive: isExclusive
         ) { context in
             guard let etcd = context.cluster.etcd else { throw HarnessError("there is no etcd") }
             return try inject(context, etcd)
@@ -71,21 +71,21 @@ extension ChaosFault {
             LinkConditions(delay: delay...delay))
     }
 
-    private static let fillQuota = Self.etcdFault("full etcd", impact: .stopsStore) {
+    private static let fillQuota = Self.etcdFault("full etcd", isExclusive: true) {
         context, etcd in
         try etcd.exhaustQuota()
         try context.waitForProblem(.storeUnavailable, saying: "quota")
         return etcd.freeSpace
     }
 
-    private static let stopEtcd = Self.etcdFault("stop etcd", impact: .stopsStore) { _, etcd in
+    private static let stopEtcd = Self.etcdFault("stop etcd", isExclusive: true) { _, etcd in
         etcd.kill()
         MonotonicClock.sleep(20)
         return etcd.start
     }
 
     /// Restores a snapshot, which the voter repairs with the changes that it has made since (V13).
-    private static let restoreSnapshot = Self.etcdFault("restore etcd", impact: .stopsStore) {
+    private static let restoreSnapshot = Self.etcdFault("restore etcd", isExclusive: true) {
         context, etcd in
         try etcd.saveSnapshot()
         MonotonicClock.sleep(context.cluster.leaseSeconds)

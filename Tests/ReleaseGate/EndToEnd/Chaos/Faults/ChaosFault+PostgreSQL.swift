@@ -78,8 +78,7 @@ extension ChaosFault {
         return { try database.start(standby) }
     }
 
-    private static let fillDatabaseDisk = Self.databaseFault("full postgresql", impact: .stopsStore)
-    {
+    private static let fillDatabaseDisk = Self.databaseFault("full postgresql") {
         context, database in
         let ballast = database.primary.home + "/ballast"
         _ = try context.cluster.shell("cat /dev/zero > \(ballast)")
@@ -107,7 +106,9 @@ extension ChaosFault {
     private static func promoteLaggingStandby(
         _ name: String, bySeconds lag: Double, killsAgents: Bool = false
     ) -> ChaosFault {
-        Self.databaseFault("promote \(name)", impact: .stopsStore) { context, database in
+        Self.databaseFault(
+            "promote \(name)", impact: killsAgents ? .stopsStore : .disruptsProcesses
+        ) { context, database in
             try database.set("synchronous_standby_names", to: "")
             database.stop(database.servers[1])
             let cluster = context.cluster
