@@ -24,7 +24,8 @@ struct OpaquePeerMessageTests {
             .space(.query(id: 1, .init(prefixes: ["a/"], taskPrefix: "@u/", limit: 9))),
             .space(.answer(id: 1, bytes: 9)),
         ]
-        #expect(messages.map(\.bytes.first) == [1, 2, 3, 4, 5, 6, 7, 7, 7, 9, 10, 10, 10, 10])
+        #expect(
+            messages.map(\.bytes.first) == [1, 2, 3, 4, 4, 4, 5, 6, 7, 7, 7, 9, 10, 10, 10, 10])
         for message in messages {
             #expect(try OpaquePeerMessage(bytes: message.bytes) == message)
             #expect(OpaquePeerMessage.isSequence(message.bytes) == (message == messages[1]))
