@@ -335,6 +335,20 @@ struct ExternalStoreTests {
         #expect(cluster.value(of: "x", at: c) == "1")
     }
 
+    @Test("The voter does not repair a head that another host has marked for a restore (V13, R4)")
+    func repairDuringRestore() throws {
+        var cluster = try self.cluster(standbys: 0)
+        var marked = try self.head(cluster)
+        cluster.set("x", to: "1", at: a)
+        (marked.state, marked.voter) = (
+            .restored, .init(host: name("z"), acceptor: marked.voter.acceptor)
+        )
+        _ = try cluster.store.perform(
+            .commit(StoreCommit(expected: cluster.store.head, head: marked.bytes)))
+        cluster.run(for: .seconds(5))
+        #expect(try self.head(cluster) == marked)
+    }
+
     @Test("A recovery ends the wait for a standby that promises, but cannot read the store (V13)")
     func recoveryInsteadOfRepair() throws {
         var cluster = try self.cluster(standbys: 1)
