@@ -45,6 +45,8 @@ struct SimulatorTests {
         case .recovery: ([1, 2], [\.backups, \.recoveries, \.restores])
         case .stores: ([9], [\.recoveries, \.repairs])
         case .outages: ([1], [\.storeOutages, \.promisedRenewals, \.takeovers])
+        case .distance: ([1, 3], [\.sharedWrites, \.largeWrites])
+        case .clocks: ([1, 2], [\.wallClockSteps, \.agentCrashes])
         case .undying: ([15], [\.slowKills])
         }
     }

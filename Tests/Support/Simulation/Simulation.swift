@@ -62,6 +62,8 @@ package struct Simulation: Sendable {
     var cutUntil: [VirtualTime]
     /// For each directed link, whether a cut buffers messages instead of dropping them.
     var isBuffering: [Bool]
+    var distance = DistanceState()
+    var wrongClock = WrongClockState()
     var workload: QueueWorkload
     var controllers = ControllerWorkload()
     var resource: SimulatedResource

@@ -49,6 +49,10 @@ package struct SimulationSettings: Sendable {
     package var hasSupervision = false
     /// Whether no host or link fails and no host is drained, which permits stricter checks.
     package var isCalm = false
+    /// The workload and the only fault of a cluster whose hosts are far apart, if it is one.
+    package var distanceScenario: DistanceScenario?
+    /// The only host whose wall clock is stepped, by up to decades, if there is one.
+    package var hostWithWrongClock: Int?
     /// Whether clients also request listings of keys.
     package var listsKeys = false
     /// The maximum number of items that a node processes in one step.
@@ -86,7 +90,7 @@ package struct SimulationSettings: Sendable {
     /// Whether the wall clocks start within a second of each other, instead of two hours.
     ///
     /// Tasks fall due by the median of the clocks, which jumps when a host goes down.
-    var hasSynchronizedClocks: Bool { self.hasQueues }
+    var hasSynchronizedClocks: Bool { self.hasQueues || self.hostWithWrongClock != nil }
 
     /// Returns settings whose cluster size, timers and faults are derived from `seed`.
     package static func random(seed: UInt64, faultPhase: Duration = .seconds(60)) -> Self {
@@ -113,14 +117,20 @@ package struct SimulationSettings: Sendable {
         var steps = SeededRandom(seed: seed ^ 0x57E9_5)
         settings.stepLimit = steps.pick([1, 2, 3, 64])
         settings.idleLimit = steps.pick([0, 1, 4, 4096])
+        var links = SeededRandom(seed: seed ^ 0xD157_A2CE)
+        if links.chance(0.2) {
+            settings.plan.distance = min(.milliseconds(150), leaseDuration / 20)
+        }
         return settings
     }
 
     /// Returns these settings on the given engine, with faults of its store that depend on the seed.
     ///
-    /// Settings that already have an external store stay as they are.
+    /// Settings that already have an external store, or that need several voters, stay as they are.
     package func on(_ engine: Engine) -> Self {
-        guard self.engine == .builtin else { return self }
+        guard self.engine == .builtin, self.distanceScenario == nil,
+            self.hostWithWrongClock == nil || !self.hasWitness
+        else { return self }
         var settings = self
         settings.engine = engine
         guard engine != .builtin, !self.isCalm, self.plan != .faultFree else { return settings }

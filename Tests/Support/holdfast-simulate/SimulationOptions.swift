@@ -25,7 +25,7 @@ struct SimulationOptions: ParsableArguments {
     func settings(seed: UInt64) -> SimulationSettings {
         var settings = self.profile.settings(seed: seed)
         if self.profile == .mixed { settings.faultPhase = .seconds(self.seconds) }
-        settings.hasWitness = self.witness
+        if self.witness { settings.hasWitness = true }
         return settings.on(self.engine)
     }
 

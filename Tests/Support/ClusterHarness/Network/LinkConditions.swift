@@ -1,5 +1,5 @@
-/// The faults that affect frames in one direction between two hosts: a partition, resets, loss and
-/// delay.
+/// The faults that affect frames in one direction between two hosts: a partition, resets, loss, delay
+/// and limited bandwidth.
 struct LinkConditions: Sendable {
     var isCut = false
     /// Whether a segment of an established TCP connection is answered immediately with a reset.
@@ -10,6 +10,11 @@ struct LinkConditions: Sendable {
     ///
     /// Each frame gets its own random delay, so frames can be reordered.
     var delay: ClosedRange<Double> = 0...0
+
+    /// The bandwidth in megabits per second, or `nil` if it is unlimited.
+    ///
+    /// The link queues frames for up to 100 ms, and drops further ones.
+    var megabits: Double?
 
     static let healthy = LinkConditions()
     static let cut = LinkConditions(isCut: true)

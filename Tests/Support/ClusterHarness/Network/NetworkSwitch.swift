@@ -16,6 +16,8 @@ final class NetworkSwitch: Sendable {
         var isStopped = false
         var frameCount = 0
         var droppedCount = 0
+        /// The time at which each narrow link has transmitted its queue, by sender and receiver.
+        var busyUntilSeconds: [[Int]: Double] = [:]
     }
 
     private struct DelayedFrame {
@@ -157,8 +159,19 @@ final class NetworkSwitch: Sendable {
                 state.droppedCount += 1
                 return nil
             }
-            return conditions.delay.upperBound > 0
+            let delay =
+                conditions.delay.upperBound > 0
                 ? Double.random(in: conditions.delay, using: &state.random) : 0
+            guard let megabits = conditions.megabits else { return delay }
+            let now = MonotonicClock.now()
+            let queued = max(0, state.busyUntilSeconds[[sender, receiver], default: 0] - now)
+            guard queued < 0.1 else {
+                state.droppedCount += 1
+                return nil
+            }
+            let wait = queued + Double(frame.count) / (megabits * 125_000)
+            state.busyUntilSeconds[[sender, receiver]] = now + wait
+            return wait + delay
         }
     }
 

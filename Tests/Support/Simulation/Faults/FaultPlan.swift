@@ -17,6 +17,11 @@ package struct FaultPlan: Equatable, Sendable {
     /// The minimum is a tenth of it.
     package var delay = Duration.milliseconds(2)
 
+    /// The longest one-way delay of a link, in addition to `delay`.
+    ///
+    /// Unless it is zero, each pair of hosts has a delay and a bandwidth of its own.
+    package var distance = Duration.zero
+
     /// The rate of link failures in one direction between two hosts.
     package var oneWayCuts = 0.0
     /// The rate of link failures in both directions between two hosts that still reach the others.

@@ -37,6 +37,10 @@ package enum FaultProfile: String, CaseIterable, Sendable {
     case stores
     /// An external store is often down, while hosts are partitioned, restart and become standbys.
     case outages
+    /// Healthy hosts are up to 150 ms apart on narrow links, while clients share keys and write bursts.
+    case distance
+    /// One wall clock of two servers, or of two with a witness, is wrong, while agents restart.
+    case clocks
     /// Partitions, with kills that take effect too late.
     ///
     /// This breaks an assumption, so violations are expected.
@@ -76,6 +80,8 @@ package enum FaultProfile: String, CaseIterable, Sendable {
         case .recovery: return Self.recovery(seed)
         case .stores: return Self.stores(seed)
         case .outages: return Self.outages(seed)
+        case .distance: return Self.distance(seed)
+        case .clocks: return Self.clocks(seed)
         case .undying:
             var settings = Self.short(seed, keys: 1, Self.partitions(_:))
             settings.plan.slowKills = 1
@@ -120,6 +126,31 @@ package enum FaultProfile: String, CaseIterable, Sendable {
         (settings.plan.lateCommits, settings.plan.lostResponses) = (0.01, 0.01)
         (settings.plan.standbyChanges, settings.plan.staleReads) = (8, 0.05)
         (settings.plan.powerCuts, settings.plan.lockRequests) = (1, 1)
+        return settings
+    }
+
+    private static func distance(_ seed: UInt64) -> SimulationSettings {
+        var random = SeededRandom(seed: seed ^ 0xD157_A2CE)
+        var settings = Self.short(seed, keys: 2) { plan in
+            plan.distance = .milliseconds(random.pick([5, 20, 80, 150, 150]))
+            (plan.requests, plan.lockRequests) = (4, 1)
+            (plan.spontaneousExits, plan.maximumLifetime) = (0.3, .seconds(4))
+        }
+        settings.distanceScenario = DistanceScenario.allCases[Int(seed % 5)]
+        (settings.lease, settings.entryCount) = (.defaults(), 2)
+        settings.hasWitness = random.chance(0.5)
+        // The last host is a non-voter.
+        if settings.hostCount == 3, random.chance(0.3) { settings.hostCount = 4 }
+        return settings
+    }
+
+    private static func clocks(_ seed: UInt64) -> SimulationSettings {
+        var settings = Self.short(seed, keys: 2) { $0.requests = 1 }
+        settings.hasWitness = seed % 2 == 0
+        settings.hostCount = settings.hasWitness ? 3 : 2
+        settings.hostWithWrongClock = Int(seed / 2) % settings.hostCount
+        (settings.hasSchedules, settings.isCalm) = (seed % 5 != 0, true)
+        settings.faultPhase = .seconds(45)
         return settings
     }
 

@@ -15,6 +15,8 @@ extension Simulation {
             if !self.hasConverged { self.lastUnconvergedAt = self.now }
             return
         }
+        self.stepDistance()
+        self.stepWrongClock()
         self.drawRequests()
         self.drawLockRequests()
         self.drawSubscriptions()

@@ -228,6 +228,7 @@ extension Simulation {
         self.entryHistory.recordResponse(id, response, at: self.now - .zero)
         if response == .noQuorum { self.recordFailedPut(id) }
         self.pendingPuts[id] = nil
+        self.handleDistantResponse(id, response, on: host)
     }
 
     private static func text(_ response: NodeResponse) -> String {

@@ -87,7 +87,13 @@ extension Simulation {
     private mutating func scheduleDelivery(
         _ envelope: Envelope, _ from: Int, _ to: Int, delay maximum: Duration
     ) {
-        var delay = self.random.between(maximum / 10, maximum)
+        // A link without faults keeps the order of its messages, as TCP does.
+        let isOrdered = !self.haveFaultsEnded && self.plan.distance > .zero && self.plan.loss == 0
+        var delay = isOrdered ? .zero : self.random.between(maximum / 10, maximum)
+        if !self.haveFaultsEnded, self.plan.distance > .zero {
+            guard let transit = self.transmit(envelope, from, to) else { return }
+            delay += transit
+        }
         if !self.haveFaultsEnded, self.random.chance(self.plan.longDelays) {
             self.statistics.delayedMessages += 1
             delay = self.random.duration(upTo: self.plan.longDelay)

@@ -56,6 +56,14 @@ package struct Violation: Error, Hashable, Sendable, CustomStringConvertible {
         case outageIsHarmless = "I33"
         /// On an external store, every later voter respects an acknowledged heartbeat.
         case leaseIsCovered = "I34"
+        /// A majority whose links work loses no lease.
+        case trafficIsHarmless = "I35"
+        /// Every request has a definite outcome, unless a fault was injected.
+        case outcomeIsDefinite = "I36"
+        /// A cut link between two voters does not hide a change from either.
+        case changesArrive = "I37"
+        /// One wrong clock does not move the cluster time.
+        case timeIsSteady = "I38"
         /// A view allocates each sequence number once, and none that a member knows to be in use.
         case allocatedOnce = "N3"
         /// A returned sequence number is durable on all members of the view.

@@ -63,6 +63,10 @@ package struct SimulationStatistics: Equatable, Sendable {
     package var promisedRenewals = 0
     /// The number of losses of the external store that its voter repaired (V13).
     package var repairs = 0
+    /// The number of writes to the entry that all hosts overwrite continuously.
+    package var sharedWrites = 0
+    /// The number of large values that were written in bursts.
+    package var largeWrites = 0
     package var requests = 0
     /// The number of entry deletions that were proposed because a binding ended (C5).
     package var bindingEnds = 0
@@ -190,7 +194,8 @@ package struct SimulationStatistics: Equatable, Sendable {
             ("takeovers", \.takeovers), ("late store calls", \.lateCommits),
             ("lost store responses", \.lostResponses), ("stale store reads", \.staleReads),
             ("store outages", \.storeOutages), ("renewals without a commit", \.promisedRenewals),
-            ("store repairs", \.repairs),
+            ("store repairs", \.repairs), ("shared writes", \.sharedWrites),
+            ("large writes", \.largeWrites),
             ("backups", \.backups), ("restores", \.restores), ("recoveries", \.recoveries),
             ("recoveries abandoned", \.failedRecoveries), ("clocks rejected", \.clockRejections),
             ("claims", \.claims),
