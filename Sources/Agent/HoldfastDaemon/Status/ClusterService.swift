@@ -93,6 +93,7 @@ final class ClusterService {
             document.state = .suspected
         } else {
             document.state = .up
+            document.roundTripSeconds = peer?.roundTrip?.inSeconds
         }
         return document
     }

@@ -30,6 +30,8 @@ public struct HostDocument: Codable, Hashable, Sendable {
     public var isSelf: Bool
     /// The number of seconds since the last message from the host.
     public var lastSeenSeconds: Double?
+    /// The shortest recent round trip to the host in seconds, if the host is up and has been measured.
+    public var roundTripSeconds: Double?
     /// The number of jobs running on the host.
     public var running: Int
     /// Whether the host is a voter.
@@ -79,6 +81,7 @@ public struct HostDocument: Codable, Hashable, Sendable {
         case labels, address
         case isSelf = "is_self"
         case lastSeenSeconds = "last_seen_seconds"
+        case roundTripSeconds = "round_trip_seconds"
         case running
         case isVoter = "voter"
         case version, key

@@ -18,6 +18,8 @@ package struct QueueController: Controller {
         var key: (Key) -> KeyRecord?
         var recoveryBase: Token
         package var voters: Set<HostName>
+        /// The round trip to the farthest voter that runs jobs.
+        var roundTrip = Duration.zero
 
         package init(
             tasks: [Key: TaskIndex], hosts: [PlacementOrder.Candidate],
@@ -96,11 +98,12 @@ package struct QueueController: Controller {
             self.standBy()
             return []
         }
-        let state = CachedState(
+        var state = CachedState(
             tasks: cache.tasks, hosts: cache.candidates(at: now),
             configuration: cache.configuration,
             isReachable: { $0 == cache.host || !cache.isUnreachable($0, at: now) },
             entry: { cache.entries[$0]?.record }, key: { cache.keys[$0]?.record })
+        state.roundTrip = cache.health.longestRoundTrip
         return self.operations(state, at: cache.clusterTime(at: now)).map { .node($0.request, $0) }
     }
 
@@ -133,6 +136,7 @@ package struct QueueController: Controller {
                 queue: record?.job, index: index, hosts: cache.hosts, entry: cache.entry,
                 slot: cache.key)
             (queue.recoveryBase, queue.voters) = (cache.recoveryBase, cache.voters)
+            queue.roundTrip = cache.roundTrip
             queue.isPaused = record?.isQueuePaused(at: now) == true
             operations += self.dispatchers[name, default: QueueDispatcher(name)].steps(
                 queue, at: now

@@ -36,15 +36,15 @@ extension Node {
         self.watchProcess(of: cached.record)
         if let cause = self.endedBinding(of: cached.record.bindings) {
             // Only a process's own host knows that it has exited, so that host ranks first.
-            let rank = cause == .process ? 0 : self.expiryRank(entry)
-            self.outbox.setTimer(.entryExpiry(entry), within: Self.expiryRankDelay * rank)
+            let delay = cause == .process ? .zero : self.expiryDelay(entry)
+            self.outbox.setTimer(.entryExpiry(entry), within: delay)
         } else if self.unknownHolding(of: cached.record.bindings) != nil {
             let delay = min(
                 Self.keyRecordGracePeriod,
                 self.remainingTTL(entry, cached) ?? Self.keyRecordGracePeriod)
             self.outbox.setTimer(.entryExpiry(entry), within: max(delay, Self.deletionRetryDelay))
         } else if let remaining = self.remainingTTL(entry, cached) {
-            let rankDelay = Self.expiryRankDelay * self.expiryRank(entry) + .milliseconds(1)
+            let rankDelay = self.expiryDelay(entry) + .milliseconds(1)
             guard remaining > .zero else {
                 // If every reconciliation started a new pre-vote, no response would arrive in time.
                 if self.expiryPreVotes.isInProgress(for: entry),
@@ -120,13 +120,13 @@ extension Node {
     /// The session that local processes can be bound to, or `nil` if this host has no open session.
     package var openSession: SessionID? { self.localSessionID }
 
-    private func expiryRank(_ entry: EntryID) -> Int {
+    private func expiryDelay(_ entry: EntryID) -> Duration {
         let text = entry.description
         let voters = self.configuration?.voters.map(\.host) ?? []
         let order = voters.sorted {
             (StableHash.of(text, $0.text), $0) < (StableHash.of(text, $1.text), $1)
         }
-        return self.rank(among: order)
+        return self.delay(behind: order, step: Self.expiryRankDelay)
     }
 
     // MARK: Local processes

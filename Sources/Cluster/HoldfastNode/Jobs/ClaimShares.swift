@@ -23,6 +23,8 @@ struct ClaimShares: Sendable {
     var offered: [Key: ClaimShare] = [:]
     /// The times until which this host leaves each key to others.
     var yieldDeadlines: [Key: Int64] = [:]
+    /// The monotonic time by which the ballot that another host has started for each key should be chosen.
+    var rivalDeadlines: [Key: Int64] = [:]
     private var claims: [Key: [ServiceCensus.Group]] = [:]
     /// The number of claims in flight, which no record shows yet.
     private(set) var inFlight: [ServiceCensus.Group: Int] = [:]
@@ -45,5 +47,6 @@ struct ClaimShares: Sendable {
         self.endClaim(key)
         self.offered[key] = nil
         self.yieldDeadlines[key] = nil
+        self.rivalDeadlines[key] = nil
     }
 }

@@ -8,7 +8,6 @@ import HoldfastSessions
 extension Node {
     /// The additional delay for each position in the order in which hosts try to claim a key (C6).
     static let rankDelay = Duration.milliseconds(60)
-    private static let rankLimit = 20
     /// The additional delay of a host that must leave a key to a better host if that one responds.
     ///
     /// A busy host can take longer than `rankDelay` to claim a key.
@@ -140,6 +139,7 @@ extension Node {
             cappedRank > 0 ? min(self.replyDelay * 2, self.settings.lease.leaseDuration) : .zero
         let wait =
             Self.rankDelay * cappedRank + claimTime + self.yieldDelay(in: order.hosts, record)
+            + self.noticeDelay(of: order.hosts, count: cappedRank)
         if due < .zero, record.job?.spec.dependencies.isEmpty == false {
             // The record may be old, so the hosts take their turns from the first reconciliation
             // that found the dependencies met.
@@ -149,18 +149,59 @@ extension Node {
         }
     }
 
-    /// Returns how much longer this host waits because the job should go to the first host in
-    /// `order`: its destination (C9), or a host that it does not avoid (C15).
+    /// Returns the time until this host would notice the claims of the first `count` other hosts in `order`.
+    ///
+    /// A voter notices a claim by its prepare request, and a non-voter only once it is chosen.
+    private func noticeDelay(of order: [HostName], count: Int) -> Duration {
+        var (delay, remaining) = (Duration.zero, count)
+        for host in order where host != self.settings.host {
+            guard remaining > 0 else { break }
+            guard !self.isUnresponsive(host) else { continue }
+            remaining -= 1
+            let distance = self.failureDetector.distance(to: host)
+            if !self.isVoter {
+                delay += self.failureDetector.turnDuration(of: host)
+            } else {
+                // A non-voter learns of the key from an offer, which takes another hop.
+                delay += self.configuration?.voter(host) == nil ? distance * 2 : distance * 5 / 4
+            }
+        }
+        return delay
+    }
+
+    /// Notes that a distant host has started a ballot for a key that this host is about to claim.
+    mutating func recordRivalBallot(for register: RegisterID, by host: HostName) {
+        let distance = self.failureDetector.quorumDistance(of: host)
+        guard distance > Self.rankDelay / 8, register.bucket == RegisterID.keyBucket,
+            let key = try? Key(register.key), self.outbox.timers.isSet(.claim(key)),
+            self.claimShares.rivalDeadlines[key] == nil
+        else { return }
+        self.claimShares.rivalDeadlines[key] = self.outbox.deadline(
+            after: Self.rankDelay + distance * 3)
+    }
+
+    /// Returns how much longer this host waits because another host in `order` suits the job better.
+    ///
+    /// That is its destination (C9), or a host that is not down and that the job prefers (C6) or does
+    /// not avoid (C15).
     func yieldDelay(in order: [HostName], _ record: KeyRecord) -> Duration {
-        guard record.destination != nil || record.hostFailures.avoids(self.settings.host),
-            let first = order.first(where: { $0 == self.settings.host || !self.isUnresponsive($0) }
-            ),
-            first != self.settings.host,
-            first == record.destination
-                || record.hostFailures.avoids(self.settings.host)
-                    && !record.hostFailures.avoids(first)
-        else { return .zero }
-        return Self.yieldDelay
+        let local = self.settings.host
+        guard record.destination != local else { return .zero }
+        var better = record.destination.flatMap { order.contains($0) ? $0 : nil }
+        // A task prefers the host that it was assigned to, and waits here only after that host was slow.
+        let placement = record.task == nil ? record.job?.spec.placement : nil
+        let isAvoided = record.hostFailures.avoids(local)
+        if better == nil, isAvoided || placement?.prefer.isEmpty == false {
+            var preferred: Set<HostName> = []
+            if let placement, !isAvoided {
+                preferred = PlacementOrder.hosts(
+                    preferredTo: local, among: self.liveHosts, placement)
+            }
+            for host in order where (isAvoided || preferred.contains(host)) && better == nil {
+                if !record.hostFailures.avoids(host), !self.isDown(host) { better = host }
+            }
+        }
+        return better.map { Self.yieldDelay + self.failureDetector.turnDuration(of: $0) } ?? .zero
     }
 
     /// Returns the hosts that should try to claim a key, best first.
@@ -226,6 +267,12 @@ extension Node {
         guard self.mayLaunch else {
             self.outbox.setTimer(.reconcile(key), after: Runs.retryDelay)
             return
+        }
+        if let deadline = self.claimShares.rivalDeadlines[key] {
+            guard self.outbox.hasExpired(deadline) else {
+                return self.outbox.timers.set(.claim(key), dueNanoseconds: deadline)
+            }
+            self.claimShares.rivalDeadlines[key] = nil
         }
         guard self.needsClaim(cached.record) else {
             guard cached.record.holder != nil else { return }

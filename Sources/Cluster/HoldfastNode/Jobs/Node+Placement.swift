@@ -123,7 +123,8 @@ extension Node {
         }
         let share = self.isVoter ? shares[host] : self.claimShares.offered[key]
         let deadline =
-            self.claimShares.yieldDeadlines[key] ?? self.outbox.deadline(after: Self.shareDelay)
+            self.claimShares.yieldDeadlines[key]
+            ?? self.outbox.deadline(after: Self.shareDelay + self.longestRoundTrip * 4)
         let remaining = Duration.nanoseconds(deadline - self.outbox.deadline(after: .zero))
         let groups = ServiceCensus.groups(of: key, record)
         let hasRoom = share.map { share in

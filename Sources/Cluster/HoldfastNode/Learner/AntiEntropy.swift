@@ -111,7 +111,7 @@ struct AntiEntropy: Sendable {
         _ configuration: ClusterConfiguration?, _ outbox: inout Outbox
     ) {
         guard let scan = self.scan else { return }
-        outbox.setTimer(.ballotScan, after: Self.retryInterval)
+        outbox.setRetryTimer(.ballotScan, after: Self.retryInterval)
         for voter in configuration?.voters ?? []
         where scan.pages[voter.host] == nil {
             outbox.send(.listBallots(attempt: scan.attempt, after: scan.last), to: voter.host)

@@ -279,9 +279,11 @@ extension Node {
     }
 
     /// Schedules a quorum read of a locally accepted record, in case it is never announced as chosen.
-    mutating func awaitAnnouncement(of register: RegisterID) {
+    mutating func awaitAnnouncement(of register: RegisterID, from host: HostName) {
+        let roundTrip = self.failureDetector.roundTrip(to: host) ?? self.outbox.roundTrip
+        let timeout = Self.announcementTimeout + (roundTrip.longest + self.outbox.roundTrip.longest)
         self.antiEntropy.scheduleRead(
-            of: register, dueNanoseconds: self.outbox.deadline(after: Self.announcementTimeout))
+            of: register, dueNanoseconds: self.outbox.deadline(after: timeout))
         if self.antiEntropy.resumePolling() {
             self.outbox.setTimer(.readUnlearned, after: Self.announcementTimeout)
         }

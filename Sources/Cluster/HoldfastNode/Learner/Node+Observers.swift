@@ -253,7 +253,8 @@ extension Node {
     /// Schedules another reconciliation of an unclaimed key, which repeats the offer.
     mutating func offerAgain(_ key: Key, to order: ClaimOrder, after delay: Duration) {
         // The hosts that were offered the key may have their share by then.
-        let isYielded = order.shares != nil && delay > .zero - Self.shareDelay
+        let isYielded =
+            order.shares != nil && delay > .zero - Self.shareDelay - self.longestRoundTrip * 4
         let interval =
             isYielded
             ? min(Self.shareInterval(among: order.unclaimed) * 2, Self.offerInterval)

@@ -107,7 +107,7 @@ struct NonVoterCacheSubscription: Sendable {
         guard let fetch = self.fetch else { return }
         let isNewVoter = fetch.cursor == nil && !fetch.contacted.contains(fetch.voter)
         if isNewVoter { self.fetch?.contacted.append(fetch.voter) } else { self.fetch?.tries += 1 }
-        outbox.setTimer(.syncRetry, after: isNewVoter ? Self.hedgeDelay : Self.retryInterval)
+        outbox.setRetryTimer(.syncRetry, after: isNewVoter ? Self.hedgeDelay : Self.retryInterval)
         outbox.send(
             .syncRequest(attempt: fetch.attempt, allRecords: fetch.allRecords, after: fetch.cursor),
             to: fetch.voter)

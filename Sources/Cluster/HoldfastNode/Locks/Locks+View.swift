@@ -19,7 +19,7 @@ extension Locks {
     }
 
     func newDeadline(_ outbox: Outbox) -> Int64 {
-        outbox.deadline(after: self.settings.requestTimeout)
+        outbox.deadline(after: self.settings.requestTimeout + outbox.roundTrip.shortest * 8)
     }
 
     /// Returns whether a local process is acquiring, holding or releasing the lock `key`.

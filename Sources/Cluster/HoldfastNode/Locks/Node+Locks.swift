@@ -111,8 +111,8 @@ extension Node {
         // Only the voters and the hosts of the holders and waiters know the lock.
         let voters = self.configuration?.voters.map(\.host) ?? self.hosts
         let others = voters.filter { $0 != next }
-        let rank = self.rank(among: [next].compactMap(\.self) + others)
-        self.outbox.setTimer(.advanceLock(key), after: Self.advanceDelay * rank)
+        let delay = self.delay(behind: [next].compactMap(\.self) + others, step: Self.advanceDelay)
+        self.outbox.setTimer(.advanceLock(key), after: delay)
     }
 
     mutating func advanceLock(_ key: Key) {

@@ -82,7 +82,9 @@ struct Reconfiguration: Sendable {
     mutating func requestPages(_ configuration: ClusterConfiguration?, _ outbox: inout Outbox) {
         guard let configuration, let transfer = self.transfer else { return }
         if !transfer.isFinal, outbox.hasExpired(self.prefetchDeadlineNanoseconds) { return }
-        outbox.setTimer(.stateTransfer, after: Self.retryInterval)
+        // Writes pause during the final transfer, so it does not wait for a whole round trip.
+        let delay = Self.retryInterval + min(outbox.roundTrip.longest / 2, Self.retryInterval * 4)
+        outbox.setTimer(.stateTransfer, after: delay)
         self.transfer?.recordRound()
         let voters = configuration.voters + (transfer.isFinal ? configuration.previousVoters : [])
         for host in Set(voters.map(\.host)).sorted()

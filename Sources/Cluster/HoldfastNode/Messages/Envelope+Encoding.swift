@@ -7,7 +7,7 @@ import HoldfastSessions
 ///
 /// Each frame contains exactly one envelope.
 extension Envelope {
-    private static let format: UInt8 = 7
+    private static let format: UInt8 = 8
 
     package var bytes: [UInt8] {
         var out = ByteWriter(reserving: 128 + 256 * self.messages.count)
@@ -29,6 +29,9 @@ extension Envelope {
             out.write(report.missingStandby) { $0.write($1.text) }
             out.write(report.outage) { $0.write(UInt64($1.wholeNanoseconds)) }
         }
+        out.write(UInt64(bitPattern: self.timing.sentNanoseconds))
+        out.write(UInt64(bitPattern: self.timing.echoNanoseconds))
+        out.write(self.timing.quorumMicroseconds)
         return out.bytes
     }
 
@@ -62,6 +65,10 @@ extension Envelope {
             }
             return report
         }
+        self.timing = Timing(
+            sentNanoseconds: Int64(bitPattern: try input.integer()),
+            echoNanoseconds: Int64(bitPattern: try input.integer()),
+            quorumMicroseconds: try input.integer())
         try input.finish()
         guard !self.messages.isEmpty,
             self.messages.count == 1 || self.messages.allSatisfy({ $0.sharedEnvelopeBytes != nil })

@@ -10,10 +10,10 @@ extension Node {
     package mutating func endTurn(at now: EventTime) -> [NodeEffect] {
         var effects = self.popStoreCalls(at: now)
         for (host, queue) in self.peerQueues.popDue(at: now.clocks) {
-            if queue.expectsResponse {
-                self.failureDetector.recordRequest(to: host, at: now.clocks)
-            }
+            let timing = self.failureDetector.recordSending(
+                to: host, expectsResponse: queue.expectsResponse, at: now.clocks)
             for var envelope in queue.envelopes {
+                envelope.timing = timing
                 envelope.receiverWatermark =
                     envelope.receiver.map { self.rollbackDetector.watermark(of: $0) } ?? 0
                 envelope.store = self.externalStore.report(at: now.clocks)

@@ -64,7 +64,11 @@ extension Node {
         self.peerLiveness.recordMessage(
             from: host, isVoter: voter?.acceptor == envelope.acceptor,
             at: self.now.clocks)
-        self.failureDetector.recordMessage(from: host, at: self.now.clocks)
+        if self.failureDetector.recordMessage(from: host, envelope.timing, at: self.now.clocks),
+            voter != nil
+        {
+            self.updateQuorumRoundTrip()
+        }
         self.rollbackDetector.recordWatermark(envelope.commitNumber, of: envelope.acceptor)
         // D4: the watermark of a previous data directory with this host's name does not apply to
         // this one.
@@ -170,6 +174,7 @@ extension Node {
         }
         switch message {
         case .prepare(let attempt, let register, let ballot):
+            if host != self.settings.host { self.recordRivalBallot(for: register, by: host) }
             self.sendAcceptorResponse(
                 self.acceptor.prepare(register, ballot: ballot), attempt, register, to: host)
         case .accept(let attempt, let register, let proposal, let promiseNext):
@@ -342,7 +347,7 @@ extension Node {
                 self.ttlTracker.didAccept(entry, over: before, of: register, at: self.now.clocks)
             }
             if !isChosen, self.learner.ballot(of: register).map({ $0 < proposal.ballot }) ?? true {
-                self.awaitAnnouncement(of: register)
+                self.awaitAnnouncement(of: register, from: host)
             }
         }
         // M1 °: a next configuration that was accepted here takes effect only once it is chosen.

@@ -267,6 +267,16 @@ package enum ForwardedChangeOutcome: Hashable, Sendable {
 /// Peer messages with the header that identifies the sender's cluster, configuration and data
 /// directory (M1, M4).
 package struct Envelope: Hashable, Sendable {
+    /// The timestamps from which the receiver computes the round trip, as in RFC 7323 (P14).
+    package struct Timing: Hashable, Sendable {
+        /// The sender's monotonic time.
+        var sentNanoseconds: Int64 = 0
+        /// The send time of the receiver's last envelope plus the time since it arrived, or 0 if none has.
+        var echoNanoseconds: Int64 = 0
+        /// The shortest round trip from the sender to its nearest majority.
+        var quorumMicroseconds: UInt32 = 0
+    }
+
     /// The maximum number of messages, which bounds the work of the step that receives them (P15).
     package static let messageLimit = 64
 
@@ -288,6 +298,7 @@ package struct Envelope: Hashable, Sendable {
     package var receiver: AcceptorID?
     /// The sender's report on the cluster's external store, if there is one.
     package var store: StoreReport?
+    package var timing = Timing()
     /// One message of any kind, or up to `messageLimit` messages that may share an envelope.
     package var messages: [PeerMessage]
 

@@ -48,8 +48,17 @@ extension Node {
         within timeout: Duration
     ) {
         let outputs = self.proposals.enqueue(
-            change, to: register, for: origin, within: timeout, &self.outbox)
+            change, to: register, for: origin, within: timeout + self.travelTime(for: origin),
+            &self.outbox)
         self.route(outputs)
+    }
+
+    /// The time that distance adds to a change that is preempted once and then forwarded (P14).
+    var travelTime: Duration { self.outbox.roundTrip.shortest * 8 }
+
+    /// Returns the time to add to a timeout, which is none if a user has chosen it.
+    private func travelTime(for origin: ProposalOrigin) -> Duration {
+        origin.isUserRequest ? .zero : self.travelTime
     }
 
     /// Starts the next ballot for a register's queued changes.
@@ -59,6 +68,8 @@ extension Node {
     }
 
     mutating func attemptTimedOut(_ id: UInt64) {
+        // The nearest voter may have failed, so that the ballot needs a more distant one.
+        self.updateQuorumRoundTrip()
         self.proposals.attemptTimedOut(id, self.localView, &self.outbox)
     }
 
@@ -168,6 +179,7 @@ extension Node {
     }
 
     mutating func readTimedOut(_ id: UInt64) {
+        self.updateQuorumRoundTrip()
         if let delay = self.reads.remainingDelay(of: id, self.localView, at: self.now.clocks) {
             return self.outbox.setTimer(.readTimeout(id), after: delay)
         }

@@ -25,6 +25,8 @@ struct Proposals: Sendable {
     /// The base of the randomized exponential backoff between the ballots of a register.
     private static let baseBackoff = Duration.milliseconds(5)
     private static let maximumBackoff = Duration.milliseconds(500)
+    /// The longest time for which a ballot on slow links continues beyond a user's deadline.
+    private static let maximumOverrun = Duration.seconds(3)
     /// The idle time after which a register's failure count is reset.
     private static let failureResetInterval = Duration.seconds(5)
 
@@ -564,9 +566,12 @@ struct Proposals: Sendable {
         }
         // V11: only a user's deadline ends a ballot whose replies may be waiting for a slow store.
         let deadline = self[index].queue.filter(\.origin.isUserRequest).map(\.deadlineNanoseconds)
+        // A ballot that began just before the deadline may finish, so that its outcome is known.
+        let overrun = min(outbox.roundTrip.longest * 4, Self.maximumOverrun).wholeNanoseconds
         if attempt.startNanoseconds >= view.quorum.regainedAtNanoseconds,
             let delay = view.remainingDelay(
-                rounds: 2, since: attempt.startNanoseconds, until: deadline.min() ?? .max,
+                rounds: 2, since: attempt.startNanoseconds,
+                until: max(deadline.min() ?? .max, attempt.startNanoseconds + overrun),
                 at: outbox.now.clocks)
         {
             return outbox.setTimer(.ballotTimeout(id), after: min(delay, Self.ballotTimeout))
@@ -585,7 +590,11 @@ struct Proposals: Sendable {
     {
         if self[index].isIdle { return self.markIdle(self.states.keys[index], view, &outbox) }
         let factor = Double(1 << min(self[index].failures, 10))
-        let limit = min(Self.baseBackoff.scaled(by: factor), Self.maximumBackoff)
+        // The winner needs two round trips to finish.
+        let distance = outbox.roundTrip.shortest
+        let limit = min(
+            max(Self.baseBackoff, distance / 2).scaled(by: factor),
+            max(Self.maximumBackoff, distance * 4))
         self.setRetryTimer(index, after: outbox.randomness.duration(upTo: limit), &outbox)
     }
 

@@ -49,7 +49,7 @@ struct QuorumKeyScans: Sendable {
             taskPrefix: queue.map { RegisterID(bucket: BucketName.tasks.text, key: $0.text + "/") },
             timeout: timeout, deadlineNanoseconds: outbox.deadline(after: timeout))
         self.scans[id] = scan
-        outbox.setTimer(.keyScanRetry(id), after: Self.retryInterval)
+        outbox.setRetryTimer(.keyScanRetry(id), after: Self.retryInterval)
         outbox.send(scan.pageRequest(id, after: nil), toVotersOf: configuration)
     }
 
@@ -138,7 +138,7 @@ struct QuorumKeyScans: Sendable {
             outbox.add(.respond(listing.request, .noQuorum))
             return
         }
-        outbox.setTimer(.keyScanRetry(id), after: Self.retryInterval)
+        outbox.setRetryTimer(.keyScanRetry(id), after: Self.retryInterval)
         for voter in configuration?.voters ?? [] where !listing.done.contains(voter.host) {
             outbox.send(
                 listing.pageRequest(id, after: listing.cursors[voter.host]), to: voter.host)

@@ -58,7 +58,7 @@ struct QuorumReads: Sendable {
     /// Returns the register of an in-flight read.
     func register(of id: UInt64) -> RegisterID? { self.reads[id]?.register }
 
-    /// Returns how much longer a slow store may delay a read, or `nil` if the read is overdue (V11).
+    /// Returns how much longer links or a store may delay a read, or `nil` if it is overdue (P14, V11).
     func remainingDelay(of id: UInt64, _ view: NodeStateView, at now: ClockReading) -> Duration? {
         guard let read = self.reads[id], !read.quorum.isStalled else { return nil }
         return view.remainingDelay(

@@ -70,7 +70,7 @@ struct BackupCoordinator: Sendable {
             page: PageRequest(
                 request: page.request, last: nil, deadlineNanoseconds: page.deadlineNanoseconds))
         outbox.send(.snapshot(.create(attempt: attempt)), toVotersOf: configuration)
-        outbox.setTimer(.backup(id), after: self.retryInterval + self.replyDelay)
+        outbox.setRetryTimer(.backup(id), after: self.retryInterval + self.replyDelay)
     }
 
     /// Records that a voter has taken snapshot `number` under the configuration `version`.
@@ -91,7 +91,7 @@ struct BackupCoordinator: Sendable {
         if missing.allSatisfy(unresponsive.contains) {
             self.read(id, &outbox)
         } else {
-            outbox.setTimer(.backup(id), within: Self.stragglerTimeout)
+            outbox.setTimer(.backup(id), within: Self.stragglerTimeout + outbox.roundTrip.shortest)
         }
     }
 
@@ -109,7 +109,7 @@ struct BackupCoordinator: Sendable {
                 .snapshot(.read(attempt: backup.attempt, number: number, after: page.last)),
                 to: host)
         }
-        outbox.setTimer(.backup(id), after: self.retryInterval)
+        outbox.setRetryTimer(.backup(id), after: self.retryInterval)
     }
 
     /// Retries, continues or ends a backup when its timer fires.

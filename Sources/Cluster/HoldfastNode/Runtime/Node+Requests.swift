@@ -91,7 +91,7 @@ extension Node {
     /// quickly.
     var requestTimeout: Duration {
         guard !self.quorumHistory.isAvailable else {
-            return self.settings.requestTimeout + self.replyDelay
+            return self.settings.requestTimeout + self.replyDelay + self.travelTime
         }
         return min(
             self.settings.requestTimeout, self.settings.lease.heartbeatInterval.scaled(by: 2))

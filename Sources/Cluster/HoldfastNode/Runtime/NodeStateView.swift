@@ -51,7 +51,7 @@ struct NodeStateView {
         return self.failureDetector.remainingWait(for: missing, since: start, at: now)
     }
 
-    /// Returns how much longer a slow store may delay a request that needs `rounds` replies (V11).
+    /// Returns how much longer links or a store may delay a request that needs `rounds` replies (P14, V11).
     ///
     /// The result is `nil` if that time or `deadline` has passed. All times are monotonic.
     func remainingDelay(
@@ -59,7 +59,8 @@ struct NodeStateView {
     )
         -> Duration?
     {
-        let end = min(start + (self.replyDelay * rounds * 5 / 4).wholeNanoseconds, deadline)
+        let round = self.replyDelay * 5 / 4 + self.failureDetector.quorumRoundTrip.longest * 2
+        let end = min(start + (round * rounds).wholeNanoseconds, deadline)
         return end > now.monotonicNanoseconds ? .nanoseconds(end - now.monotonicNanoseconds) : nil
     }
 

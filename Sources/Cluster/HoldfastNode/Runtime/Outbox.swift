@@ -25,6 +25,8 @@ package struct Outbox: Sendable {
     var now: EventTime
     var randomness: SeededRandom
     var timers = NodeTimers()
+    /// The round trip to the nearest majority, which lengthens the waits of all components (P14).
+    var roundTrip = RoundTrip()
     var thriftyRequests: ThriftyRequests
     private var effects: [NodeEffect] = []
     private(set) var messages: [Message] = []
@@ -152,6 +154,11 @@ package struct Outbox: Sendable {
     mutating func setTimer(_ name: Node.TimerName, after delay: Duration) {
         let due = self.now.clocks.monotonicNanoseconds + max(0, delay.wholeNanoseconds)
         self.timers.set(name, dueNanoseconds: due)
+    }
+
+    /// Sets the timer that repeats a request, and allows two round trips in addition to `delay`.
+    mutating func setRetryTimer(_ name: Node.TimerName, after delay: Duration) {
+        self.setTimer(name, after: delay + min(self.roundTrip.longest * 2, .seconds(2)))
     }
 
     /// Sets a timer, unless it is already set to fire sooner.

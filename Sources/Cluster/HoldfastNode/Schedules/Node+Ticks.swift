@@ -14,7 +14,6 @@ import HoldfastSessions
 extension Node {
     /// The additional delay for each position in the order in which hosts try to decide a tick.
     private static let tickRankDelay = Duration.milliseconds(60)
-    private static let tickRankLimit = 20
     /// The maximum delay of a tick timer.
     ///
     /// A later tick is recomputed from the cluster time when the timer fires.
@@ -238,18 +237,22 @@ extension Node {
     ///
     /// The key's holder ranks first.
     private func tickDelay(_ key: Key, _ record: KeyRecord) -> Duration? {
-        let order = record.placementOrder(self.candidates, for: key).filter { !self.isDown($0) }
-        guard let localIndex = order.firstIndex(of: self.settings.host) else { return nil }
+        var order = record.placementOrder(self.candidates, for: key).filter { !self.isDown($0) }
+        guard order.contains(self.settings.host) else { return nil }
         // mutant c6RankDelay: return .zero
-        guard let holder = record.holder, !self.isOver(holder.session),
-            let first = order.firstIndex(of: holder.session.host)
-        else {
-            return Self.tickRankDelay * min(localIndex, Self.tickRankLimit)
-                + self.yieldDelay(in: order, record)
+        var delay = Duration.zero
+        if let holder = record.holder, !self.isOver(holder.session),
+            let index = order.firstIndex(of: holder.session.host)
+        {
+            order.insert(order.remove(at: index), at: 0)
+        } else {
+            delay = self.yieldDelay(in: order, record)
         }
-        if localIndex == first { return .zero }
-        return Self.tickRankDelay
-            * min(localIndex < first ? localIndex + 1 : localIndex, Self.tickRankLimit)
+        for host in order.prefix(Self.rankLimit) {
+            guard host != self.settings.host else { break }
+            delay += Self.tickRankDelay + self.failureDetector.turnDuration(of: host)
+        }
+        return delay
     }
 
     /// Proposes the outcomes of all due ticks of a key when its timer fires.

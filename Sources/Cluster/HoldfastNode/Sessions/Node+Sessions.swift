@@ -105,9 +105,6 @@ extension Node {
         let renewal = self.session.handleHeartbeatAck(
             agentNumber, sequence, from: host, &self.outbox)
         guard renewal != .none else { return }
-        if case .serving(let lease) = self.session.phase, let sent = lease.renewedStart {
-            self.failureDetector.recordRoundTrip(self.now.clocks.voterElapsed(since: sent))
-        }
         self.updateQuorumState()
         if renewal == .started {
             self.fullScanNanoseconds = 0
@@ -222,19 +219,18 @@ extension Node {
                 !self.outbox.timers.isSet(.closePreVote(expired.host))
             else { continue }
             // The voters act in rank order, so later voters act only if the first one fails.
-            let rank = self.closeRank(of: expired.host)
-            self.outbox.setTimer(
-                .closePreVote(expired.host), after: .milliseconds(30 * rank + index))
+            let delay = self.delay(
+                behind: self.closeOrder(of: expired.host), step: .milliseconds(30))
+            self.outbox.setTimer(.closePreVote(expired.host), after: delay + .milliseconds(index))
         }
         self.scheduleExpiryCheck()
     }
 
-    private func closeRank(of host: HostName) -> Int {
+    private func closeOrder(of host: HostName) -> [HostName] {
         let voters = self.configuration?.voters.map(\.host) ?? []
-        let order = voters.filter { $0 != host }.sorted {
+        return voters.filter { $0 != host }.sorted {
             (StableHash.of(host.text, $0.text), $0) < (StableHash.of(host.text, $1.text), $1)
         }
-        return self.rank(among: order)
     }
 
     mutating func startClosePreVote(for host: HostName) {

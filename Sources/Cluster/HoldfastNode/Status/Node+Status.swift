@@ -58,6 +58,8 @@ package struct NodeStatus: Hashable, Sendable {
         package var sinceLastHeartbeat: Duration?
         /// The reason why this host rejects the peer's messages, or `nil` if it accepts them.
         package var rejectionReason: String?
+        /// The shortest recent round trip, or `nil` if the two hosts have not exchanged messages.
+        package var roundTrip: Duration?
 
         package init(
             host: HostName, sinceLastMessage: Duration?, sinceLastResponse: Duration? = nil,
@@ -210,7 +212,7 @@ extension Node {
         // Without a quorum, the session records may be out of date.
         let judgesBySession = !self.isVoter && self.quorum.renewsLeases
         return self.hosts.filter { $0 != self.settings.host }.map { host in
-            NodeStatus.Peer(
+            var peer = NodeStatus.Peer(
                 host: host,
                 sinceLastMessage: self.silence(of: host, bySession: judgesBySession, at: now),
                 sinceLastResponse: self.lastResponse(of: host).map {
@@ -220,6 +222,8 @@ extension Node {
                     now.clocks.voterElapsed(since: $0)
                 },
                 rejectionReason: self.peerLiveness.rejectionReason(for: host))
+            peer.roundTrip = self.failureDetector.roundTrip(to: host)?.shortest
+            return peer
         }
     }
 

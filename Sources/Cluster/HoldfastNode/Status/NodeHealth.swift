@@ -34,6 +34,8 @@ package struct NodeHealth: Sendable {
     package var unresponsive: Set<HostName> = []
     /// The hosts whose response or heartbeat is overdue by more than half a second (P14).
     package var down: Set<HostName> = []
+    /// The distance to the farthest voter that runs jobs (P14).
+    package var longestRoundTrip = Duration.zero
     /// Whether the cache has all chosen records (P10).
     package var isCacheComplete = true
     /// The reason why the queried recovery or admission would be rejected.
@@ -82,6 +84,7 @@ extension Node {
             openSession: self.localSessionID)
         health.isMajorityActive = self.isMajorityActive
         health.isCacheComplete = self.isCacheComplete
+        health.longestRoundTrip = self.longestRoundTrip
         health.knowsPeerLiveness = self.knowsPeerLiveness
         // Loops instead of `filter`, whose closures would each copy the whole node several times.
         for host in self.otherVoters where self.isUnresponsive(host, at: now) {

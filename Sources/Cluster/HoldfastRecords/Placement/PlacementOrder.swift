@@ -102,6 +102,15 @@ package enum PlacementOrder {
         var index: Int
     }
 
+    /// Returns the candidates that have more of a job's preferred labels than `host`.
+    package static func hosts(
+        preferredTo host: HostName, among candidates: [Candidate], _ placement: Placement
+    ) -> Set<HostName> {
+        let own =
+            candidates.first { $0.host == host }.map { Self.preference(for: $0, placement) } ?? 0
+        return Set(candidates.lazy.filter { Self.preference(for: $0, placement) > own }.map(\.host))
+    }
+
     /// Returns how many of a job's preferred labels the candidate has.
     static func preference(for candidate: Candidate, _ placement: Placement) -> Int {
         placement.prefer.count { Self.hasLabel(candidate, $0) }

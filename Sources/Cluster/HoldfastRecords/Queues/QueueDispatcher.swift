@@ -19,6 +19,8 @@ package struct QueueDispatcher: Sendable {
         package var voters: Set<HostName> = []
         /// Whether the queue is paused at the time of the snapshot (C26).
         package var isPaused = false
+        /// The round trip to the farthest of `voters`, which lengthens the wait for a slot (C22).
+        package var roundTrip = Duration.zero
 
         /// Whether the queue may start tasks.
         var isActive: Bool {
@@ -329,7 +331,10 @@ package struct QueueDispatcher: Sendable {
             progress = Progress(lastTurn: slot.lastTurn, since: now)
         }
         self.progress[number] = progress
-        let isStalled = now.milliseconds - progress.since.milliseconds >= Self.stallMilliseconds
+        let travelMilliseconds = snapshot.roundTrip.wholeNanoseconds * 4 / 1_000_000
+        let isStalled =
+            now.milliseconds - progress.since.milliseconds >= Self.stallMilliseconds
+            + travelMilliseconds
         // C27: tasks that were staged before the queue had a rate limit have no permits.
         let isLimited = snapshot.queue?.spec.queue?.rateLimit != nil
         let mayStart = snapshot.isActive && !(isLimited && last.task.isStaged)

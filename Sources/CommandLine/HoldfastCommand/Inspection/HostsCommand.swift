@@ -8,7 +8,9 @@ struct HostsCommand: ParsableCommand {
         commandName: "hosts",
         abstract: "List the hosts of the cluster.",
         discussion: """
-            The list shows the view of the queried host, which is marked with an asterisk.
+            The list shows the view of the queried host, which is marked with an asterisk. RTT is \
+            the round-trip time from that host. It is empty between two hosts that do not vote, \
+            unless they have exchanged messages.
 
             EXIT STATUS:
               0   Success.
@@ -35,19 +37,25 @@ struct HostsCommand: ParsableCommand {
 
     static func table(_ list: HostList) -> Table {
         var table = Table(
-            ["HOST", "VOTER", "SEEN", "ADDRESS", "JOBS", "VERSION", "LABELS", "NOTE"],
-            rightAligned: ["JOBS"])
+            ["HOST", "VOTER", "SEEN", "RTT", "ADDRESS", "JOBS", "VERSION", "LABELS", "NOTE"],
+            rightAligned: ["RTT", "JOBS"])
         for host in list.hosts {
             let labels = host.labels.sorted { $0.key < $1.key }.map { "\($0.key)=\($0.value)" }
             table.add([
                 .init(host.host + (host.isSelf ? " *" : "")),
                 .init(host.isVoter ? "yes" : host.isStandby == true ? "standby" : ""),
                 .init(Self.lastSeen(host), host.state.color),
+                .init(host.roundTripSeconds.map(Self.roundTrip) ?? ""),
                 .init(host.address), .init(String(host.running)), .init(host.version ?? ""),
                 .init(labels.joined(separator: " ")), .init(Self.note(host)),
             ])
         }
         return table
+    }
+
+    private static func roundTrip(_ seconds: Double) -> String {
+        let tenths = (seconds * 10_000).rounded()
+        return tenths < 100 ? "\(tenths / 10)ms" : "\(Int(min(tenths / 10, 1e9).rounded()))ms"
     }
 
     private static func lastSeen(_ host: HostDocument) -> String {

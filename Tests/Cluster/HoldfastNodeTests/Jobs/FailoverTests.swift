@@ -259,7 +259,10 @@ struct FailoverTests {
             cluster.crashMachine(name("a"))
             cluster.start(name("a"))
             cluster.run(for: .seconds(10))
-            #expect(cluster.hosts[name("a")]?.node?.requestTimeout == .seconds(5))
+            // The round trip to the other voters is 2 ms.
+            #expect(
+                cluster.hosts[name("a")]?.node?.requestTimeout
+                    == .milliseconds(size > 1 ? 5016 : 5000))
             guard size > 1 else { continue }
             cluster.shouldDeliver = { _, _, _ in false }
             cluster.run(for: .seconds(5))
