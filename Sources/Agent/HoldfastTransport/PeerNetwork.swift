@@ -9,7 +9,7 @@ internal import NIOPosix
 ///
 /// The set of peers can change at any time. A host sends only on its outbound connections, and
 /// receives only on its inbound ones. It stays connected to its standing peers, and dials any other
-/// peer when one of the two sends a frame. Frames to one peer arrive in order
+/// peer when one of the two sends a frame. Frames of one priority arrive in order
 /// and at most once. A frame is dropped and counted if the peer is disconnected or reads too
 /// slowly. Consensus requires no stronger guarantee.
 ///
@@ -273,7 +273,13 @@ package final class PeerNetwork {
     ///   - host: The receiver. A frame to a host that is not a peer is dropped.
     package func send(_ frame: [UInt8], to host: HostName) {
         self.loop.preconditionInEventLoop()
-        self.peers[host]?.link.send(frame)
+        self.peers[host]?.link.send(frame, as: .normal)
+    }
+
+    /// Sends a small frame ahead of all waiting frames, even in the middle of a large one (P18).
+    package func sendUrgent(_ frame: [UInt8], to host: HostName) {
+        self.loop.preconditionInEventLoop()
+        self.peers[host]?.link.send(frame, as: .urgent)
     }
 
     /// Sends one frame of a large transfer at low priority.
@@ -281,7 +287,7 @@ package final class PeerNetwork {
     /// Frames passed to `send` can overtake it.
     package func sendBulk(_ frame: [UInt8], to host: HostName) {
         self.loop.preconditionInEventLoop()
-        self.peers[host]?.link.sendBulk(frame)
+        self.peers[host]?.link.send(frame, as: .bulk)
     }
 
     /// Returns whether the outbound connection to `host` is established.

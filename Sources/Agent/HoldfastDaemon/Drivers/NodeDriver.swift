@@ -370,11 +370,11 @@ package final class NodeDriver {
         case .write(let writes, let number): self.write(writes, number, now)
         case .send(let envelope, let host):
             guard let frame = self.frame(envelope, for: host) else { return }
-            // Bulk data for users must not delay lease traffic.
-            if envelope.messages[0].isBulk {
+            switch envelope.priority {
+            case .lease: self.network?.sendUrgent(frame, to: host)
+            case .bulk where !envelope.messages[0].isSequenceTraffic:
                 self.network?.sendBulk(frame, to: host)
-            } else {
-                self.network?.send(frame, to: host)
+            case .normal, .bulk: self.network?.send(frame, to: host)
             }
         case .callStore(let request): self.onStoreRequest?(request)
         case .sendToGuard(let request): self.pendingGuardRequests.append(request)
@@ -594,14 +594,9 @@ extension PeerInfo {
 }
 
 extension PeerMessage {
-    /// Whether this message has low priority, because users determine its size and only users wait
-    /// for it.
-    fileprivate var isBulk: Bool {
-        switch self {
-        case .relay(let bytes): !OpaquePeerMessage.isUrgent(bytes)
-        case .listKeysResponse: true
-        default: false
-        }
+    /// Whether the message relays a short message of the sequences, which must not wait for bulk data.
+    fileprivate var isSequenceTraffic: Bool {
+        if case .relay(let bytes) = self { OpaquePeerMessage.isUrgent(bytes) } else { false }
     }
 }
 

@@ -24,6 +24,15 @@ struct FrameDecoder {
     }
 
     static let headerBytes = 12
+    /// The size in bytes above which a frame is sent in fragments.
+    ///
+    /// Whole frames may arrive between the fragments, but no fragment of another frame.
+    static let fragmentBytes = 16 * 1024
+    /// The bits of the length field that mark a fragment, and the last one of its frame.
+    fileprivate static let (fragmentFlag, lastFragmentFlag): (UInt32, UInt32) = (1 << 31, 1 << 30)
+
+    /// The fragments of the incomplete frame.
+    private var fragments: [UInt8] = []
 
     private var buffer = ByteBuffer()
 
@@ -51,16 +60,25 @@ struct FrameDecoder {
     ///
     /// - Throws: `FramingError` if the length is invalid or a checksum does not match.
     mutating func next(limit: Int) throws(FramingError) -> [UInt8]? {
-        guard let length = self.integer(at: 0), let checksum = self.integer(at: 4),
+        while let field = self.integer(at: 0), let checksum = self.integer(at: 4),
             let headerChecksum = self.integer(at: 8)
-        else { return nil }
-        guard FrameHeader(length: length, checksum: checksum).headerChecksum == headerChecksum
-        else { throw .checksumMismatch }
-        guard let frame = try self.popPayload(length, after: Self.headerBytes, limit: limit) else {
-            return nil
+        {
+            guard FrameHeader(length: field, checksum: checksum).headerChecksum == headerChecksum
+            else { throw .checksumMismatch }
+            let isFragment = field & Self.fragmentFlag != 0
+            let length = isFragment ? field & (Self.lastFragmentFlag - 1) : field
+            let room = isFragment ? limit - self.fragments.count : limit
+            guard length <= room else { throw .invalidLength(field) }
+            guard let payload = try self.popPayload(length, after: Self.headerBytes, limit: room)
+            else {
+                return nil
+            }
+            guard CRC32C.of(payload) == checksum else { throw .checksumMismatch }
+            guard isFragment else { return payload }
+            self.fragments += payload
+            if field & Self.lastFragmentFlag != 0 { return exchange(&self.fragments, with: []) }
         }
-        guard CRC32C.of(frame) == checksum else { throw .checksumMismatch }
-        return frame
+        return nil
     }
 
     private func integer(at offset: Int) -> UInt32? {
@@ -99,8 +117,16 @@ extension ByteBuffer {
         self.writeBytes(payload)
     }
 
-    mutating func writeFrame(_ frame: [UInt8]) {
-        let header = FrameHeader(length: UInt32(frame.count), checksum: CRC32C.of(frame))
+    mutating func writeFrame(_ frame: [UInt8]) { self.write(frame, flags: 0) }
+
+    /// Appends a part of a frame, with a header of its own.
+    mutating func writeFragment(_ part: [UInt8], isLast: Bool) {
+        self.write(
+            part, flags: FrameDecoder.fragmentFlag | (isLast ? FrameDecoder.lastFragmentFlag : 0))
+    }
+
+    private mutating func write(_ frame: [UInt8], flags: UInt32) {
+        let header = FrameHeader(length: UInt32(frame.count) | flags, checksum: CRC32C.of(frame))
         self.writeInteger(header.length, endianness: .little)
         self.writeInteger(header.checksum, endianness: .little)
         self.writeInteger(header.headerChecksum, endianness: .little)

@@ -17,6 +17,14 @@ internal import NIOPosix
 /// Each connection attempt has a number, and late events from earlier attempts are ignored.
 /// Confined to one event loop.
 final class OutboundPeerConnection {
+    enum Priority {
+        /// The frame is written at once, whatever else is waiting.
+        case urgent
+        case normal
+        /// The frame is sent only while no normal frame is waiting.
+        case bulk
+    }
+
     private enum Phase {
         case idle
         case dialing(since: NIODeadline)
@@ -53,18 +61,13 @@ final class OutboundPeerConnection {
     /// It excludes small frames that were written while the channel was writable. The channel's
     /// high watermark limits those to 64 KiB.
     private var unsentByteCount = 0
-    /// Low-priority frames, which are sent in order and only while little other data is unsent.
-    ///
-    /// Frames before `nextBulkIndex` have been sent.
-    private var bulkFrames: [[UInt8]] = []
-    private var nextBulkIndex = 0
-    private var bulkByteCount = 0
-    private var isBulkWriteScheduled = false
+    /// The frames that wait until little other data is unsent.
+    private var normalFrames = FrameQueue()
+    private var bulkFrames = FrameQueue()
+    private var isWriteScheduled = false
 
     /// How long a connection must stay up before the reconnect backoff is reset.
     private static let minimumStableUptime = TimeAmount.seconds(1)
-    /// The size up to which a frame is not counted in `unsentByteCount`, in bytes.
-    private static let smallFrameBytes = 16 * 1024
     private static let connectTimeout = TimeAmount.seconds(1)
     /// The time after which a pending connection attempt has probably lost its first packet.
     private static let stalledDialThreshold = TimeAmount.milliseconds(200)
@@ -74,10 +77,10 @@ final class OutboundPeerConnection {
     /// Without this limit, a peer that becomes reachable again could wait up to two minutes for the
     /// next retransmission.
     private static let userTimeoutMilliseconds = 3000
-    /// The maximum number of unsent bulk bytes in this process, and separately in the socket.
+    /// The maximum number of unsent bytes that have left the queues, and separately of those in the socket.
     ///
     /// This bounds the data that can be ahead of an urgent frame.
-    private static let maxUnsentBulkBytes = 64 * 1024
+    private static let maxUnsentBytes = 64 * 1024
 
     init(to host: HostName, at addresses: AddressCandidates, loop: any EventLoop) {
         self.host = host
@@ -211,37 +214,37 @@ final class OutboundPeerConnection {
         self.dial()
     }
 
-    /// Writes a frame to the socket immediately, or drops it.
-    func send(_ frame: [UInt8]) {
+    /// Writes a frame to the socket, queues it behind others of its priority, or drops it.
+    func send(_ frame: [UInt8], as priority: Priority) {
         guard !self.holdBack(frame) else { return }
-        let size = FrameDecoder.headerBytes + frame.count
+        let backlog =
+            switch priority {
+            case .urgent: self.unsentByteCount
+            case .normal: self.normalFrames.byteCount
+            case .bulk: self.bulkFrames.byteCount
+            }
         guard case .up(let channel, _) = self.phase, Self.hasValidSize(frame),
-            self.unsentByteCount + size <= Limits.peerBacklogBytes
+            backlog + frame.count <= Limits.peerBacklogBytes
         else {
             self.droppedFrameCount += 1
             return
         }
-        var bytes = ByteBufferAllocator().buffer(capacity: size)
-        bytes.writeFrame(frame)
         // Counting needs a promise, which costs as much as the encryption of a small frame.
-        guard size <= Self.smallFrameBytes, channel.isWritable else {
-            return self.writeCounted(bytes, to: channel)
+        let isUncounted = frame.count <= FrameDecoder.fragmentBytes && channel.isWritable
+        switch priority {
+        case .bulk:
+            self.bulkFrames.append(frame)
+            self.scheduleWrite()
+        case .normal where !isUncounted || !self.normalFrames.isEmpty:
+            self.normalFrames.append(frame)
+            self.scheduleWrite()
+        case .normal, .urgent:
+            var bytes = ByteBufferAllocator().buffer(
+                capacity: FrameDecoder.headerBytes + frame.count)
+            bytes.writeFrame(frame)
+            guard isUncounted else { return self.writeCounted(bytes, to: channel) }
+            channel.pipeline.syncOperations.writeAndFlush(NIOAny(bytes), promise: nil)
         }
-        channel.pipeline.syncOperations.writeAndFlush(NIOAny(bytes), promise: nil)
-    }
-
-    /// Queues one frame of a large transfer at low priority, so that other frames can overtake it.
-    func sendBulk(_ frame: [UInt8]) {
-        guard !self.holdBack(frame) else { return }
-        guard case .up = self.phase, Self.hasValidSize(frame),
-            self.bulkByteCount + frame.count <= Limits.peerBacklogBytes
-        else {
-            self.droppedFrameCount += 1
-            return
-        }
-        self.bulkFrames.append(frame)
-        self.bulkByteCount += frame.count
-        self.scheduleBulkWrite()
     }
 
     /// Returns whether the receiver accepts the frame, instead of closing the connection.
@@ -249,38 +252,34 @@ final class OutboundPeerConnection {
         !frame.isEmpty && frame.count <= Limits.peerFrameBytes
     }
 
-    private var canWriteBulkFrame: Bool {
-        self.nextBulkIndex < self.bulkFrames.count && self.unsentByteCount < Self.maxUnsentBulkBytes
-    }
+    private var hasQueuedFrames: Bool { !self.normalFrames.isEmpty || !self.bulkFrames.isEmpty }
 
-    /// Writes bulk frames in a later task, so that the caller's other frames go first.
-    private func scheduleBulkWrite() {
-        guard self.canWriteBulkFrame, !self.isBulkWriteScheduled else { return }
-        self.isBulkWriteScheduled = true
+    /// Writes queued frames in a later task, so that the caller's urgent frames go first.
+    private func scheduleWrite() {
+        guard self.hasQueuedFrames, self.unsentByteCount < Self.maxUnsentBytes,
+            !self.isWriteScheduled
+        else { return }
+        self.isWriteScheduled = true
         self.loop.assumeIsolated().execute {
-            self.isBulkWriteScheduled = false
-            self.writeBulkFrames()
+            self.isWriteScheduled = false
+            self.writeQueuedFrames()
         }
     }
 
-    private func writeBulkFrames() {
-        guard case .up(let channel, _) = self.phase, self.canWriteBulkFrame else { return }
+    private func writeQueuedFrames() {
+        guard case .up(let channel, _) = self.phase else { return }
         var bytes = ByteBuffer()
-        while self.nextBulkIndex < self.bulkFrames.count,
-            self.unsentByteCount + bytes.readableBytes < Self.maxUnsentBulkBytes
+        while self.hasQueuedFrames, self.unsentByteCount + bytes.readableBytes < Self.maxUnsentBytes
         {
-            let frame = self.bulkFrames[self.nextBulkIndex]
-            self.bulkFrames[self.nextBulkIndex] = []
-            self.nextBulkIndex += 1
-            self.bulkByteCount -= frame.count
-            bytes.writeFrame(frame)
+            // The fragments of two frames must not alternate.
+            let mustFinishBulk = self.bulkFrames.isInProgress && self.normalFrames.needsFragments
+            if self.normalFrames.isEmpty || mustFinishBulk {
+                self.bulkFrames.writeNext(to: &bytes)
+            } else {
+                self.normalFrames.writeNext(to: &bytes)
+            }
         }
-        // Compact the array rarely, because compaction moves all remaining frames.
-        if self.nextBulkIndex == self.bulkFrames.count || self.nextBulkIndex >= 1024 {
-            self.bulkFrames.removeFirst(self.nextBulkIndex)
-            self.nextBulkIndex = 0
-        }
-        self.writeCounted(bytes, to: channel)
+        if bytes.readableBytes > 0 { self.writeCounted(bytes, to: channel) }
     }
 
     /// Writes bytes, and counts them in `unsentByteCount` until the socket has accepted them.
@@ -290,7 +289,7 @@ final class OutboundPeerConnection {
         channel.writeAndFlush(bytes).assumeIsolated().whenComplete { _ in
             guard attempt == self.attempt else { return }
             self.unsentByteCount -= size
-            self.scheduleBulkWrite()
+            self.scheduleWrite()
         }
     }
 
@@ -324,7 +323,7 @@ final class OutboundPeerConnection {
             // after another second.
             .channelOption(.tcpOption(.thinLinearTimeouts), value: 1)
             .channelOption(.socketOption(.so_keepalive), value: 1)
-            .channelOption(.tcpOption(.notSentLowWatermark), value: Self.maxUnsentBulkBytes)
+            .channelOption(.tcpOption(.notSentLowWatermark), value: Self.maxUnsentBytes)
             .channelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
                     try CloseOnErrorReceiveBufferAllocator.install(on: channel)
@@ -412,7 +411,7 @@ extension OutboundPeerConnection {
         }
         self.phase = .up(channel, since: .now())
         self.keyKnownToPeer = reply.key ?? self.presentedKey
-        for frame in self.waiting.take()?.frames ?? [] { self.send(frame) }
+        for frame in self.waiting.take()?.frames ?? [] { self.send(frame, as: .normal) }
         self.network?.linkIsUp(to: self.host)
         return true
     }
@@ -425,11 +424,9 @@ extension OutboundPeerConnection {
     /// Discards the unsent frames of a closed connection, because the peer may never return.
     private func dropUnsent() {
         self.dropWaiting()
-        self.droppedFrameCount += UInt64(self.bulkFrames.count - self.nextBulkIndex)
+        self.droppedFrameCount += UInt64(self.normalFrames.count + self.bulkFrames.count)
         self.unsentByteCount = 0
-        self.bulkFrames = []
-        self.nextBulkIndex = 0
-        self.bulkByteCount = 0
+        (self.normalFrames, self.bulkFrames) = (FrameQueue(), FrameQueue())
     }
 
     private func dropWaiting() {

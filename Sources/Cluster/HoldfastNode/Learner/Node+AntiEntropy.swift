@@ -167,9 +167,9 @@ extension Node {
             self.submit(.rewrite, to: register, for: .background, within: .seconds(2))
         }
         guard self.antiEntropy.hasPendingRepairs else { return }
-        self.outbox.setTimer(
-            .repair,
-            after: count < Self.repairBatchSize ? Self.repairInterval : Self.repairBatchDelay)
+        let delay = count < Self.repairBatchSize ? Self.repairInterval : Self.repairBatchDelay
+        // P18: the next batch must not add to the backlog of the last.
+        self.outbox.setTimer(.repair, after: delay + self.outbox.roundTrip.backlog * 2)
     }
 
     /// Returns whether a register stores the open session of a host that may be down.

@@ -159,7 +159,7 @@ extension Node {
             self.observerFeed.renewSubscription(host, self.outbox)
         }
         let differing = digest.indices.filter { digest[$0] != self.learner.digest[$0] }
-        guard !differing.isEmpty else { return }
+        guard !differing.isEmpty, !self.isCongested(host) else { return }
         // A bucket that is too large for one message may differ for a long time. Starting at a
         // random bucket ensures that the other buckets are compared too.
         let first =
@@ -177,6 +177,12 @@ extension Node {
         }
         self.outbox.send(
             .inventory(buckets: buckets, self.inventory(of: buckets), isResponse: false), to: host)
+    }
+
+    /// Returns whether the records that a host lacks may still be queued on its link (P18).
+    private func isCongested(_ host: HostName) -> Bool {
+        self.failureDetector.roundTrip(to: host).map { $0.backlog > self.digestInterval / 3 }
+            ?? false
     }
 
     mutating func inventory(of buckets: [UInt8]) -> [RegisterBallot] {
@@ -201,7 +207,9 @@ extension Node {
     mutating func handleInventory(
         _ buckets: [UInt8], _ known: [RegisterBallot], isResponse: Bool, from host: HostName
     ) {
-        guard buckets.allSatisfy({ $0 < Learner.bucketCount }) else { return }
+        guard buckets.allSatisfy({ $0 < Learner.bucketCount }), !self.isCongested(host) else {
+            return
+        }
         var remote: [RegisterID: Ballot] = [:]
         var isBehind = false
         var collected: [RegisterID] = []
@@ -266,7 +274,8 @@ extension Node {
             self.read(register, for: .background, within: .seconds(2))
         }
         // More registers are due. They are read after this batch has had time to complete.
-        self.outbox.setTimer(.readUnlearned, after: Self.readBatchDelay)
+        self.outbox.setTimer(
+            .readUnlearned, after: Self.readBatchDelay + self.outbox.roundTrip.backlog * 2)
     }
 
     /// Queues a quorum read of a register to learn its chosen record.

@@ -194,6 +194,9 @@ extension PeerMessage {
         switch self {
         case .prepare(_, let register, _), .read(_, let register), .chosenBallot(let register, _):
             return register.isKeyOrEntry ? overhead + register.nameBytes : nil
+        case .chosen(let register, let accepted) where accepted.isLarge && register.isEntry,
+            .acceptChosen(_, let register, let accepted) where accepted.isLarge && register.isEntry:
+            return nil
         case .accept(_, let register, let accepted, _), .chosen(let register, let accepted),
             .acceptChosen(_, let register, let accepted):
             return register.isKeyOrEntry

@@ -35,6 +35,7 @@ struct Proposals: Sendable {
     /// The register of each in-flight ballot and of each register's previous ballot, by attempt ID.
     private(set) var attempts: [UInt64: RegisterID] = [:]
     private var forwards: ForwardedChanges
+    private var window = LargeWriteWindow()
     /// The registers in the order in which they last became idle, for evicting the oldest first.
     private var idle = TimerQueue<RegisterID>()
     /// The counter above which ballots start for a register that has no proposer state (P2).
@@ -127,6 +128,14 @@ struct Proposals: Sendable {
             self.setRetryTimer(index, after: Self.maximumBackoff, &outbox)
             return []
         }
+        // A ballot writes one value of an entry, which is usually the first.
+        guard self.window.admit(register, size: self[index].queue[0].change.valueSize, &outbox)
+        else {
+            let deadline = self[index].queue.lazy.map(\.deadlineNanoseconds).min() ?? 0
+            self.setRetryTimer(
+                index, after: .nanoseconds(deadline - outbox.deadline(after: .zero)), &outbox)
+            return []
+        }
         let lastEnd = self[index].lastEndNanoseconds
         if outbox.hasExpired(lastEnd + Self.failureResetInterval.wholeNanoseconds) {
             self[index].failures = 0
@@ -203,6 +212,7 @@ struct Proposals: Sendable {
     private mutating func markIdle(
         _ register: RegisterID, _ view: NodeStateView, _ outbox: inout Outbox
     ) {
+        self.window.stopWaiting(register, &outbox)
         self.idle.set(register, dueNanoseconds: outbox.now.clocks.monotonicNanoseconds)
         // Each call adds at most one register, so evicting two keeps the set bounded.
         for _ in 0..<2 {
@@ -529,6 +539,7 @@ struct Proposals: Sendable {
         self[index].lastEndNanoseconds = outbox.now.clocks.monotonicNanoseconds
         outbox.timers.cancel(.ballotTimeout(id))
         outbox.cancelRequest(attempt: id)
+        self.window.release(self.states.keys[index], &outbox)
     }
 
     private mutating func didGetPreempted(

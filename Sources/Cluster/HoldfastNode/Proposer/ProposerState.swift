@@ -18,6 +18,11 @@ package indirect enum RegisterChange: Equatable, Sendable {
     /// Writes the record back unconditionally, for a minority that lacks it (S2 °, P11).
     case rewrite
 
+    /// The size of the value that the change writes to an entry in bytes, or 0 if it writes none.
+    var valueSize: Int {
+        if case .entry(.put(let put, _)) = self { put.value.count } else { 0 }
+    }
+
     /// Whether applying the change twice is harmless (P9).
     var isIdempotent: Bool {
         switch self {

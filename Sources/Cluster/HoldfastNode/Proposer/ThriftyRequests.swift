@@ -41,6 +41,8 @@ struct ThriftyRequests: Sendable {
 
     /// One in this many requests goes to all voters, to find one that has become faster.
     private static let raceInterval = 32
+    /// The time after which the fastest voters are late with a large record, in addition to the round trips.
+    private static let largeHedgeDelay = Duration.milliseconds(100)
 
     private let host: HostName
     /// Reads have their own ranking, because a voter with a slow disk can win their races.
@@ -60,21 +62,27 @@ struct ThriftyRequests: Sendable {
         at now: ClockReading
     ) -> (voters: [HostName], hedgeDelay: Duration)? {
         let ranking: Ranking
+        var isLarge = false
         switch message {
         case .read:
             self.reads.requestsUntilRace -= 1
             ranking = self.reads
-        case .accept:
+        case .accept(_, _, let proposal, _):
+            isLarge = proposal.isLarge
             self.writes.requestsUntilRace -= 1
             ranking = self.writes
         default: ranking = self.writes
         }
-        let delay = ranking.hedgeDelay
+        // P18: a second copy of a large record may cost a narrow link more than it gains.
+        let delay =
+            isLarge
+            ? Self.largeHedgeDelay + view.failureDetector.quorumRoundTrip.longest * 2
+            : ranking.hedgeDelay
         // mutant p16RacesAreRepeated: false
         let isRaceDue = ranking.requestsUntilRace <= 0
         let isRace =
-            isContended || ranking.others.isEmpty || ranking.voters != view.configuration?.voters
-            || isRaceDue
+            !isLarge && (isContended || isRaceDue) || ranking.others.isEmpty
+            || ranking.voters != view.configuration?.voters
             || ranking.fastest.contains { view.failureDetector.overdue($0, at: now) >= delay }
         self.requests[attempt] = Request(
             message: message, unasked: isRace ? [] : ranking.others,
@@ -197,9 +205,11 @@ extension Outbox {
         let proposer = attempt.proposer
         let unasked = self.finishRequest(
             attempt: attempt.id, view, hasResponded: proposer.hasResponse)
-        let isUrgent = view.affectsOtherHosts(register, accepted, excluding: host)
+        // A large record has an envelope of its own, so it gains nothing by waiting.
+        let isUrgent =
+            accepted.isLarge || view.affectsOtherHosts(register, accepted, excluding: host)
         // With contention, a voter may accept a newer record before the announcement arrives.
-        let isStoredByResponders = !unasked.isEmpty && !proposer.wasRejected
+        let isStoredByResponders = (!unasked.isEmpty || accepted.isLarge) && !proposer.wasRejected
         // mutant p10Broadcast: [HostName]()
         let recipients = view.recipients(of: register, accepted, from: host)
         for other in recipients where other != host {

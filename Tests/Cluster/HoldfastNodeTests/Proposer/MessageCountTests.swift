@@ -102,7 +102,9 @@ struct MessageCountTests {
         }
     }
 
-    @Test("P15: A turn fills envelopes up to their limits", arguments: [(1, 2), (30_000, 50)])
+    @Test(
+        "P15: A turn fills envelopes up to their limits",
+        arguments: [(1, 2), (4000, 7), (30_000, 100)])
     func envelopesAreBounded(size: Int, expectedCount: Int) throws {
         let cluster = try self.rankedCluster()
         var node = try #require(cluster.hosts[self.a]?.node)

@@ -22,7 +22,8 @@ struct DistanceState: Sendable {
     struct Link: Sendable {
         let delay: Duration
         let bytesPerSecond: Int
-        /// The time at which all queued messages have been transmitted.
+        /// The times at which the queued messages of normal priority, and all of them, are transmitted.
+        var normalUntil = VirtualTime.zero
         var busyUntil = VirtualTime.zero
 
         func duration(ofBytes count: Int) -> Duration { .seconds(count) / self.bytesPerSecond }
@@ -40,6 +41,8 @@ struct DistanceState: Sendable {
 extension Simulation {
     /// The bandwidths of links in megabits per second.
     private static let bandwidths = [5, 10, 10, 100, 1000]
+    /// The bytes in a connection's buffers, which no later frame can overtake.
+    private static let bufferedBytes = 200 * 1024
     /// The number of writes to the shared entry, which bounds the length of its history.
     private static let sharedWriteLimit = 600
     /// The number of ticks within which every voter must learn a change.
@@ -50,13 +53,21 @@ extension Simulation {
     /// - Returns: The time until it arrives, or `nil` if the sender's queue is full.
     mutating func transmit(_ envelope: Envelope, _ from: Int, _ to: Int) -> Duration? {
         var link = self.distance.links[[from, to]] ?? self.makeLink(from, to)
-        let queued = max(link.busyUntil, self.now) - self.now
+        let total = max(link.busyUntil, self.now) - self.now
+        let buffered = min(total, link.duration(ofBytes: Self.bufferedBytes))
+        let queued =
+            switch envelope.priority {
+            case .lease: buffered
+            case .normal: max(buffered, max(link.normalUntil, self.now) - self.now)
+            case .bulk: total
+            }
         guard queued <= link.duration(ofBytes: Limits.peerBacklogBytes) else {
             self.log(from, "net", "  dropped, because the queue is full")
             return nil
         }
         let transmission = link.duration(ofBytes: envelope.bytes.count)
-        link.busyUntil = self.now + queued + transmission
+        if envelope.priority == .normal { link.normalUntil = self.now + queued + transmission }
+        link.busyUntil = self.now + total + transmission
         self.distance.links[[from, to]] = link
         return queued + transmission + link.delay
     }
