@@ -127,7 +127,9 @@ struct EntryTests {
             let winner = Ballot(counter: cluster.baseCounter + 5, incarnation: 1)
             cluster.inject(.nack(attempt: try attempt(), promised: winner), from: voter, to: self.a)
         }
-        cluster.run(for: .milliseconds(300))
+        cluster.run(for: .milliseconds(20))
+        cluster.loseForwardedChange(recorder, of: self.a, at: self.b)
+        cluster.run(for: .milliseconds(20))
         let minorityValue = Accepted(
             ballot: Ballot(counter: cluster.baseCounter + 4, incarnation: 1),
             value: self.record("x", version: 10, by: [1, 2, 3]).bytes)

@@ -89,7 +89,7 @@ private enum PeerMessageTag: UInt8 {
     case acceptChosen
     case clock = 48
     case forwardEntry = 64
-    case preExpire, preExpireResponse
+    case preExpire, preExpireResponse, forwardRead, forwardInquiry
     case listKeys = 80
     case listKeysResponse, listBallots, listBallotsResponse, syncRequest, syncResponse, offer,
         amnesic
@@ -139,21 +139,26 @@ extension ByteWriter {
         case .heartbeat, .heartbeatAcknowledged, .heartbeatRefused, .probe, .probeResponse,
             .preClose, .preCloseResponse:
             self.writeSessionMessage(message)
-        case .forward(let attempt, let key, let change, let above, let through):
+        case .forward(let attempt, let key, let change, let limits):
             self.writeHeader(.forward, attempt)
             self.write(key.text)
             self.write(change)
-            self.write(above)
-            self.write(through)
+            self.write(limits)
         case .forwardResponse(let attempt, let outcome):
             self.writeHeader(.forwardResponse, attempt)
             self.write(outcome)
-        case .forwardEntry(let attempt, let entry, let change, let above, let through):
+        case .forwardEntry(let attempt, let entry, let change, let limits):
             self.writeHeader(.forwardEntry, attempt)
             self.write(entry)
             self.write(change)
-            self.write(above)
-            self.write(through)
+            self.write(limits)
+        case .forwardRead(let attempt, let register, let limits):
+            self.writeHeader(.forwardRead, attempt)
+            self.write(register)
+            self.write(limits)
+        case .forwardInquiry(let attempt, let register):
+            self.writeHeader(.forwardInquiry, attempt)
+            self.write(register)
         case .preExpire(let attempt, let entry, let token):
             self.writeHeader(.preExpire, attempt)
             self.write(entry)
@@ -335,6 +340,12 @@ extension ByteWriter {
         }
     }
 
+    private mutating func write(_ limits: ForwardLimits) {
+        self.write(limits.above)
+        self.write(limits.through)
+        self.write(UInt32(clamping: limits.timeout.wholeNanoseconds / 1_000_000))
+    }
+
     private mutating func write(_ outcome: ForwardedChangeOutcome) {
         switch outcome {
         case .chosen(let accepted):
@@ -345,6 +356,11 @@ extension ByteWriter {
             self.write(refusal.rawValue)
             self.write(accepted) { $0.write($1) }
         case .notProposed: self.write(UInt8(3))
+        case .overwritten(let accepted):
+            self.write(UInt8(5))
+            self.write(accepted)
+        case .queued: self.write(UInt8(6))
+        case .unknown: self.write(UInt8(7))
         case .refusedEntry(let refusal, let accepted):
             self.write(UInt8(4))
             self.write(refusal.rawValue)
@@ -390,13 +406,18 @@ extension ByteReader {
         case .forward:
             return .forward(
                 attempt: try self.integer(), try self.key(), try self.keyChange(),
-                above: try self.integer(), through: try self.integer())
+                try self.forwardLimits())
         case .forwardResponse:
             return .forwardResponse(attempt: try self.integer(), try self.forwardOutcome())
         case .forwardEntry:
             return .forwardEntry(
                 attempt: try self.integer(), try self.entry(), try self.entryChange(),
-                above: try self.integer(), through: try self.integer())
+                try self.forwardLimits())
+        case .forwardRead:
+            return .forwardRead(
+                attempt: try self.integer(), try self.register(), try self.forwardLimits())
+        case .forwardInquiry:
+            return .forwardInquiry(attempt: try self.integer(), try self.register())
         case .preExpire:
             return .preExpire(
                 attempt: try self.integer(), try self.entry(), try self.counter())
@@ -555,6 +576,12 @@ extension ByteReader {
         }
     }
 
+    private mutating func forwardLimits() throws(WireFormatError) -> ForwardLimits {
+        ForwardLimits(
+            above: try self.integer(), through: try self.integer(),
+            timeout: .milliseconds(try self.integer() as UInt32))
+    }
+
     private mutating func forwardOutcome() throws(WireFormatError) -> ForwardedChangeOutcome {
         switch try self.byte() {
         case 1: return .chosen(try self.accepted())
@@ -563,6 +590,9 @@ extension ByteReader {
                 try self.tag(),
                 try self.optional { (r) throws(WireFormatError) in try r.accepted() })
         case 3: return .notProposed
+        case 5: return .overwritten(try self.accepted())
+        case 6: return .queued
+        case 7: return .unknown
         case 4:
             return .refusedEntry(
                 try self.tag(),

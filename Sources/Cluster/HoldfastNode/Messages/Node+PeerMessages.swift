@@ -223,16 +223,23 @@ extension Node {
             self.reply(.preCloseResponse(attempt: attempt, isGranted), to: host)
         case .preCloseResponse(let attempt, let isGranted):
             if isGranted { self.handleClosePreVote(attempt, from: host) }
-        case .forward(let attempt, let key, let change, let above, let through):
+        case .forward(let attempt, let key, let change, let limits):
             self.handleForward(
-                .key(change), to: .key(key), from: host, watermark: watermark, attempt,
-                above: above,
-                through: through)
-        case .forwardEntry(let attempt, let entry, let change, let above, let through):
+                .key(change), to: .key(key), from: host, watermark: watermark, attempt, limits)
+        case .forwardEntry(let attempt, let entry, let change, let limits):
             self.handleForward(
                 .entry(change), to: entry.register, from: host, watermark: watermark, attempt,
-                above: above,
-                through: through)
+                limits)
+        case .forwardRead(let attempt, let register, let limits):
+            guard register.isKeyOrEntry else { return }
+            self.handleForward(
+                .rewrite, to: register, from: host, watermark: watermark, attempt, limits)
+        case .forwardInquiry(let attempt, let register):
+            let isQueued =
+                self.quorumHistory.isAvailable
+                && self.proposals.isQueued(.forwarded(host, attempt: attempt), at: register)
+            self.outbox.send(
+                .forwardResponse(attempt: attempt, isQueued ? .queued : .unknown), to: host)
         case .preExpire(let attempt, let entry, let token):
             let isGranted = !self.ttlTracker.refusesExpiry(
                 of: entry.register, token: token, accepted: self.acceptedEntry(entry.register),

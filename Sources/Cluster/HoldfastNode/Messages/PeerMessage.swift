@@ -67,15 +67,16 @@ package enum PeerMessage: Hashable, Sendable {
     case preClose(attempt: UInt64, SessionID)
     case preCloseResponse(attempt: UInt64, Bool)
 
-    /// Asks the primary to propose a key change, using only the counters in `above + 1 ... through`
-    /// (P7).
-    indirect case forward(attempt: UInt64, Key, KeyRecordChange, above: UInt64, through: UInt64)
+    /// Asks the primary to propose a key change (P7).
+    indirect case forward(attempt: UInt64, Key, KeyRecordChange, ForwardLimits)
+    /// Asks the primary to propose an entry change (P7).
+    indirect case forwardEntry(attempt: UInt64, EntryID, EntryRecordChange, ForwardLimits)
+    /// Asks the primary to write a record back, and to return it (P7).
+    indirect case forwardRead(attempt: UInt64, RegisterID, ForwardLimits)
+    /// Asks the primary whether a forwarded change is still in its queue.
+    case forwardInquiry(attempt: UInt64, RegisterID)
     indirect case forwardResponse(attempt: UInt64, ForwardedChangeOutcome)
 
-    /// Asks the primary to propose an entry change, using only the counters in
-    /// `above + 1 ... through` (P7).
-    indirect case forwardEntry(
-        attempt: UInt64, EntryID, EntryRecordChange, above: UInt64, through: UInt64)
     /// A pre-vote that asks whether the TTL of the value with this token has elapsed on the voter
     /// (C5).
     case preExpire(attempt: UInt64, EntryID, Token)
@@ -255,16 +256,37 @@ package struct BallotScanEntry: Hashable, Sendable {
     }
 }
 
+/// The bounds within which the primary may propose a forwarded change (P7).
+package struct ForwardLimits: Hashable, Sendable {
+    /// The primary uses only the counters in `above + 1 ... through`.
+    package var above: UInt64
+    package var through: UInt64
+    /// The time after which the primary starts no ballot for the change.
+    package var timeout: Duration
+
+    package init(above: UInt64, through: UInt64, timeout: Duration = .seconds(1)) {
+        (self.above, self.through) = (above, through)
+        // The wire format has whole milliseconds.
+        self.timeout = .milliseconds(UInt32(clamping: timeout.wholeNanoseconds / 1_000_000))
+    }
+}
+
 /// The primary's result for a forwarded change (P7).
 package enum ForwardedChangeOutcome: Hashable, Sendable {
     /// The change was applied, and the given record is chosen.
     case chosen(Accepted)
+    /// The change was applied in the given proposal, from which a later chosen record descends (P9).
+    case overwritten(Accepted)
     /// The key change was rejected because of the given chosen record.
     case refused(KeyRecordChange.Refusal, Accepted?)
     /// The entry change was rejected because of the given chosen record.
     case refusedEntry(EntryRecordChange.Refusal, Accepted?)
     /// The primary never proposed the change, and never will.
     case notProposed
+    /// The change is still in the primary's queue.
+    case queued
+    /// The primary does not have the change, and may have proposed it.
+    case unknown
 }
 
 /// Peer messages with the header that identifies the sender's cluster, configuration and data

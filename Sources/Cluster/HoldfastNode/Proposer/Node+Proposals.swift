@@ -100,9 +100,11 @@ extension Node {
     /// Proposes a change that another host forwarded to this host as the key's primary.
     mutating func handleForward(
         _ change: RegisterChange, to register: RegisterID, from host: HostName, watermark: UInt64,
-        _ attempt: UInt64, above: UInt64, through: UInt64
+        _ attempt: UInt64, _ limits: ForwardLimits
     ) {
-        guard self.configuration != nil, above <= through, through <= Limits.counter else {
+        guard self.configuration != nil, limits.above <= limits.through,
+            limits.through <= Limits.counter
+        else {
             return
         }
         // A change that is applied twice could undo an intervening change (P9). An agent does not
@@ -113,11 +115,11 @@ extension Node {
             watermark > self.rollbackDetector.commitNumberAtStart && self.mayVote
         // mutant p7ForwardChecksIncarnation: true
         guard isForThisIncarnation else {
-            self.outbox.send(.forwardResponse(attempt: attempt, .notProposed), to: host)
+            self.outbox.send(.forwardResponse(attempt: attempt, .unknown), to: host)
             return
         }
         let outputs = self.proposals.handleForward(
-            change, to: register, from: host, attempt, above: above, through: through,
+            change, to: register, from: host, attempt, limits,
             self.localView, &self.outbox)
         self.route(outputs)
     }

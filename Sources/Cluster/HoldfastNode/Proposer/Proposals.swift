@@ -8,7 +8,7 @@ import HoldfastSessions
 ///     submit ─▶ queued ─▶ in a ballot ──chosen──▶ finished
 ///                 ▲            │
 ///                 │            ├─ preempted or timed out: queued again
-///                 └─ reclaimed ┴─ preempted before it was proposed: forwarded to the primary (P7)
+///                 └─ reclaimed ┴─ preempted by another host: forwarded to the primary (P7)
 ///
 /// See Rystsov, "CASPaxos: Replicated State Machines without logs" (2018). This implementation also
 /// batches changes, and forwards contended changes to a primary.
@@ -25,8 +25,8 @@ struct Proposals: Sendable {
     /// The base of the randomized exponential backoff between the ballots of a register.
     private static let baseBackoff = Duration.milliseconds(5)
     private static let maximumBackoff = Duration.milliseconds(500)
-    /// The longest time for which a ballot on slow links continues beyond a user's deadline.
-    private static let maximumOverrun = Duration.seconds(3)
+    /// How long changes go to the primary after the last sign of contention, in addition to the round trips.
+    private static let contentionDuration = Duration.milliseconds(250)
     /// The idle time after which a register's failure count is reset.
     private static let failureResetInterval = Duration.seconds(5)
 
@@ -66,9 +66,10 @@ struct Proposals: Sendable {
         return []
     }
 
-    /// Returns whether a change with this origin is queued or in flight for a register.
+    /// Returns whether a change with this origin is queued, in flight or forwarded for a register.
     func isQueued(_ origin: ProposalOrigin, at register: RegisterID) -> Bool {
-        self.states[register]?.queue.contains { $0.origin == origin } ?? false
+        self.states[register]?.queue.contains { $0.origin == origin } == true
+            || self.forwards.contains(origin, at: register)
     }
 
     private func hasCapacity(_ register: RegisterID) -> Bool {
@@ -114,12 +115,25 @@ struct Proposals: Sendable {
             self.markIdle(register, view, &outbox)
             return []
         }
-        if self[index].queue.contains(where: { outbox.hasExpired($0.deadlineNanoseconds) }) {
-            let expired = self[index].removeChanges { outbox.hasExpired($0.deadlineNanoseconds) }
+        if self[index].queue.contains(where: { Self.hasExpired($0, view, outbox) }) {
+            let expired = self[index].removeChanges { Self.hasExpired($0, view, outbox) }
             return expired.map { self.failure(of: $0) } + [.resume(.start(register))]
         }
+        let isContended =
+            self[index].contention.map { !outbox.hasExpired($0.untilNanoseconds) } ?? false
+        if isContended {
+            self.forwardToPrimary(index, view, &outbox)
+            if self[index].queue.isEmpty { return self.start(register, view, &outbox) }
+        }
+        // P9 °: a local ballot replaces this host's entry among the recent writers, so it must
+        // resolve the changes that depend on that entry.
+        let unresolved = self.forwards.reclaimUnresolved(of: register, &outbox)
+        if !unresolved.isEmpty { self[index].queue.insert(contentsOf: unresolved, at: 0) }
         let newest = view.newestBallot(of: register)
-        let highest = Self.highestCounter(self[index].counter, newest: newest)
+        // The winner of the last ballot has moved on since, so the retry must overtake it.
+        let lead =
+            isContended && self[index].failures > 0 ? UInt64(2) << min(self[index].failures, 6) : 0
+        let highest = Self.highestCounter(self[index].counter, newest: newest) + lead
         // P5: peers must be able to decode this ballot and the next, which it also prepares (P6).
         guard highest < Limits.counter - 1 else {
             outbox.warnOnce(
@@ -129,7 +143,10 @@ struct Proposals: Sendable {
             return []
         }
         // A ballot writes one value of an entry, which is usually the first.
-        guard self.window.admit(register, size: self[index].queue[0].change.valueSize, &outbox)
+        let first = self[index].queue[0]
+        // A change that was proposed must not wait, because its outcome would become unknown.
+        let valueSize = first.firstProposed == nil ? first.change.valueSize : 0
+        guard self.window.admit(register, size: valueSize, &outbox)
         else {
             let deadline = self[index].queue.lazy.map(\.deadlineNanoseconds).min() ?? 0
             self.setRetryTimer(
@@ -166,6 +183,18 @@ struct Proposals: Sendable {
             .prepare(attempt: id, register, ballot), attempt: id, of: register,
             isContended: self[index].failures > 0, view)
         return []
+    }
+
+    /// Returns whether a change has timed out.
+    ///
+    /// One that was proposed gets a few more round trips, so that its outcome is known.
+    private static func hasExpired(_ change: PendingChange, _ view: NodeStateView, _ outbox: Outbox)
+        -> Bool
+    {
+        guard outbox.hasExpired(change.deadlineNanoseconds) else { return false }
+        guard change.firstProposed != nil, view.quorum.isAvailable else { return true }
+        return outbox.hasExpired(
+            change.deadlineNanoseconds + outbox.roundTrip.overrun.wholeNanoseconds)
     }
 
     /// Returns whether another host's ballot is known to have superseded a prepared ballot.
@@ -416,13 +445,15 @@ struct Proposals: Sendable {
             )
             switch decision {
             case .deferred: continue
-            case .applied, .alreadyApplied: results.append(.init(id: pending.id, refusal: nil))
+            case .applied, .alreadyApplied:
+                results.append(.init(id: pending.id, refusal: nil, earlier: batcher.earlier))
             case .refused(let refusal):
                 if refusal == .tooLarge {
                     outbox.warnOnce(
                         "cannot write \(register.publicName): the record exceeds a size limit")
                 }
-                results.append(.init(id: pending.id, refusal: refusal))
+                results.append(
+                    .init(id: pending.id, refusal: refusal, isInDoubt: batcher.isInDoubt))
             }
             // A rejected change may also modify the record.
             if decision == .applied || batcher.marker != nil {
@@ -479,6 +510,7 @@ struct Proposals: Sendable {
             return [.learned(register, found), .resume(.complete(register, found))]
         }
         let proposal = attempt.proposer.propose(draft.value)
+        attempt.proposal = proposal
         self[index].recordProposal(of: attempt, basedOn: found)
         outbox.sendToQuorum(
             .accept(attempt: attempt.id, register, proposal, promiseNext: true),
@@ -518,6 +550,14 @@ struct Proposals: Sendable {
             results.removeFirst()
             if let refusal = result.refusal {
                 outputs.append(.finished(change.origin, .refused(refusal, accepted)))
+            } else if let earlier = result.earlier, let accepted {
+                guard case .forwarded(let host, let attempt) = change.origin else {
+                    outputs.append(.finished(change.origin, .chosen(earlier)))
+                    continue
+                }
+                // The earlier proposal may not have been chosen itself, so no host must learn it.
+                outbox.send(.chosen(self.states.keys[index], accepted), to: host)
+                outbox.send(.forwardResponse(attempt: attempt, .overwritten(earlier)), to: host)
             } else if let accepted {
                 outputs.append(.finished(change.origin, .chosen(accepted)))
             } else {
@@ -526,6 +566,7 @@ struct Proposals: Sendable {
         }
         invariant(results.isEmpty, "P7: the changes of a ballot stay queued in their order")
         self[index].queue = remaining
+        self[index].attempt?.proposal = nil
         self.endAttempt(index, &outbox)
         outputs.append(.resume(.start(self.states.keys[index])))
         return outputs
@@ -534,6 +575,7 @@ struct Proposals: Sendable {
     private mutating func endAttempt(_ index: Index, _ outbox: inout Outbox) {
         guard let id = self[index].attemptID else { return }
         if let last = self[index].lastAttempt { self.attempts[last] = nil }
+        self[index].recordUnfinishedProposal()
         self[index].attempt = nil
         self[index].lastAttempt = id
         self[index].lastEndNanoseconds = outbox.now.clocks.monotonicNanoseconds
@@ -554,7 +596,16 @@ struct Proposals: Sendable {
             self.counterFloor = max(self.counterFloor, highest.counter)
             return self.setRetryTimer(index, after: .zero, &outbox)
         }
-        if highest != nil { self.forwardToPrimary(index, since: start, view, &outbox) }
+        // P18: a large value costs less if it is tried once more than if it is forwarded.
+        let isLarge = self[index].queue.first?.change.valueSize ?? 0 > Accepted.largeBytes
+        if highest != nil, self.states.keys[index].isKeyOrEntry,
+            !isLarge || self[index].failures > 1
+        {
+            self[index].contention = ProposerState.Contention(
+                sinceNanoseconds: start, untilNanoseconds: Self.endOfContention(outbox),
+                counter: self[index].counter)
+            self.forwardToPrimary(index, view, &outbox)
+        }
         self.retryLater(index, view, &outbox)
     }
 
@@ -578,7 +629,7 @@ struct Proposals: Sendable {
         // V11: only a user's deadline ends a ballot whose replies may be waiting for a slow store.
         let deadline = self[index].queue.filter(\.origin.isUserRequest).map(\.deadlineNanoseconds)
         // A ballot that began just before the deadline may finish, so that its outcome is known.
-        let overrun = min(outbox.roundTrip.longest * 4, Self.maximumOverrun).wholeNanoseconds
+        let overrun = outbox.roundTrip.overrun.wholeNanoseconds
         if attempt.startNanoseconds >= view.quorum.regainedAtNanoseconds,
             let delay = view.remainingDelay(
                 rounds: 2, since: attempt.startNanoseconds,
@@ -624,43 +675,55 @@ struct Proposals: Sendable {
 
     // MARK: Forwarding to the primary (P7)
 
+    private static func endOfContention(_ outbox: Outbox) -> Int64 {
+        outbox.deadline(after: Self.contentionDuration + outbox.roundTrip.shortest * 8)
+    }
+
     private mutating func forwardToPrimary(
-        _ index: Index, since start: Int64, _ view: NodeStateView, _ outbox: inout Outbox
+        _ index: Index, _ view: NodeStateView, _ outbox: inout Outbox
     ) {
-        let register = self.states.keys[index]
+        let (register, detector, now) = (
+            self.states.keys[index], view.failureDetector, outbox.now.clocks
+        )
         let primary = view.primary(of: register) {
             // mutant p14PrimaryIsResponsive: !$0.text.isEmpty
-            $0 == self.settings.host || view.failureDetector.wasReachable($0, around: start)
+            detector.overdue($0, at: now) < detector.responseTimeout(of: $0)
         }
-        guard let primary, primary != self.settings.host,
-            register.bucket == RegisterID.keyBucket || register.isEntry
+        // A primary that has yet to respond may have just failed. By the next retry, that is known.
+        guard let primary, primary != self.settings.host, let contention = self[index].contention,
+            // mutant p14PrimaryIsResponsive: contention.counter > 0
+            detector.hasMessage(from: primary, since: contention.sinceNanoseconds),
+            // P18: the response could wait behind other messages until after the deadline.
+            detector.roundTrip(to: primary)?.isCongested != true
         else { return }
-        let above = Self.highestCounter(
-            self[index].counter, newest: view.newestBallot(of: register))
+        // The primary's prepared ballot follows the newest record, and stays usable.
+        let above = max(self[index].counter, view.newestBallot(of: register)?.counter ?? 0)
         // The primary may apply the change to the cached record or a later one. If no record is
         // cached, it may apply the change to any record.
         let known = view.lastRequestMarker(of: register) ?? LastRequestMarker(lastRequest: nil)
         let queue = self[index].queue
         self[index].queue = queue.filter { change in
             !self.forwards.forward(
-                change, of: register, to: primary, above: above, known: known, view.failureDetector,
-                &outbox)
+                change, of: register, to: primary, above: above, known: known, detector, &outbox)
         }
     }
 
-    /// Queues a change that another host forwarded, limited to the given range of counters.
+    /// Queues a change that another host forwarded, within the given limits.
     mutating func handleForward(
         _ change: RegisterChange, to register: RegisterID, from host: HostName, _ attempt: UInt64,
-        above: UInt64, through: UInt64, _ view: NodeStateView, _ outbox: inout Outbox
+        _ limits: ForwardLimits, _ view: NodeStateView, _ outbox: inout Outbox
     ) -> [Output] {
-        guard self.forwards.recordReceived(attempt), self.hasCapacity(register) else { return [] }
-        self.skip(past: above, at: register)
+        guard self.forwards.recordReceived(attempt) else { return [] }
+        let origin = ProposalOrigin.forwarded(host, attempt: attempt)
+        guard self.hasCapacity(register), view.quorum.isAvailable else {
+            return [.finished(origin, .notProposed)]
+        }
+        self.skip(past: limits.above, at: register)
         self.enqueue(
             PendingChange(
-                id: outbox.nextID(), change: change,
-                origin: .forwarded(host, attempt: attempt),
-                deadlineNanoseconds: outbox.deadline(after: ForwardedChanges.timeout.scaled(by: 2)),
-                above: above, through: through),
+                id: outbox.nextID(), change: change, origin: origin,
+                deadlineNanoseconds: outbox.deadline(after: limits.timeout), above: limits.above,
+                through: limits.through),
             to: register)
         return self.start(register, view, &outbox)
     }
@@ -670,27 +733,75 @@ struct Proposals: Sendable {
         _ attempt: UInt64, _ outcome: ForwardedChangeOutcome, _ view: NodeStateView,
         _ outbox: inout Outbox
     ) -> [Output] {
+        guard let forward = self.forwards[attempt] else { return [] }
         let result: RegisterChangeOutcome
         let newest: Accepted?
         switch outcome {
-        case .chosen(let accepted): (result, newest) = (.chosen(accepted), accepted)
+        case .queued: return []
+        case .notProposed:
+            _ = self.forwards.remove(attempt, &outbox)
+            return self.proposeLocally(forward, view, &outbox)
+        case .chosen(let accepted):
+            self.recordPrimaryBallot(accepted.ballot, of: forward.register, outbox)
+            if forward.isRead, forward.change.change != .identity {
+                return self.resolve(attempt, by: accepted, view, &outbox)
+            }
+            (result, newest) = (.chosen(accepted), accepted)
+        case .unknown: return self.reclaim(attempt, view, &outbox)
+        case _ where forward.isRead: return self.reclaim(attempt, view, &outbox)
+        case .overwritten(let accepted): (result, newest) = (.chosen(accepted), nil)
         case .refused(let refusal, let accepted):
             // P9: the primary did not know that this host had already proposed the change. A voter
             // may have accepted that proposal.
-            if let change = self.forwards[attempt]?.change,
-                case .lock(_, _, .acquire) = change.origin, change.firstProposed != nil,
+            if case .lock(_, _, .acquire) = forward.change.origin,
+                forward.change.firstProposed != nil,
                 refusal != .already
             {
                 return self.reclaim(attempt, view, &outbox)
             }
             (result, newest) = (.refused(.key(refusal), accepted), accepted)
         case .refusedEntry(let refusal, let accepted):
+            if let accepted {
+                self.recordPrimaryBallot(accepted.ballot, of: forward.register, outbox)
+            }
             (result, newest) = (.refused(.entry(refusal), accepted), accepted)
-        case .notProposed: return self.reclaim(attempt, view, &outbox)
         }
-        guard let forward = self.forwards.remove(attempt, &outbox) else { return [] }
+        _ = self.forwards.remove(attempt, &outbox)
         let finished = Output.finished(forward.change.origin, result)
         return newest.map { [.learned(forward.register, $0), finished] } ?? [finished]
+    }
+
+    /// Continues to forward if the primary has run ballots for other hosts since its last response.
+    private mutating func recordPrimaryBallot(
+        _ ballot: Ballot, of register: RegisterID, _ outbox: Outbox
+    ) {
+        guard var contention = self.states[register]?.contention else { return }
+        if ballot.counter > contention.counter + 1 {
+            contention.untilNanoseconds = Self.endOfContention(outbox)
+        }
+        contention.counter = max(contention.counter, ballot.counter)
+        self.states[register]?.contention = contention
+    }
+
+    /// Finishes or restarts a change that this host has proposed, from a later chosen record (P9 °).
+    private mutating func resolve(
+        _ attempt: UInt64, by chosen: Accepted, _ view: NodeStateView, _ outbox: inout Outbox
+    ) -> [Output] {
+        guard let forward = self.forwards.remove(attempt, &outbox) else { return [] }
+        var (change, register) = (forward.change, forward.register)
+        // Only a higher ballot keeps the change's own proposals from being chosen later.
+        let resolution =
+            chosen.ballot.counter > forward.above
+            ? change.resolve(in: chosen, of: register, proposer: self.settings.incarnation)
+            : .unknown
+        switch resolution {
+        case .applied(let proposal):
+            return [.learned(register, chosen), .finished(change.origin, .chosen(proposal))]
+        case .notApplied: (change.firstProposed, change.marker, change.proposals) = (nil, nil, [])
+        case .unknown: self.states[register]?.contention = nil
+        }
+        self.enqueue(change, to: register)
+        return [.learned(register, chosen), .resume(.start(register))]
     }
 
     /// Reclaims a forwarded change if its primary is unresponsive or has timed out.
@@ -707,6 +818,13 @@ struct Proposals: Sendable {
     ) -> [Output] {
         guard let forward = self.forwards.reclaim(attempt, &outbox) else { return [] }
         self.skip(past: forward.change.above, at: forward.register)
+        return self.proposeLocally(forward, view, &outbox)
+    }
+
+    private mutating func proposeLocally(
+        _ forward: ForwardedChanges.Forward, _ view: NodeStateView, _ outbox: inout Outbox
+    ) -> [Output] {
+        self.states[forward.register]?.contention = nil
         self.enqueue(forward.change, to: forward.register)
         return self.start(forward.register, view, &outbox)
     }

@@ -105,6 +105,20 @@ enum ProposalOrigin: Equatable, Sendable {
 
 /// A change to a register that is queued or in flight.
 package struct PendingChange: Equatable, Sendable {
+    /// A ballot of this host that carried the change, and was not seen to be chosen.
+    struct Proposal: Equatable, Sendable {
+        let counter: UInt64
+        /// The proposal that applied the change, or `nil` if this ballot's record lacks the change.
+        let applied: Accepted?
+    }
+
+    /// Whether a record descends from a proposal that applied the change.
+    enum Resolution: Equatable {
+        case applied(by: Accepted)
+        case notApplied
+        case unknown
+    }
+
     let id: UInt64
     let change: RegisterChange
     let origin: ProposalOrigin
@@ -127,6 +141,30 @@ package struct PendingChange: Equatable, Sendable {
     /// Whether a record that included the change may have been deleted and garbage collected since
     /// it was proposed (M7 °).
     var mayBeCollected = false
+    /// The unfinished ballots of a change that is not idempotent, oldest first (P9 °).
+    var proposals: [Proposal] = []
+
+    /// Determines from the writers of a record whether it includes the change (P9 °).
+    ///
+    /// - Parameters:
+    ///   - found: A record of the change's register.
+    ///   - register: That register.
+    ///   - proposer: The incarnation of this host's ballots.
+    func resolve(in found: Accepted, of register: RegisterID, proposer: UInt64) -> Resolution {
+        // mutant p9NonceIsRecognized: return .unknown
+        guard let first = self.proposals.first,
+            let writers = register.isEntry
+                ? (try? EntryRecord(bytes: found.value))?.writers
+                : (try? KeyRecord(bytes: found.value))?.writers
+        else { return .unknown }
+        let last = writers.lastCounter(of: proposer)
+        if last.isExact, let proposal = self.proposals.first(where: { $0.counter == last.counter })
+        {
+            return proposal.applied.map(Resolution.applied) ?? .notApplied
+        }
+        // The primary of a reclaimed change may have applied it in a ballot of its own.
+        return last.counter < first.counter && !self.wasForwarded ? .notApplied : .unknown
+    }
 
     /// Records that the change is proposed at `ballot`, applied to a record with the given marker.
     mutating func recordProposal(at ballot: Ballot, marker found: LastRequestMarker?) {
@@ -193,6 +231,8 @@ struct ProposerState: Equatable, Sendable {
         ///
         /// They have the order of the queue.
         var results: [ChangeResult] = []
+        /// The proposed record, from the start of the accept phase until it is chosen.
+        var proposal: Accepted?
         /// The prepared ballot that the attempt uses, if it skips the prepare phase (P6).
         let prepared: PreparedBallot?
         /// The monotonic time at which the attempt started.
@@ -210,6 +250,20 @@ struct ProposerState: Equatable, Sendable {
         let id: UInt64
         /// The reason why the change was rejected, or `nil` if the proposed value includes it.
         let refusal: RegisterChangeRefusal?
+        /// The earlier proposal that applied the change, if later changes have followed it.
+        var earlier: Accepted?
+        /// Whether the change is rejected although an earlier proposal may have applied it.
+        var isInDoubt = false
+    }
+
+    /// The evidence that other hosts are changing the register, so that changes go to its primary (P7).
+    struct Contention: Equatable, Sendable {
+        /// The monotonic time at which the ballot that was preempted began.
+        let sinceNanoseconds: Int64
+        /// The monotonic time after which this host proposes its changes itself again.
+        var untilNanoseconds: Int64
+        /// The highest counter that was seen to win.
+        var counter: UInt64
     }
 
     var queue: [PendingChange] = []
@@ -223,6 +277,7 @@ struct ProposerState: Equatable, Sendable {
     /// The highest ballot counter that this host has seen for the register (P7).
     var counter: UInt64 = 0
     var failures = 0
+    var contention: Contention?
     /// The monotonic time at which the last attempt ended.
     var lastEndNanoseconds: Int64 = 0
     /// The monotonic time at which another host last read the register.
@@ -259,6 +314,22 @@ struct ProposerState: Equatable, Sendable {
     func isContended(_ proposal: Accepted, over found: Accepted?, at now: ClockReading) -> Bool {
         self.failures > 0 || self.lastPeerReadNanoseconds > now.monotonicNanoseconds - 1_000_000_000
             || found.map { $0.ballot.incarnation != proposal.ballot.incarnation } ?? false
+    }
+
+    /// Notes in each of its changes what the unfinished proposal did with it (P9 °).
+    mutating func recordUnfinishedProposal() {
+        guard self.isInFlight, let proposal = self.inFlight[0].proposal else { return }
+        let results = Dictionary(uniqueKeysWithValues: self.inFlight[0].results.map { ($0.id, $0) })
+        for position in self.queue.indices {
+            let pending = self.queue[position]
+            guard pending.firstProposed != nil, !pending.change.isIdempotent,
+                let result = results[pending.id], !result.isInDoubt
+            else { continue }
+            self.queue[position].proposals.append(
+                PendingChange.Proposal(
+                    counter: proposal.ballot.counter,
+                    applied: result.refusal == nil ? result.earlier ?? proposal : nil))
+        }
     }
 
     /// Records that `attempt` proposes a value that is derived from `found`.

@@ -66,6 +66,10 @@ package struct RegisterChangeBatcher {
     /// The last request of the record that the latest `add` changed, or `nil` if it changed none
     /// (P9 °).
     private(set) var marker: LastRequestMarker?
+    /// The earlier proposal that applied the change of the latest `add`, if later changes have followed it.
+    private(set) var earlier: Accepted?
+    /// Whether the latest `add` answered a change without knowing if an earlier proposal applied it.
+    private(set) var isInDoubt = false
     /// The first rule of jobs, locks, values or schedules that a change in this batch broke.
     package private(set) var violation: InvariantViolation?
 
@@ -159,7 +163,7 @@ package struct RegisterChangeBatcher {
         _ pending: PendingChange, isClosed: (SessionID) -> Bool,
         isOver: (EntryBoundKeyHolding) -> Bool = { _ in false }
     ) -> Decision {
-        self.marker = nil
+        (self.marker, self.earlier, self.isInDoubt) = (nil, nil, false)
         let decision = self.evaluate(pending, isClosed: isClosed, isOver: isOver)
         invariant(
             decision == .deferred
@@ -304,11 +308,21 @@ package struct RegisterChangeBatcher {
                 pending.marker.map { $0.lastRequest == record?.lastRequest } ?? false
             // mutant p9RetryMayBeUnknown: false
             if !change.isSafeToRepeat, !isUntouched, let found = self.found, found.ballot >= first {
-                if let refusal = Self.refusalIfAlreadySatisfied(change, record, isClosed) {
-                    return .refused(.key(refusal))
+                switch pending.resolve(
+                    in: found, of: self.register, proposer: self.ballot.incarnation)
+                {
+                case .applied(let proposal):
+                    self.earlier = proposal
+                    return .alreadyApplied
+                case .notApplied: break
+                case .unknown:
+                    self.isInDoubt = true
+                    if let refusal = Self.refusalIfAlreadySatisfied(change, record, isClosed) {
+                        return .refused(.key(refusal))
+                    }
+                    self.indeterminate.append(pending.id)
+                    return .deferred
                 }
-                self.indeterminate.append(pending.id)
-                return .deferred
             }
         }
         let result = change.apply(
@@ -318,7 +332,11 @@ package struct RegisterChangeBatcher {
         case .needsCounter(let above):
             self.needsCounterAbove = above
             return .deferred
-        case .write(let next):
+        case .write(var next):
+            if let writers = record?.writers, writers != next.writers { next.writers = writers }
+            if !change.isSafeToRepeat {
+                next.writers.record(self.ballot.incarnation, counter: self.ballot.counter)
+            }
             // One ballot can carry thousands of lock changes, so each change is validated without
             // encoding the record. `LockChange` limits the number of holders and waiters.
             let bytes: [UInt8]? = if case .lock = change { nil } else { next.bytes }
@@ -416,17 +434,26 @@ package struct RegisterChangeBatcher {
         }
         // mutant p9RetryMayBeUnknown: false
         if let first = pending.firstProposed, let found = self.found, found.ballot >= first,
-            let request = change.request,
-            // P9 °: the record stores the nonces of its latest changes, which resolves most
-            // retries.
-            record.map({ $0.provesNotApplied(request, since: pending.lowestVersion(before: $0)) })
-                != true
+            let request = change.request
         {
-            self.indeterminate.append(pending.id)
-            return .deferred
+            switch pending.resolve(in: found, of: self.register, proposer: self.ballot.incarnation)
+            {
+            case .applied(let proposal):
+                (self.earlier, self.isValueObserved) = (proposal, true)
+                return .alreadyApplied
+            case .notApplied: break
+            case .unknown:
+                // P9 °: the nonces of the latest changes resolve most changes that were reclaimed.
+                let version = record.map(pending.lowestVersion) ?? 0
+                guard record?.provesNotApplied(request, since: version) == true else {
+                    self.indeterminate.append(pending.id)
+                    return .deferred
+                }
+            }
         }
         let result = change.apply(
-            to: record, counter: self.ballot.counter, isClosed: isClosed, hasEnded: isOver)
+            to: record, counter: self.ballot.counter, proposer: self.ballot.incarnation,
+            isClosed: isClosed, hasEnded: isOver)
         switch result {
         case .keep(let refusal):
             self.isValueObserved = true

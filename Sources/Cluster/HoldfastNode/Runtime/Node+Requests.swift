@@ -155,7 +155,7 @@ extension Node {
         case .refused, .unknown:
             // The originating host reclaims the change, and learns the outcome by proposing with a
             // higher counter (P7 °).
-            break
+            self.outbox.send(.forwardResponse(attempt: attempt, .unknown), to: host)
         }
     }
 

@@ -36,9 +36,13 @@ struct NodeStateView {
     ///
     /// Safety does not depend on this choice (P7).
     ///
-    /// The choice uses rendezvous hashing (Thaler and Ravishankar, 1998).
+    /// The choice uses rendezvous hashing (Thaler and Ravishankar, 1998) among the voters that are
+    /// not much farther from a majority than the best one.
     func primary(of register: RegisterID, where isAlive: (HostName) -> Bool) -> HostName? {
-        self.configuration?.voters.map(\.host).filter(isAlive).max {
+        let voters = self.configuration?.voters.map(\.host).filter(isAlive) ?? []
+        let distances = voters.map(self.failureDetector.quorumDistance)
+        let limit = (distances.min() ?? .zero) * 2 + .milliseconds(20)
+        return zip(voters, distances).filter { $1 <= limit }.map(\.0).max {
             (StableHash.of(register.key, $0.text), $0) < (StableHash.of(register.key, $1.text), $1)
         }
     }

@@ -10,6 +10,9 @@ struct RoundTrip: Equatable, Sendable {
     /// The time that messages currently spend in queues.
     var backlog: Duration { self.longest - self.shortest }
 
+    /// The time for which a change may continue beyond its deadline, so that its outcome is known.
+    var overrun: Duration { min(self.longest * 8, .seconds(3)) }
+
     /// Whether more data is being sent than the link can carry.
     var isCongested: Bool { self.backlog > .milliseconds(150) }
 }

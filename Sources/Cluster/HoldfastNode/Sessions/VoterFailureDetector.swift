@@ -153,13 +153,9 @@ struct VoterFailureDetector: Sendable {
             ?? .zero
     }
 
-    /// Returns whether a message from `host` arrived after `time`, or at most one response timeout
-    /// before it.
-    ///
-    /// `time` is in monotonic nanoseconds.
-    func wasReachable(_ host: HostName, around time: Int64) -> Bool {
-        self.peers[host]?.lastMessageNanoseconds ?? .min
-            >= time - self.responseTimeout(of: host).wholeNanoseconds
+    /// Returns whether a message from `host` has arrived since the monotonic time `nanoseconds`.
+    func hasMessage(from host: HostName, since nanoseconds: Int64) -> Bool {
+        self.peers[host]?.lastMessageNanoseconds ?? .min >= nanoseconds
     }
 
     /// Returns how much longer to wait for the remaining voters after a majority has responded.
@@ -184,7 +180,8 @@ extension PeerMessage {
     /// Whether a healthy voter responds to this message promptly.
     var expectsResponse: Bool {
         switch self {
-        case .prepare, .accept, .read, .heartbeat, .probe, .preClose, .preExpire: true
+        case .prepare, .accept, .read, .heartbeat, .probe, .preClose, .preExpire, .forwardInquiry:
+            true
         default: false
         }
     }

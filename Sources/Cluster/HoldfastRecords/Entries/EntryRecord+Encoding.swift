@@ -11,6 +11,7 @@ extension EntryRecord {
         var modifiedAt = WallTime(milliseconds: 0)
         var deletionCause: EntryDeletionCause?
         var recentRequests: [Nonce] = []
+        var writers = RecentWriters()
     }
 
     /// Nonempty bindings, with the size of their encoding.
@@ -25,7 +26,7 @@ extension EntryRecord {
         }
     }
 
-    private static let format: UInt8 = 1
+    private static let format: UInt8 = 2
     /// The size of bindings whose four optional fields are all absent.
     private static let emptyBindingsSize = 4
 
@@ -34,13 +35,15 @@ extension EntryRecord {
             Fields(
                 token: self.token, version: self.version, value: self.value,
                 bindings: self.bindings, fence: self.fence, modifiedAt: self.modifiedAt,
-                deletionCause: self.deletionCause, recentRequests: self.recentRequests)
+                deletionCause: self.deletionCause, recentRequests: self.recentRequests,
+                writers: self.writers)
         }
         set { self = EntryRecord(newValue) }
     }
 
     init(_ fields: Fields) {
-        var out = ByteWriter(reserving: 192 + (fields.value?.count ?? 0))
+        var out = ByteWriter(
+            reserving: 192 + 16 * fields.writers.writes.count + (fields.value?.count ?? 0))
         out.write(Self.format)
         out.write(fields.token)
         out.write(fields.version)
@@ -52,6 +55,7 @@ extension EntryRecord {
         out.write(fields.modifiedAt.milliseconds)
         out.write(fields.deletionCause) { $0.write($1.rawValue) }
         out.write(list: fields.recentRequests) { $0.write($1) }
+        out.write(fields.writers)
         self.bytes = out.bytes
     }
 
@@ -80,6 +84,7 @@ extension EntryRecord {
         _ = (try input.integer(Token.self), try input.wallTime())
         if try input.bool() { _ = try input.tag(EntryDeletionCause.self) }
         _ = try input.raw(count: 16 * (try input.count(limit: Self.recentRequestLimit)))
+        _ = try input.raw(count: 16 * (try input.count(limit: RecentWriters.limit)))
         try input.finish()
         self.bytes = bytes
     }
@@ -103,9 +108,20 @@ extension EntryRecord {
     var causeOffset: Int { self.fenceOffset + 16 }
 
     var requestOffsets: StrideTo<Int> {
+        let range = self.requestRange
+        return stride(from: range.lowerBound, to: range.upperBound, by: 16)
+    }
+
+    var writerOffsets: StrideTo<Int> {
+        stride(
+            from: self.blob(at: self.requestRange.upperBound).lowerBound, to: self.bytes.count,
+            by: 16)
+    }
+
+    private var requestRange: Range<Int> {
         let cause = self.causeOffset
-        let start = self.blob(at: cause + 1 + Int(self.bytes[cause])).lowerBound
-        return stride(from: start, to: self.bytes.count, by: 16)
+        let list = self.blob(at: cause + 1 + Int(self.bytes[cause]))
+        return list.lowerBound..<list.lowerBound + 16 * list.count
     }
 
     /// Returns the range that starts after the varint at `offset` and has that length.

@@ -78,6 +78,19 @@ package struct EntryRecord: Hashable, Sendable {
         set { self.fields.recentRequests = newValue }
     }
 
+    /// The proposers of the latest user requests (P9).
+    package var writers: RecentWriters {
+        get {
+            var writers = RecentWriters()
+            for offset in self.writerOffsets {
+                writers.writes.append(
+                    .init(proposer: self.word(at: offset), counter: self.word(at: offset + 8)))
+            }
+            return writers
+        }
+        set { self.fields.writers = newValue }
+    }
+
     /// Whether the record is a tombstone that can be garbage collected without losing information
     /// (X2).
     package var isEmpty: Bool {
@@ -103,10 +116,14 @@ package struct EntryRecord: Hashable, Sendable {
     }
 
     /// Sets or deletes the value, with the ballot's counter as the new token.
+    ///
+    /// `proposer` is the ballot's incarnation, or `nil` if no user requested the change.
     mutating func update(
         to value: [UInt8]?, _ bindings: EntryLifetimeBindings, token: Token, by request: Nonce,
-        at time: WallTime, deletionCause: EntryDeletionCause?
+        at time: WallTime, deletionCause: EntryDeletionCause?, proposer: UInt64? = nil
     ) {
+        var writers = self.writers
+        if let proposer { writers.record(proposer, counter: token) }
         var requests = [Nonce]()
         requests.reserveCapacity(Self.recentRequestLimit)
         requests.append(request)
@@ -117,7 +134,7 @@ package struct EntryRecord: Hashable, Sendable {
             Fields(
                 token: token, version: self.version + 1, value: value, bindings: bindings,
                 fence: self.fence, modifiedAt: time, deletionCause: deletionCause,
-                recentRequests: requests))
+                recentRequests: requests, writers: writers))
     }
 
     // The encoding is canonical, so equal records have equal bytes.

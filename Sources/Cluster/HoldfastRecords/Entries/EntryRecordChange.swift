@@ -44,11 +44,13 @@ package enum EntryRecordChange: Hashable, Sendable {
     /// - Parameters:
     ///   - record: The current record, or `nil` if the register is empty.
     ///   - counter: The counter of the ballot that would write the result.
+    ///   - proposer: The incarnation of that ballot (P9).
     ///   - isClosed: Returns whether the close of a session is known to be chosen (C1).
     ///   - hasEnded: Returns whether the end of a holding is known to be chosen (C5).
     /// - Returns: The record to propose, or the reason why the register stays unchanged.
     package func apply(
-        to record: EntryRecord?, counter: UInt64, isClosed: (SessionID) -> Bool,
+        to record: EntryRecord?, counter: UInt64, proposer: UInt64? = nil,
+        isClosed: (SessionID) -> Bool,
         hasEnded: (EntryBoundKeyHolding) -> Bool
     ) -> Result {
         var next = record ?? EntryRecord()
@@ -66,7 +68,7 @@ package enum EntryRecordChange: Hashable, Sendable {
             guard counter > next.token else { return .needsCounter(above: next.token) }
             next.update(
                 to: put.value, put.bindings, token: counter, by: request, at: put.at,
-                deletionCause: nil)
+                deletionCause: nil, proposer: proposer)
             next.fence = max(put.resetsFence ? 0 : next.fence, put.fence ?? 0)
             return .write(next, nil)
         case .delete(let deletion, let request):
@@ -76,7 +78,7 @@ package enum EntryRecordChange: Hashable, Sendable {
             guard counter > next.token else { return .needsCounter(above: next.token) }
             next.update(
                 to: nil, EntryLifetimeBindings(), token: counter, by: request, at: deletion.at,
-                deletionCause: .deleted)
+                deletionCause: .deleted, proposer: proposer)
             next.fence = max(next.fence, deletion.fence ?? 0)
             return .write(next, nil)
         case .expire(let token, let cause, let time):

@@ -4,7 +4,7 @@ package import HoldfastCore
 ///
 /// A host that finds an unknown format does not interpret the record, and applies no change to it.
 extension KeyRecord {
-    private static let format: UInt8 = 9
+    private static let format: UInt8 = 10
 
     package var bytes: [UInt8] {
         var out = ByteWriter(reserving: 256)
@@ -26,6 +26,7 @@ extension KeyRecord {
         out.write(self.queuePause) { $0.write($1) }
         out.write(self.hostFailures)
         out.writeVarint(self.definitionToken)
+        out.write(self.writers)
         return out.bytes
     }
 
@@ -56,7 +57,7 @@ extension KeyRecord {
             try r.wallTime()
         }
         self.idleReason = try input.tag(JobIdleReason.self)
-        self.lastRequest = try input.optional { (r) throws(WireFormatError) in
+        let lastRequest = try input.optional { (r) throws(WireFormatError) in
             try r.identifier()
         }
         self.lock = try input.optional { (r) throws(WireFormatError) in try r.lockState() }
@@ -65,6 +66,7 @@ extension KeyRecord {
         self.queuePause = try input.optional { (r) throws(WireFormatError) in try r.pause() }
         self.hostFailures = try input.hostFailures()
         self.definitionToken = try input.varint()
+        self.requests = Requests(lastRequest, try input.recentWriters())
         try input.finish()
     }
 }

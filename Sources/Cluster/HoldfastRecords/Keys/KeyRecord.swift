@@ -26,7 +26,16 @@ package struct KeyRecord: Hashable, Sendable {
     package var recentExitTimes: [WallTime] = []
     /// The nonce of the latest user request, which lets a retry detect that it already succeeded
     /// (P9).
-    package var lastRequest: Nonce?
+    package var lastRequest: Nonce? {
+        get { self.requests?.last }
+        set { self.requests = Requests(newValue, self.writers) }
+    }
+    /// The proposers of the latest user requests (P9).
+    package var writers: RecentWriters {
+        get { self.requests?.writers ?? RecentWriters() }
+        set { self.requests = Requests(self.lastRequest, newValue) }
+    }
+    @Indirect var requests: Requests?
     package var idleReason: JobIdleReason = .none
     /// The number of consecutive runs that were lost with their host soon after they started (C12).
     package var losses: UInt8 = 0
@@ -62,6 +71,17 @@ package struct KeyRecord: Hashable, Sendable {
         init?(_ destination: HostName?, _ queuePause: SchedulePause?) {
             guard destination != nil || queuePause != nil else { return nil }
             (self.destination, self.queuePause) = (destination, queuePause)
+        }
+    }
+
+    /// The traces of user requests, which share one box because a lock has none.
+    struct Requests: Hashable, Sendable {
+        let last: Nonce?
+        let writers: RecentWriters
+
+        init?(_ last: Nonce?, _ writers: RecentWriters) {
+            guard last != nil || !writers.writes.isEmpty else { return nil }
+            (self.last, self.writers) = (last, writers)
         }
     }
 

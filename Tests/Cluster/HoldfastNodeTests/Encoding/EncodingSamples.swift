@@ -225,8 +225,11 @@ enum EncodingSamples {
         epoch: 3, nonce: nonce, agentNumber: 2, sequence: 99, leaseDuration: .seconds(6))
 
     static let messages =
-        registerMessages + changes.map { .forward(attempt: 16, key, $0, above: 17, through: 18) }
-        + entryChanges.map { .forwardEntry(attempt: 20, entry, $0, above: 21, through: 22) }
+        registerMessages
+        + changes.map { .forward(attempt: 16, key, $0, ForwardLimits(above: 17, through: 18)) }
+        + entryChanges.map {
+            .forwardEntry(attempt: 20, entry, $0, ForwardLimits(above: 21, through: 22))
+        }
         + otherMessages + versionMessages
 
     private static let registerMessages: [PeerMessage] =
@@ -249,6 +252,10 @@ enum EncodingSamples {
             .preCloseResponse(attempt: 14, true), .preCloseResponse(attempt: 14, false),
             .forwardResponse(attempt: 15, .chosen(accepted)),
             .forwardResponse(attempt: 15, .notProposed),
+            .forwardResponse(attempt: 15, .overwritten(accepted)),
+            .forwardResponse(attempt: 15, .queued), .forwardResponse(attempt: 15, .unknown),
+            .forwardRead(attempt: 15, register, ForwardLimits(above: 3, through: 1003)),
+            .forwardInquiry(attempt: 15, register),
             .forwardResponse(attempt: 15, .refused(.held, nil)),
             .forwardResponse(attempt: 15, .refused(.running, accepted)),
             .relay([]), .relay([0, 255]), .watermarkRequest(attempt: 19),

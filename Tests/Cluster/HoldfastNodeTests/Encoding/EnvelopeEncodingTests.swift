@@ -208,7 +208,9 @@ struct EnvelopeEncodingTests {
         ])
     func rejectsValuesThatWouldOverflow(change: KeyRecordChange) {
         #expect(
-            Self.isRejected(.forward(attempt: 1, EncodingSamples.key, change, above: 1, through: 2))
+            Self.isRejected(
+                .forward(
+                    attempt: 1, EncodingSamples.key, change, ForwardLimits(above: 1, through: 2)))
         )
     }
 

@@ -118,10 +118,10 @@ struct LockTests {
         cluster.run(for: .milliseconds(20))
         let forward = try #require(
             recorder.messages.compactMap { sent -> (attempt: UInt64, through: UInt64)? in
-                guard case .forward(let attempt, key, _, _, let through) = sent.message else {
+                guard case .forward(let attempt, key, _, let limits) = sent.message else {
                     return nil
                 }
-                return (attempt, through)
+                return (attempt, limits.through)
             }.last)
         cluster.inject(
             .forwardResponse(attempt: forward.attempt, .refused(.held, nil)), from: b, to: a)

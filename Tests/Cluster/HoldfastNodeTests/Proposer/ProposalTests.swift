@@ -50,8 +50,8 @@ struct ProposalTests {
     /// `key`.
     private func forwardedCounterLimit(_ recorder: MessageRecorder, _ key: Key) -> UInt64? {
         recorder.messages.lazy.compactMap { sent -> UInt64? in
-            guard case .forward(_, key, _, _, let through) = sent.message else { return nil }
-            return through
+            guard case .forward(_, key, _, let limits) = sent.message else { return nil }
+            return limits.through
         }.first
     }
 
@@ -96,7 +96,8 @@ struct ProposalTests {
         let (above, through) = (cluster.baseCounter + 40, cluster.baseCounter + 60)
         cluster.inject(
             .forward(
-                attempt: 5, key, .run(self.spec, request: nonce), above: above, through: through),
+                attempt: 5, key, .run(self.spec, request: nonce),
+                ForwardLimits(above: above, through: through)),
             from: self.b, to: self.a)
         cluster.run(for: .milliseconds(5))
         for attempt in self.attempts(recorder, from: self.a) {
@@ -131,7 +132,9 @@ struct ProposalTests {
         // A second change starts a ballot while the first is with the primary. Its promise arrives
         // after the first change was taken back.
         _ = cluster.submit(.change(key, .declare(self.spec)), at: self.a)
-        cluster.run(for: .milliseconds(200))
+        cluster.run(for: .milliseconds(20))
+        cluster.loseForwardedChange(recorder, of: self.a, at: self.b)
+        cluster.run(for: .milliseconds(20))
         let attempt = try #require(self.attempts(recorder, from: self.a).last)
         cluster.inject(.promise(attempt: attempt, accepted: nil), from: self.b, to: self.a)
         cluster.run(for: .milliseconds(20))
@@ -155,10 +158,12 @@ struct ProposalTests {
             let winner = Ballot(counter: cluster.baseCounter + 5, incarnation: 1)
             cluster.inject(.nack(attempt: first, promised: winner), from: voter, to: self.a)
         }
-        cluster.run(for: .milliseconds(20))
+        cluster.run(for: .milliseconds(100))
         // One change is in flight when the first is taken back, and another is queued behind it.
         _ = cluster.submit(.change(key, .declare(self.spec)), at: self.a)
-        cluster.run(for: .milliseconds(170))
+        cluster.run(for: .milliseconds(20))
+        cluster.loseForwardedChange(recorder, of: self.a, at: self.b)
+        cluster.run(for: .milliseconds(20))
         let second = try #require(self.attempts(recorder, from: self.a).last)
         try #require(second != first)
         cluster.inject(.promise(attempt: second, accepted: nil), from: self.b, to: self.a)
@@ -196,7 +201,7 @@ struct ProposalTests {
         }
         cluster.run(for: .seconds(1))
         let isForwarded = recorder.messages.contains { sent in
-            if case .forward(_, key, _, _, _) = sent.message { true } else { false }
+            if case .forward(_, key, _, _) = sent.message { true } else { false }
         }
         #expect(!isForwarded)
     }

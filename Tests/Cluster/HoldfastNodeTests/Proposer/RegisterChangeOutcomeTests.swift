@@ -60,8 +60,8 @@ struct RegisterChangeOutcomeTests {
         let above = try #require(learned).counter
         let forward = PeerMessage.forward(
             attempt: 77, job,
-            .start(request: Nonce(high: 7, low: 7), at: cluster.currentTime.wall), above: above,
-            through: above + 1_000_000)
+            .start(request: Nonce(high: 7, low: 7), at: cluster.currentTime.wall),
+            ForwardLimits(above: above, through: above + 1_000_000))
         let seen = cluster.watermark(of: self.b, by: self.a)
         cluster.inject(forward, from: self.a, to: self.b, seen: seen)
         cluster.run(for: .seconds(1))
@@ -98,8 +98,8 @@ struct RegisterChangeOutcomeTests {
         let above = try #require(cluster.hosts[self.b]?.node?.learner.ballot(of: .key(job))).counter
         let start = PeerMessage.forward(
             attempt: 78, job,
-            .start(request: Nonce(high: 7, low: 8), at: cluster.currentTime.wall), above: above,
-            through: above + 1000)
+            .start(request: Nonce(high: 7, low: 8), at: cluster.currentTime.wall),
+            ForwardLimits(above: above, through: above + 1000))
         cluster.inject(start, from: self.a, to: self.b)
         cluster.run(for: .seconds(1))
         let responses = recorder.messages.filter { sent in
@@ -156,12 +156,37 @@ struct RegisterChangeOutcomeTests {
         #expect(record.lastOutcome?.termination == .exited(code: 1))
     }
 
-    @Test("P9 °: The outcome is unknown if another request has changed the record since")
-    func unknownAfterOtherRequest() throws {
+    @Test(
+        "P9 °: The writers of a record show that a request was not applied, despite other requests")
+    func retriesAfterOtherRequest() throws {
         let response = try self.preemptedStop { cluster, job in
             _ = cluster.submit(.change(job, .restart), at: self.b)
         }
-        #expect(response == .unknown)
+        guard case .chosen(let record?)? = response else {
+            Issue.record("\(response as Any)")
+            return
+        }
+        #expect(record.job?.isWanted == false && record.job?.generation == 2)
+    }
+
+    @Test("P9 °: The outcome is unknown if more agents have written since than a record lists")
+    func unknownAfterManyWriters() throws {
+        var change = PendingChange(.key(.stop(request: Nonce(high: 1, low: 1))))
+        let proposal = Accepted(ballot: Ballot(counter: 10, incarnation: 7), value: [])
+        change.proposals = [.init(counter: 10, applied: proposal)]
+        func resolve(isApplied: Bool, otherWriters: Int) -> PendingChange.Resolution {
+            var record = KeyRecord()
+            record.writers.record(7, counter: isApplied ? 10 : 5)
+            for other in 0..<UInt64(otherWriters) {
+                record.writers.record(100 + other, counter: 11 + other)
+            }
+            let found = Accepted(ballot: Ballot(counter: 99, incarnation: 1), value: record.bytes)
+            return change.resolve(in: found, of: .key(key("job")), proposer: 7)
+        }
+        #expect(resolve(isApplied: true, otherWriters: 15) == .applied(by: proposal))
+        #expect(resolve(isApplied: false, otherWriters: 15) == .notApplied)
+        #expect(resolve(isApplied: true, otherWriters: 16) == .unknown)
+        #expect(resolve(isApplied: false, otherWriters: 16) == .unknown)
     }
 
     @Test("P9: A request with a lost outcome succeeds if the record is in the requested state")

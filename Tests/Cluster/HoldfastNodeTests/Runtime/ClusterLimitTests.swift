@@ -420,7 +420,8 @@ struct ClusterLimitTests {
             Self.isReadable(
                 .forwardEntry(
                     attempt: 1, try Self.longestEntry(1),
-                    .delete(deletion, request: Nonce(high: 0, low: 1)), above: 1, through: 2)))
+                    .delete(deletion, request: Nonce(high: 0, low: 1)),
+                    ForwardLimits(above: 1, through: 2))))
         let zones = (0..<2048).map {
             TimeZoneFingerprint(name: Self.padded($0, to: Limits.keyBytes), fingerprint: 1)
         }

@@ -172,11 +172,13 @@ private struct NodeFuzzer {
         case 8..<10: return .chosen(register, accepted)
         case 10..<14:
             let change = self.random.choose(EncodingSamples.changes)
-            return .forward(attempt: attempt, target, change, above: 0, through: Limits.counter)
+            return .forward(
+                attempt: attempt, target, change, ForwardLimits(above: 0, through: Limits.counter))
         case 14..<16:
             let change = self.random.choose(EncodingSamples.entryChanges)
             return .forwardEntry(
-                attempt: attempt, EntryID(key: target), change, above: 0, through: Limits.counter)
+                attempt: attempt, EntryID(key: target), change,
+                ForwardLimits(above: 0, through: Limits.counter))
         case 16: return .configuration(self.configuration(after: host))
         default: return self.random.choose(EncodingSamples.messages)
         }

@@ -629,3 +629,19 @@ func name(_ text: String) -> HostName {
 func key(_ text: String) -> Key {
     do { return try Key(text) } catch { preconditionFailure("\(text): \(error)") }
 }
+
+extension TestCluster {
+    /// Makes `host` take back the first change that it has forwarded, as if the primary had lost it.
+    mutating func loseForwardedChange(
+        _ recorder: MessageRecorder, of host: HostName, at primary: HostName
+    ) {
+        for sent in recorder.messages where sent.from == host {
+            switch sent.message {
+            case .forward(let attempt, _, _, _), .forwardEntry(let attempt, _, _, _):
+                return self.inject(
+                    .forwardResponse(attempt: attempt, .unknown), from: primary, to: host)
+            default: continue
+            }
+        }
+    }
+}

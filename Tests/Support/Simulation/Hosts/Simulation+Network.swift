@@ -189,11 +189,15 @@ extension PeerMessage {
         case .preClose(let attempt, let session): "would close \(attempt) \(session)"
         case .preCloseResponse(let attempt, let isGranted):
             "would \(isGranted ? "" : "not ")close \(attempt)"
-        case .forward(let attempt, let key, _, let above, let through):
-            "forward \(attempt) \(key) in \(above)...\(through)"
-        case .forwardResponse(let attempt, _): "forwarded \(attempt)"
-        case .forwardEntry(let attempt, let entry, _, let above, let through):
-            "forward \(attempt) \(entry) in \(above)...\(through)"
+        case .forward(let attempt, let key, _, let limits):
+            "forward \(attempt) \(key) in \(limits.above)...\(limits.through)"
+        case .forwardEntry(let attempt, let entry, _, let limits):
+            "forward \(attempt) \(entry) in \(limits.above)...\(limits.through)"
+        case .forwardRead(let attempt, let register, let limits):
+            "forward read \(attempt) \(register) in \(limits.above)...\(limits.through)"
+        case .forwardInquiry(let attempt, _): "is \(attempt) queued"
+        case .forwardResponse(let attempt, let outcome):
+            "forwarded \(attempt): \("\(outcome)".prefix { $0 != "(" })"
         case .preExpire(let attempt, let entry, let token):
             "would expire \(attempt) \(entry) #\(token)"
         case .preExpireResponse(let attempt, let isGranted):

@@ -394,7 +394,8 @@ struct InvariantChecker: Sendable {
                 sender
             )
         case .nack, .digest, .inventory, .heartbeatRefused, .probe, .probeResponse, .preClose,
-            .preCloseResponse, .forward, .forwardResponse, .forwardEntry, .preExpire,
+            .preCloseResponse, .forward, .forwardResponse, .forwardEntry, .forwardRead,
+            .forwardInquiry, .preExpire,
             .preExpireResponse, .listKeys, .listKeysResponse, .listBallots, .syncRequest, .amnesic,
             .breakLock,
             .relay,

@@ -22,6 +22,9 @@ package struct RegisterHistory: Sendable {
     /// The chosen values, in ballot order.
     package private(set) var versions: [Version] = []
 
+    /// The values that some voter has accepted, but no majority.
+    private var unchosen: [Ballot: [UInt8]] = [:]
+
     package init() {}
 
     package var newest: Version? { self.versions.last }
@@ -48,6 +51,7 @@ package struct RegisterHistory: Sendable {
         let before = self.acceptors[vote] ?? 0
         let after = before | (1 << UInt64(voter))
         self.acceptors[vote] = after
+        self.unchosen[accepted.ballot] = after.nonzeroBitCount < majority ? accepted.value : nil
         guard before.nonzeroBitCount < majority, after.nonzeroBitCount >= majority,
             !self.isChosen(accepted.ballot)
         else { return .unchanged }
@@ -90,5 +94,23 @@ package struct RegisterHistory: Sendable {
             if let ballot, version.ballot <= ballot { return false }
         }
         return false
+    }
+
+    /// Returns whether `value` was proposed after `ballot`, and the next chosen record may descend from it (P9).
+    ///
+    /// The linearizability checks decide whether its change took effect.
+    func wasOverwritten(_ value: [UInt8], of register: RegisterID, since ballot: Ballot?) -> Bool {
+        self.unchosen.contains { proposed, candidate in
+            guard candidate == value, ballot.map({ proposed > $0 }) ?? true,
+                let next = self.versions.first(where: { $0.ballot > proposed })
+            else { return false }
+            guard register.isEntry, let old = try? EntryRecord(bytes: value),
+                let new = try? EntryRecord(bytes: next.value)
+            else { return true }
+            guard new.version >= old.version else { return false }
+            return new.recentRequest(at: Int(new.version - old.version)).map {
+                $0 == old.lastRequest
+            } ?? true
+        }
     }
 }

@@ -97,6 +97,9 @@ struct ResponseChecker: Sendable {
         let history = checker.registers[register] ?? RegisterHistory()
         guard
             history.wasNewest(value, since: request.newestBallot)
+                || value.map({
+                    history.wasOverwritten($0, of: register, since: request.newestBallot)
+                }) == true
                 || value == nil && history.wasTombstone(register, since: request.newestBallot)
         else {
             checker.fail(
