@@ -64,7 +64,7 @@ struct AlertControllerTests {
                 cache.health.status.peers = self.hosts.map {
                     .init(host: $0, sinceLastMessage: .zero)
                 }
-                cache.health.isCacheComplete = true
+                (cache.health.isCacheComplete, cache.health.knowsClusterTime) = (true, true)
                 cache.health.openSession = SessionID(host: host, epoch: 1)
                 let manager = ControllerManager(
                     .init(hookPrefix: "alerts/", temporaryPrefixes: []),

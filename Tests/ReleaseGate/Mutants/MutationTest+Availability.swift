@@ -55,7 +55,10 @@ extension MutationTest {
             Self.scenario(
                 .p14SilentPrimaryIsDropped, "two hosts contend just after the third has failed",
                 configure: { $0.entryCount = 8 }
-            ) { Self.contend(&$0, after: .zero, within: Simulation.latencyLimit) },
+            ) {
+                // A put is reclaimed only from a primary that counts as down (P14).
+                Self.contend(&$0, after: .zero, within: .seconds(1))
+            },
             Self.scenario(
                 .p14RankSkipsSilent, "the preferred host is down", configure: { $0.keyCount = 2 }
             ) { scenario in
@@ -64,7 +67,8 @@ extension MutationTest {
                 scenario.simulation.request(.drain(drained, HostRecord.Drain(until: nil)), on: 0)
                 scenario.simulation.run(for: .seconds(2))
                 scenario.simulation.hangAgent(2, for: .seconds(3))
-                scenario.simulation.run(for: .milliseconds(1200))
+                // The others leave a job to its preferred host until that host counts as down.
+                scenario.simulation.run(for: .milliseconds(1700))
                 var spec = MutationScenario.spec
                 spec.placement = Placement(prefer: [Label(name: "host", value: "h2")])
                 scenario.simulation.request(.change(key, .declare(spec)), on: 0)
@@ -80,12 +84,13 @@ extension MutationTest {
     private static func contend(
         _ scenario: inout MutationScenario, after delay: Duration, within limit: Duration
     ) {
+        let hang = limit + .milliseconds(500)
         // Each host is the primary of some entries.
         for down in 0..<3 {
             for entry in (0..<8).map(scenario.simulation.entry) {
                 // The other hosts hear from this host just before it fails.
                 _ = scenario.simulation.latency(of: .readEntry(entry, within: nil), on: down)
-                scenario.simulation.hangAgent(down, for: .milliseconds(500))
+                scenario.simulation.hangAgent(down, for: hang)
                 scenario.simulation.run(for: delay)
                 let ids = (0..<3).filter { $0 != down }.compactMap {
                     scenario.simulation.put(entry, on: $0)
@@ -93,7 +98,7 @@ extension MutationTest {
                 scenario.require("both puts get a response", within: limit) { simulation in
                     ids.allSatisfy { simulation.responses[$0] != nil }
                 }
-                scenario.simulation.run(for: .seconds(1))
+                scenario.simulation.run(for: hang + .milliseconds(500))
             }
         }
     }

@@ -8,7 +8,7 @@ extension MutationTest {
     static let membershipTests: [MutationTest] = [
         MutationTest(
             .m1FirstSuccessorStays, .scenario("a proposer dies before it learns its successor"),
-            violates: [.oneConfiguration], maxSeeds: 1, Self.proposeSecondSuccessor(_:)),
+            violates: [.oneConfiguration], maxSeeds: 20, Self.proposeSecondSuccessor(_:)),
         Self.randomized(
             .members, .m4SealedIsSilent, violates: Self.lostWriteInvariants),
         Self.randomized(
@@ -26,7 +26,7 @@ extension MutationTest {
             violates: [.oneConfiguration], maxSeeds: 1, Self.readmitReplacedDirectory(_:)),
         MutationTest(
             .m15ReplacesNamedDirectory, .scenario("two directories replace one host at once"),
-            violates: [.liveness], maxSeeds: 1, Self.replaceConcurrently(_:)),
+            violates: [.liveness], maxSeeds: 20, Self.replaceConcurrently(_:)),
         MutationTest(
             .m16PrefetchFromNextVoter,
             .scenario("a replaced voter returns, and its successor is selected"),
@@ -78,7 +78,11 @@ extension MutationTest {
     }
 
     private static func promoteAbsentSuccessor(_ seed: UInt64) -> Violation? {
-        MutationScenario.run(seed, configure: { $0.initialMemberCount = 3 }) { scenario in
+        // A jump of the cluster time would end the time in which the successor may come up.
+        let configure = { (settings: inout SimulationSettings) in
+            (settings.initialMemberCount, settings.needsSynchronizedClocks) = (3, true)
+        }
+        return MutationScenario.run(seed, configure: configure) { scenario in
             scenario.simulation.loseDisk(0)
             scenario.simulation.run(for: .seconds(8))
             scenario.simulation.admit(Self.acceptor(0), as: 0, isReplacement: true, on: 1)

@@ -53,6 +53,8 @@ package struct SimulationSettings: Sendable {
     package var distanceScenario: DistanceScenario?
     /// The only host whose wall clock is stepped, by up to decades, if there is one.
     package var hostWithWrongClock: Int?
+    /// Whether a scenario depends on wall clocks that agree.
+    package var needsSynchronizedClocks = false
     /// Whether clients also request listings of keys.
     package var listsKeys = false
     /// The maximum number of items that a node processes in one step.
@@ -90,7 +92,9 @@ package struct SimulationSettings: Sendable {
     /// Whether the wall clocks start within a second of each other, instead of two hours.
     ///
     /// Tasks fall due by the median of the clocks, which jumps when a host goes down.
-    var hasSynchronizedClocks: Bool { self.hasQueues || self.hostWithWrongClock != nil }
+    var hasSynchronizedClocks: Bool {
+        self.needsSynchronizedClocks || self.hasQueues || self.hostWithWrongClock != nil
+    }
 
     /// Returns settings whose cluster size, timers and faults are derived from `seed`.
     package static func random(seed: UInt64, faultPhase: Duration = .seconds(60)) -> Self {

@@ -77,7 +77,7 @@ struct KeyDocumentBuilder {
             document.tasks != nil || [.overdue, .notStarted].contains(document.failure?.kind)
         if let problem = (isNewToReader ? document.failure?.message : nil) ?? document.warning {
             let isRedundant =
-                reason == problem
+                reason?.hasPrefix(problem) == true
                 || document.waitCause == .noMatchingHost
                     && problem
                         == self.cache.derivedAlert(

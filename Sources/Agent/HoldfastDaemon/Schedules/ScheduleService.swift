@@ -166,6 +166,24 @@ final class ScheduleService {
                 self.respond(key, record, completion)
             case .refused(.already, let record) where change == .resume:
                 self.respond(key, record, completion)
+            case .refused(.conflict, _) where change == .resume:
+                let failure = APIFailure(
+                    status: 409, summary: "cannot resume '\(key)'",
+                    why:
+                        "the schedule is blocked, and no majority of the hosts' clocks agrees on the time",
+                    next:
+                        "start the hosts that are down, and correct the clocks that 'holdfast status' names",
+                    exit: .temporary)
+                completion(.failure(failure))
+            case .refused(.running, _) where change == .resume:
+                let failure = APIFailure(
+                    status: 409, summary: "cannot resume '\(key)'",
+                    why:
+                        "the schedule is blocked, but one of its ticks is still running, queued or held",
+                    next:
+                        "wait for that tick, or acknowledge it if 'holdfast timers' shows it as held",
+                    exit: .temporary)
+                completion(.failure(failure))
             case .refused(_, let record) where record?.lock != nil:
                 completion(.failure(.isLock("cannot \(verb) '\(key)'", key, record?.lock)))
             case .refused(_, let record) where record?.job?.spec.queue != nil:

@@ -114,8 +114,7 @@ struct ScheduleTickDocumentBuilder {
             return "paused \(until)" + (pause.note.isEmpty ? "" : ": \(pause.note)")
         }
         if self.state.decidedThrough.milliseconds > self.now.milliseconds + 60_000 {
-            return "no tick runs until after \(self.text(self.state.decidedThrough)), because the "
-                + "clocks were set back"
+            return KeyRecord.blockedText(max(self.state.decidedThrough, self.state.since))
         }
         if !self.state.queue.isEmpty { return "\(self.state.queue.count) queued" }
         return self.calendar == nil

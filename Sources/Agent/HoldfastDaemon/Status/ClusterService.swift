@@ -131,6 +131,7 @@ final class ClusterService {
     var hostDiagnosis: HostDiagnosis {
         var diagnosis = self.node.diagnosis
         diagnosis.crashes = self.hostInfo.crashHistory?.recentReasons(at: WallClock.read()) ?? []
+        diagnosis.wrongClock = self.node.cache.health.wrongClock
         diagnosis.replacementSteps = self.hostInfo.replacementSteps
         return diagnosis
     }

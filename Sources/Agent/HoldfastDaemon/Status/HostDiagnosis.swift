@@ -83,6 +83,8 @@ package struct HostDiagnosis {
     package var crashes: [String] = []
     /// Scheduled jobs that are blocked until a future time because the clock was set back.
     package var blockedSchedules: [Key] = []
+    /// The warning that this host's clock differs from the cluster time.
+    package var wrongClock: String?
     /// The jobs of the alerts whose commands keep failing.
     package var undeliveredAlerts: [Key] = []
 
@@ -130,6 +132,7 @@ package struct HostDiagnosis {
             (text(self.fullDisk) ?? self.lowDiskWarning, .diskFull),
             (text(self.stalledDisk) ?? slowWrite, .diskSlow),
             (text(self.invalidConfiguration), .invalidConfiguration),
+            (self.wrongClock, .wrongClock),
         ]
         return texts.compactMap { text, kind in text.map { HostProblem(kind, $0) } }
     }
@@ -427,8 +430,8 @@ package struct HostDiagnosis {
         return (
             "the schedule of \(key)\(others > 0 ? " and \(others) more" : "") is blocked, because "
                 + "the clock was set back",
-            "if the clock is correct now, run 'holdfast delete \(shell: key)' "
-                + "and apply the job again. 'holdfast ps --failed' lists all affected jobs."
+            "if the clock is correct now, run 'holdfast resume \(shell: key)'. "
+                + "Ticks that ran early then run again. 'holdfast ps --failed' lists all affected jobs."
         )
     }
 

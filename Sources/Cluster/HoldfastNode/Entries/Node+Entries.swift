@@ -230,6 +230,7 @@ extension Node {
         self.replaceSourceIfDown()
         self.recordInterruptionIfAny()
         self.reportMissedChanges()
+        self.broadcastClockIfDue()
         for host in self.hosts where host != self.settings.host {
             guard self.learner.sessions[host]?.record.isOpen == true,
                 let lastContact = self.sessionVoter.lastHeard(host)

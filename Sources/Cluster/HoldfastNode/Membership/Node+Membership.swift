@@ -63,6 +63,7 @@ extension Node {
             before == nil
             && (record.isMember ? self.membership.acceptor(of: host) == record.acceptor : isOld)
         self.updateMembers(host)
+        self.clock.recordPast(record.since)
         if !wasKnown { self.emitEvents(host, before, record) }
         if before?.drain != nil || record.drain != nil { self.updateDrains() }
         if self.outbox.timers.isSet(.reconcileVoters) {

@@ -227,7 +227,7 @@ extension ByteWriter {
             self.writeHeader(.standbyPromise, attempt)
             self.write(seesLoss)
         case .amnesic: self.write(PeerMessageTag.amnesic.rawValue)
-        case .clock(let wall, let zones, let wantsResponse):
+        case .clock(let wall, let zones, let wantsResponse, let clusterTime):
             self.write(PeerMessageTag.clock.rawValue)
             self.write(wall)
             self.write(list: zones) {
@@ -235,6 +235,7 @@ extension ByteWriter {
                 $0.write($1.fingerprint)
             }
             self.write(wantsResponse)
+            self.write(clusterTime) { $0.write($1) }
         }
     }
 
@@ -481,7 +482,8 @@ extension ByteReader {
                 try self.list(limit: TickCalendars.zonesPerMessage) { (r) throws(WireFormatError) in
                     TimeZoneFingerprint(
                         name: try r.text(limit: Limits.keyBytes), fingerprint: try r.integer())
-                }, wantsResponse: try self.bool())
+                }, wantsResponse: try self.bool(),
+                clusterTime: try self.optional { (r) throws(WireFormatError) in try r.wallTime() })
         case .heartbeat, .heartbeatAcknowledged, .heartbeatRefused, .probe, .probeResponse,
             .preClose, .preCloseResponse:
             return try self.sessionMessage(kind)

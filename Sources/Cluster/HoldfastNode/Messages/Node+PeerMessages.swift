@@ -261,8 +261,9 @@ extension Node {
         // `receive` handles these messages for other hosts.
         case .standbyPromise: break
         case .amnesic: self.voterChange.recordAmnesia(self.membership.acceptor, of: host)
-        case .clock(let wall, let zones, let wantsResponse):
-            self.handleClock(wall, zones, wantsResponse: wantsResponse, from: host)
+        case .clock(let wall, let zones, let wantsResponse, let clusterTime):
+            self.handleClock(
+                wall, clusterTime: clusterTime, zones, wantsResponse: wantsResponse, from: host)
         case .listKeys(let attempt, let last):
             self.handleListKeys(attempt, after: last, from: host)
         case .listKeysResponse(let attempt, let keys, let isLast):

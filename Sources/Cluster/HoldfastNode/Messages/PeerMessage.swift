@@ -153,8 +153,9 @@ package enum PeerMessage: Hashable, Sendable {
 
     /// Reports the sender's wall clock and the fingerprints of its time zones.
     ///
-    /// Only schedules use them.
-    case clock(WallTime, [TimeZoneFingerprint], wantsResponse: Bool)
+    /// `clusterTime` is the sender's cluster time, once it is established (C7).
+    indirect case clock(
+        WallTime, [TimeZoneFingerprint], wantsResponse: Bool, clusterTime: WallTime? = nil)
 }
 
 /// A host's knowledge of its cluster's external store.

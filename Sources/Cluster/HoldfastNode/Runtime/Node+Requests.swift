@@ -33,6 +33,8 @@ extension Node {
             self.declareScheduled(.declare(spec), key, id)
         case .change(let key, .update(let update)) where update.spec?.schedule != nil:
             self.declareScheduled(.update(update), key, id)
+        case .change(let key, .schedule(.resume)):
+            self.declareScheduled(.schedule(.resume), key, id)
         case .change(let key, let change): self.submit(change, of: key, for: id)
         case .readEntry(let entry, let timeout):
             // mutant p10ReadsBypassCache:
@@ -80,8 +82,14 @@ extension Node {
 
     mutating func submit(_ change: RequestedJobChange, of key: Key, for id: RequestID) {
         let nonce = self.outbox.randomness.nextIdentifier()
+        var keyChange = change.keyChange(nonce, at: self.wall)
+        if case .schedule(.resume(_, let now, _)) = keyChange {
+            keyChange = .schedule(
+                .resume(
+                    request: nonce, at: now, isTimeConfirmed: self.clock.isConfirmed(at: self.now)))
+        }
         self.submit(
-            .key(change.keyChange(nonce, at: self.wall)), to: .key(key), for: .request(id),
+            .key(keyChange), to: .key(key), for: .request(id),
             within: self.requestTimeout)
     }
 

@@ -38,6 +38,7 @@ extension Node {
         self.admissions.didJoin(configuration, &self.outbox)
         if self.rollbackDetector.start(configuration, &self.outbox) { self.didStartVoting() }
         self.resyncCache()
+        self.startClockExchange()
         self.outbox.setTimer(
             .digest, after: self.outbox.randomness.duration(upTo: .milliseconds(300)))
         self.outbox.setTimer(.readUnlearned, after: .milliseconds(300))

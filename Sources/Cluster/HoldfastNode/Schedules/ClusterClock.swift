@@ -1,11 +1,11 @@
 import HoldfastCore
 import HoldfastRecords
 
-/// Computes the cluster time, which is the median of the wall clocks of the reachable hosts.
+/// Computes the cluster time, which schedules use.
 ///
-/// Schedules use the cluster time. A host whose wall clock was stepped follows the other hosts,
-/// provided that a majority of clocks agree. If the clocks are evenly split, the earlier time is
-/// used so that no tick runs early.
+/// The cluster time follows the monotonic clock, and moves only as far as more than half of the known
+/// wall clocks require. With an odd number of clocks, it is therefore their median. With an even number,
+/// it is the one of the two middle clocks that is nearer to the time so far.
 ///
 /// A host that does not know the clocks of a majority neither decides ticks nor declares schedules.
 /// Safety does not depend on any clock, because each tick is decided exactly once (C7).
@@ -22,14 +22,16 @@ struct ClusterClock: Sendable {
         var action: Action
     }
 
-    /// The age at which a sample of a peer's clock is ignored.
-    private static let maximumSampleAge = Duration.seconds(10)
+    /// The difference from the cluster time above which a clock is wrong.
+    static let skewLimitMilliseconds: Int64 = 2000
+    /// The time between two broadcasts while no schedule or drain needs the cluster time.
+    private static let idleInterval = Duration.seconds(10)
     private static let peerLimit = 16
     private static let broadcastInterval = Duration.seconds(1)
     /// The number of broadcasts after which a voter sends its clock to all hosts again.
     private static let broadcastsPerRound = 30
-    /// How long a deferred request waits for the clocks of the other hosts.
-    private static let responseTimeout = Duration.seconds(1)
+    /// How long a host waits for the clocks of the others after its start, or for a deferred request.
+    private static let responseTimeout = Duration.seconds(2)
     /// The largest change of the cluster time that does not reschedule existing timers.
     private static let toleranceMilliseconds: Int64 = 100
 
@@ -49,26 +51,51 @@ struct ClusterClock: Sendable {
     /// The others hear only from it, and of two clocks either may be wrong.
     var timekeeper: HostName?
 
+    /// Whether no schedule or drain needs the cluster time, so that the clocks are compared rarely.
+    var isIdle = true
+    /// Whether the cluster has other hosts, so that the local clock alone must not move the time.
+    private var hasPeers = false
+    /// The cluster time minus the local monotonic clock in milliseconds, once it is established.
+    private var anchorMilliseconds: Int64?
+    /// Whether the anchor rests on more than the local clock, or the cluster has had no other.
+    private var isCompared = false
+    /// The same offset according to a peer, from which this host starts.
+    private var hintMilliseconds: Int64?
+    /// The latest time that the records show to have passed, from which a whole cluster starts.
+    private var recordedTime = WallTime(milliseconds: 1_577_836_800_000)
+    /// The local wall clock minus the monotonic clock at the last broadcast, in milliseconds.
+    private var broadcastOffsetMilliseconds: Int64 = 0
+    private var lastBroadcastNanoseconds = Int64.min
+
     init(settings: NodeSettings) { self.settings = settings }
 
     // MARK: Reading the cluster time
 
-    /// Returns the current cluster time.
+    /// Returns the current cluster time, or the best guess until it is established.
     func wall(at now: EventTime) -> WallTime {
         // mutant c7MedianClock: now.wall
         WallTime(
-            milliseconds: Self.uptimeMilliseconds(now) + self.medianOffsetMilliseconds(at: now))
+            milliseconds: Self.uptimeMilliseconds(now) + self.currentOffsetMilliseconds(at: now))
     }
 
-    /// Returns the later of the local wall clock and the median of the last known clocks of
-    /// `hosts`.
+    private func currentOffsetMilliseconds(at now: EventTime) -> Int64 {
+        guard self.hasPeers else { return Self.localOffsetMilliseconds(now) }
+        return self.anchorMilliseconds
+            ?? self.selectOffset(among: self.offsetsMilliseconds(at: now), at: now)
+    }
+
+    /// Whether this host has compared enough clocks since its start to know the cluster time.
+    var isEstablished: Bool { self.anchorMilliseconds != nil }
+
+    /// Returns the latest of the local wall clock, the cluster time, and the median of the last known
+    /// clocks of `hosts`.
     ///
-    /// Hosts that have since been lost decided ticks by that median (R8).
+    /// Hosts that have since been lost decided ticks by one of those (R8).
     func latestWall(among hosts: [HostName], at now: EventTime) -> WallTime {
-        let local = now.wall.milliseconds - Self.uptimeMilliseconds(now)
+        let local = Self.localOffsetMilliseconds(now)
         let clocks = (hosts.compactMap { self.peers[$0]?.offsetMilliseconds } + [local]).sorted()
-        return WallTime(
-            milliseconds: Self.uptimeMilliseconds(now) + max(local, clocks[(clocks.count - 1) / 2]))
+        let latest = max(local, clocks[(clocks.count - 1) / 2], self.anchorMilliseconds ?? .min)
+        return WallTime(milliseconds: Self.uptimeMilliseconds(now) + latest)
     }
 
     /// Returns the cluster time minus the local monotonic clock, in milliseconds.
@@ -76,45 +103,121 @@ struct ClusterClock: Sendable {
         self.wall(at: now).milliseconds - Self.uptimeMilliseconds(now)
     }
 
-    private func medianOffsetMilliseconds(at now: EventTime) -> Int64 {
-        let local = now.wall.milliseconds - Self.uptimeMilliseconds(now)
-        let oldest = now.clocks.monotonicNanoseconds - Self.maximumSampleAge.wholeNanoseconds
-        if let sample = self.timekeeper.flatMap({ self.peers[$0] }),
-            sample.receivedAtNanoseconds >= oldest
-        {
-            return sample.offsetMilliseconds
-        }
-        let clocks = (self.freshOffsetsMilliseconds(at: now) + [local]).sorted()
-        return clocks[(clocks.count - 1) / 2]
+    /// Returns the offset of the timekeeper's cluster time, if it is known.
+    private func timekeeperOffsetMilliseconds(at now: EventTime) -> Int64? {
+        guard let sample = self.timekeeper.flatMap({ self.peers[$0] }),
+            sample.receivedAtNanoseconds >= self.oldestSampleNanoseconds(at: now)
+        else { return nil }
+        return sample.offsetMilliseconds
     }
 
-    private func freshOffsetsMilliseconds(at now: EventTime) -> [Int64] {
-        let oldest = now.clocks.monotonicNanoseconds - Self.maximumSampleAge.wholeNanoseconds
-        return self.peers.values.filter { $0.receivedAtNanoseconds >= oldest }.map(
-            \.offsetMilliseconds)
+    /// Returns the offset that the cluster time should have, given the sorted offsets of the clocks.
+    private func selectOffset(among clocks: [Int64], at now: EventTime) -> Int64 {
+        if let offset = self.timekeeperOffsetMilliseconds(at: now) { return offset }
+        let (lower, upper) = (clocks[(clocks.count - 1) / 2], clocks[clocks.count / 2])
+        let anchor = self.isCompared ? self.anchorMilliseconds : nil
+        guard clocks.count > 1 else {
+            guard self.hasPeers, let anchor else { return lower }
+            return abs(lower - anchor) <= Self.skewLimitMilliseconds ? lower : anchor
+        }
+        guard let target = anchor ?? self.hintMilliseconds else {
+            // The earlier clock counts, so that no tick runs early, unless the records prove it wrong.
+            let recorded = self.recordedTime.milliseconds - Self.uptimeMilliseconds(now)
+            return lower < recorded - Self.skewLimitMilliseconds ? upper : lower
+        }
+        let isUpperNearer =
+            abs(lower - target) > max(abs(upper - target), Self.toleranceMilliseconds)
+        return isUpperNearer ? upper : lower
+    }
+
+    /// Returns the offsets of the local clock and of the recently sampled ones, in ascending order.
+    private func offsetsMilliseconds(at now: EventTime) -> [Int64] {
+        let oldest = self.oldestSampleNanoseconds(at: now)
+        var clocks = [Self.localOffsetMilliseconds(now)]
+        for peer in self.peers.values where peer.receivedAtNanoseconds >= oldest {
+            clocks.append(peer.offsetMilliseconds)
+        }
+        return clocks.sorted()
+    }
+
+    /// Returns the monotonic time before which a sample of a peer's clock is ignored.
+    private func oldestSampleNanoseconds(at now: EventTime) -> Int64 {
+        now.clocks.monotonicNanoseconds - (self.isIdle ? 25 : 10) * 1_000_000_000
     }
 
     private static func uptimeMilliseconds(_ now: EventTime) -> Int64 {
         now.clocks.monotonicNanoseconds / 1_000_000
     }
 
-    /// Returns whether enough clocks are known to compute the cluster time.
-    ///
-    /// A majority of clocks that agree is enough. If two clocks differ, either may be wrong. This
-    /// host then waits a limited time for the remaining voters, unless they are down (P14).
-    func isKnown(voterCount: Int, downCount: Int, at now: EventTime) -> Bool {
+    private static func localOffsetMilliseconds(_ now: EventTime) -> Int64 {
+        now.wall.milliseconds - Self.uptimeMilliseconds(now)
+    }
+
+    /// Returns whether the cluster time is established, and the clocks of a majority are known.
+    func isKnown(voterCount: Int, at now: EventTime) -> Bool {
         // mutant c7MedianClock: return true
-        let clocks =
-            self.freshOffsetsMilliseconds(at: now) + [
-                now.wall.milliseconds - Self.uptimeMilliseconds(now)
-            ]
-        guard clocks.count > voterCount / 2 else { return false }
-        let median = self.medianOffsetMilliseconds(at: now)
-        let agreeing = clocks.count { abs($0 - median) <= Self.toleranceMilliseconds }
-        guard clocks.count + downCount < voterCount, agreeing <= voterCount / 2 else { return true }
+        guard self.isEstablished else { return false }
+        return self.offsetsMilliseconds(at: now).count > voterCount / 2
+    }
+
+    /// Returns whether more than half of the clocks agree with the cluster time, and not just the local one.
+    func isConfirmed(at now: EventTime) -> Bool {
+        let skews = self.skews(at: now)
+        let agreeing = skews.count { abs($0.milliseconds) <= Self.skewLimitMilliseconds }
+        return agreeing * 2 > max(skews.count, self.hasPeers ? 2 : 1)
+    }
+
+    /// The state of the cluster that decides whether enough clocks are known.
+    struct Census {
+        var voterCount: Int
+        var isVoter: Bool
+        var hasPeers: Bool
+        /// The number of clocks that this host can expect, including its own.
+        var expectedCount: Int
+        /// Whether `recordedTime` reflects all records.
+        var knowsRecords: Bool
+    }
+
+    /// Moves the cluster time according to the known clocks, or establishes it if enough are known.
+    mutating func update(_ census: Census, at now: EventTime) {
+        self.hasPeers = census.hasPeers
+        let clocks = self.offsetsMilliseconds(at: now)
+        let offset = self.selectOffset(among: clocks, at: now)
+        guard self.isEstablished || self.canEstablish(offset, among: clocks, census, at: now) else {
+            return
+        }
+        self.anchorMilliseconds = offset
+        if clocks.count > 1 || !census.hasPeers { self.isCompared = true }
+    }
+
+    /// Returns whether a host that has just started has heard enough to rely on `offset`.
+    ///
+    /// If clocks differ, any of them may be wrong. The host then waits a limited time for the others.
+    private func canEstablish(
+        _ offset: Int64, among clocks: [Int64], _ census: Census, at now: EventTime
+    )
+        -> Bool
+    {
+        guard clocks.count > census.voterCount / 2, clocks.count > 1 || census.isVoter else {
+            return false
+        }
+        if self.timekeeperOffsetMilliseconds(at: now) != nil { return true }
+        let agreeing = clocks.count { abs($0 - offset) <= Self.skewLimitMilliseconds }
+        if agreeing * 2 > max(census.expectedCount, clocks.count) { return true }
+        if let hint = self.hintMilliseconds, abs(hint - offset) <= Self.skewLimitMilliseconds {
+            return true
+        }
+        // Only the records or a peer can tell which half of the clocks is right.
+        let isSplit =
+            clocks[clocks.count / 2] - clocks[(clocks.count - 1) / 2] > Self.skewLimitMilliseconds
+        guard !isSplit || census.knowsRecords || self.hintMilliseconds != nil else { return false }
+        guard clocks.count < census.expectedCount else { return true }
         guard let since = self.requestedAtNanoseconds else { return false }
         return now.clocks.monotonicNanoseconds - since >= Self.responseTimeout.wholeNanoseconds
     }
+
+    /// Notes a time that a record shows to have passed.
+    mutating func recordPast(_ time: WallTime) { self.recordedTime = max(self.recordedTime, time) }
 
     // MARK: Exchanging clock samples
 
@@ -125,38 +228,50 @@ struct ClusterClock: Sendable {
         -> Bool
     {
         guard self.peers.count >= Self.peerLimit, self.peers[host] == nil else { return true }
-        let oldest = now.clocks.monotonicNanoseconds - Self.maximumSampleAge.wholeNanoseconds
+        let oldest = self.oldestSampleNanoseconds(at: now)
         self.peers = self.peers.filter { $1.receivedAtNanoseconds >= oldest || voters.contains($0) }
         return self.peers.count < Self.peerLimit
     }
 
     /// Records a sample of a peer's wall clock, and the fingerprints of the time zones that the
     /// peer uses.
+    ///
+    /// `clusterTime` is the peer's cluster time if it is established, and `delay` is the age of both.
     mutating func record(
-        _ wall: WallTime, _ zones: [TimeZoneFingerprint], from host: HostName, at now: EventTime
+        _ wall: WallTime, clusterTime: WallTime?, delay: Duration, _ zones: [TimeZoneFingerprint],
+        from host: HostName, at now: EventTime
     ) {
-        let monotonic = now.clocks.monotonicNanoseconds
-        let oldest = monotonic - Self.maximumSampleAge.wholeNanoseconds
+        let sent = Self.uptimeMilliseconds(now) - delay.wholeNanoseconds / 1_000_000
+        if let clusterTime { self.hintMilliseconds = clusterTime.milliseconds - sent }
+        guard let time = host == self.timekeeper ? clusterTime : wall else { return }
+        let oldest = self.oldestSampleNanoseconds(at: now)
         let before = self.peers[host].flatMap { $0.receivedAtNanoseconds >= oldest ? $0 : nil }
         self.peers[host] = PeerClockSamples(
-            offsetMilliseconds: wall.milliseconds - Self.uptimeMilliseconds(now), after: before,
-            receivedAtNanoseconds: monotonic,
-            zones: zones)
+            offsetMilliseconds: time.milliseconds - sent, after: before,
+            receivedAtNanoseconds: now.clocks.monotonicNanoseconds, zones: zones)
     }
 
     /// Sends the local wall clock to `hosts` and requests their clocks.
     mutating func requestClocks(
         _ zones: [TimeZoneFingerprint], _ hosts: [HostName], _ outbox: inout Outbox
     ) {
-        // Old samples are ignored, so the wait for all clocks restarts, unless a request is already
-        // waiting.
-        let isWaiting = outbox.timers.isSet(.clockTimeout)
-        if self.requestedAtNanoseconds == nil
-            || !isWaiting && self.freshOffsetsMilliseconds(at: outbox.now).isEmpty
-        {
+        if self.requestedAtNanoseconds == nil {
             self.requestedAtNanoseconds = outbox.now.clocks.monotonicNanoseconds
         }
         self.sendClock(zones, hosts, wantsResponse: true, &outbox)
+    }
+
+    /// Returns whether the local wall clock has been stepped since the last broadcast.
+    func wasStepped(at now: EventTime) -> Bool {
+        abs(Self.localOffsetMilliseconds(now) - self.broadcastOffsetMilliseconds)
+            > Self.skewLimitMilliseconds
+    }
+
+    /// Returns whether an idle host should compare its clock with the others again.
+    func isIdleBroadcastDue(at now: EventTime) -> Bool {
+        self.wasStepped(at: now)
+            || self.lastBroadcastNanoseconds <= now.clocks.monotonicNanoseconds
+                - Self.idleInterval.wholeNanoseconds
     }
 
     /// Whether the next broadcast goes to all hosts, any of which may have to recover (R8).
@@ -171,7 +286,11 @@ struct ClusterClock: Sendable {
         _ outbox: inout Outbox
     ) -> Bool {
         self.broadcastCount += 1
-        outbox.setTimer(.clockBroadcast, after: Self.broadcastInterval)
+        self.broadcastOffsetMilliseconds = Self.localOffsetMilliseconds(outbox.now)
+        self.lastBroadcastNanoseconds = outbox.now.clocks.monotonicNanoseconds
+        if !self.isIdle || !self.isEstablished {
+            outbox.setTimer(.clockBroadcast, after: Self.broadcastInterval)
+        }
         self.sendClock(
             zones, hosts.filter { !sources.contains($0) }, wantsResponse: false, &outbox)
         self.sendClock(zones, sources, wantsResponse: true, &outbox)
@@ -190,10 +309,12 @@ struct ClusterClock: Sendable {
         _ zones: [TimeZoneFingerprint], _ hosts: [HostName], wantsResponse: Bool,
         _ outbox: inout Outbox
     ) {
-        let wall =
-            self.timekeeper == self.settings.host ? self.wall(at: outbox.now) : outbox.now.wall
+        let clusterTime = self.isCompared ? self.wall(at: outbox.now) : nil
         for host in hosts where host != self.settings.host {
-            outbox.send(.clock(wall, zones, wantsResponse: wantsResponse), to: host)
+            outbox.send(
+                .clock(
+                    outbox.now.wall, zones, wantsResponse: wantsResponse, clusterTime: clusterTime),
+                to: host)
         }
     }
 
@@ -215,7 +336,7 @@ struct ClusterClock: Sendable {
     /// Starts the timeout for deferred requests, unless it is already running.
     func startResponseTimer(_ outbox: inout Outbox) {
         guard !outbox.timers.isSet(.clockTimeout) else { return }
-        outbox.setTimer(.clockTimeout, after: Self.responseTimeout)
+        outbox.setRetryTimer(.clockTimeout, after: Self.responseTimeout)
     }
 
     /// Removes and returns as many deferred requests as one step may process.
@@ -242,10 +363,10 @@ struct ClusterClock: Sendable {
     /// Returns how far the clock of this host, and of each recently sampled peer, is ahead of the
     /// cluster time.
     func skews(at now: EventTime) -> [(host: HostName, milliseconds: Int64)] {
-        let oldest = now.clocks.monotonicNanoseconds - Self.maximumSampleAge.wholeNanoseconds
+        let oldest = self.oldestSampleNanoseconds(at: now)
         var offsets = self.peers.filter { $0.value.receivedAtNanoseconds >= oldest }.mapValues(
             \.offsetMilliseconds)
-        offsets[self.settings.host] = now.wall.milliseconds - Self.uptimeMilliseconds(now)
+        offsets[self.settings.host] = Self.localOffsetMilliseconds(now)
         let cluster = self.offsetMilliseconds(at: now)
         return offsets.sorted { $0.key < $1.key }.map { ($0.key, $0.value - cluster) }
     }
@@ -284,11 +405,7 @@ struct PeerClockSamples: Equatable, Sendable {
     /// A delayed message reports an outdated time. It must not be mistaken for a clock change,
     /// which reschedules every job. A sample that exceeds the newest by more than the maximum delay
     /// predates a backward step of the peer's clock, and is ignored.
-    var offsetMilliseconds: Int64 {
-        let newest = self.sampleMilliseconds.last ?? 0
-        return self.sampleMilliseconds.filter { $0 - newest <= Self.maximumDelayMilliseconds }.max()
-            ?? newest
-    }
+    let offsetMilliseconds: Int64
     let receivedAtNanoseconds: Int64
     /// The fingerprints of the time zone rules that the peer uses.
     let zones: [TimeZoneFingerprint]
@@ -300,6 +417,9 @@ struct PeerClockSamples: Equatable, Sendable {
     ) {
         self.sampleMilliseconds =
             (before?.sampleMilliseconds.suffix(Self.sampleLimit - 1) ?? []) + [offsetMilliseconds]
+        self.offsetMilliseconds = self.sampleMilliseconds.reduce(offsetMilliseconds) {
+            $1 - offsetMilliseconds <= Self.maximumDelayMilliseconds ? max($0, $1) : $0
+        }
         self.receivedAtNanoseconds = receivedAtNanoseconds
         self.zones = zones
     }

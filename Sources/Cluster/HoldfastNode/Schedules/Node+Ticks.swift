@@ -25,6 +25,9 @@ extension Node {
     /// Updates a key's tick calendar after its record was learned.
     mutating func updateSchedule(_ key: Key, _ record: KeyRecord) {
         let spec = record.job?.spec
+        if !self.clock.isEstablished, let state = record.schedule {
+            self.clock.recordPast(state.decidedThrough)
+        }
         if spec?.schedule != nil, self.calendars.isEmpty { self.startClockExchange() }
         self.calendars.setSchedule(key, of: spec, &self.outbox)
     }
@@ -50,11 +53,41 @@ extension Node {
 
     var wall: WallTime { self.clock.wall(at: self.now) }
 
-    var isClusterTimeKnown: Bool {
-        // A closure would capture a copy of the whole node.
-        var downCount = 0
-        for host in self.otherVoters where self.isDown(host) { downCount += 1 }
-        return self.clock.isKnown(voterCount: self.voterCount, downCount: downCount, at: self.now)
+    var isClusterTimeKnown: Bool { self.clock.isKnown(voterCount: self.voterCount, at: self.now) }
+
+    /// Recomputes the cluster time from the known clocks.
+    private mutating func updateClusterTime() {
+        guard self.configuration != nil else { return }
+        self.clock.timekeeper = self.timekeeper
+        self.clock.isIdle = self.calendars.isEmpty && !self.outbox.timers.isSet(.drainExpiry)
+        var census = ClusterClock.Census(
+            voterCount: self.voterCount, isVoter: self.isVoter, hasPeers: self.hosts.count > 1,
+            expectedCount: 1,
+            knowsRecords: false)
+        if !self.clock.isEstablished {
+            // A closure would capture a copy of the whole node.
+            for host in self.otherVoters where !self.isDown(host) { census.expectedCount += 1 }
+            // A sole voter compares its clock with those of the non-voters.
+            if self.voterCount == 1 {
+                census.expectedCount = min(self.hosts.count, self.isVoter ? 3 : 2)
+            }
+            census.knowsRecords = self.isVoter && self.isCacheComplete
+        }
+        self.clock.update(census, at: self.now)
+    }
+
+    /// Asks a host that has just been heard from for its clock, until the cluster time is established.
+    mutating func requestClockIfNeeded(of host: HostName) {
+        guard !self.clock.isEstablished, host != self.settings.host else { return }
+        self.clock.requestClocks(self.calendars.zoneFingerprints, [host], &self.outbox)
+    }
+
+    /// Compares the clocks occasionally while no broadcast is scheduled, so that a wrong one is reported.
+    mutating func broadcastClockIfDue() {
+        guard self.clock.isIdleBroadcastDue(at: self.now),
+            !self.outbox.timers.isSet(.clockBroadcast)
+        else { return }
+        self.broadcastClock()
     }
 
     /// Returns the cluster time at `now`, extrapolated from the last step, for display.
@@ -64,12 +97,17 @@ extension Node {
     }
 
     mutating func handleClock(
-        _ wall: WallTime, _ zones: [TimeZoneFingerprint], wantsResponse: Bool, from host: HostName
+        _ wall: WallTime, clusterTime: WallTime?, _ zones: [TimeZoneFingerprint],
+        wantsResponse: Bool,
+        from host: HostName
     ) {
         self.clock.timekeeper = self.timekeeper
         let voters = self.otherVoters
         if voters.contains(host) || self.clock.makeRoom(for: host, keeping: voters, at: self.now) {
-            self.clock.record(wall, zones, from: host, at: self.now)
+            let delay = (self.failureDetector.roundTrip(to: host)?.shortest ?? .zero) / 2
+            self.clock.record(
+                wall, clusterTime: clusterTime, delay: delay, zones, from: host, at: self.now)
+            self.updateClusterTime()
         }
         if wantsResponse {
             self.clock.sendClock(
@@ -80,17 +118,22 @@ extension Node {
 
     /// Broadcasts the local clock, and reschedules timers if the cluster time has changed.
     mutating func broadcastClock() {
-        guard !self.calendars.isEmpty || self.outbox.timers.isSet(.drainExpiry) else { return }
+        self.updateClusterTime()
+        self.processDeferredRequests()
         // Most non-voters need no current cluster time, so those that do ask for it.
         var hosts = self.otherVoters
         if self.isVoter {
             let replica = self.replicaHost.map { [$0] } ?? []
             hosts = self.clock.isFullBroadcastDue ? self.hosts : hosts + replica
         }
+        var sources = self.isVoter ? self.clockSources : self.otherVoters
+        // After a suspension, the old samples of the other clocks are as wrong as the local one was.
+        if self.isVoter, !self.clock.isEstablished || self.clock.wasStepped(at: self.now) {
+            sources += self.otherVoters + (self.replicaHost.map { [$0] } ?? [])
+        }
         guard
             self.clock.broadcast(
-                self.calendars.zoneFingerprints, hosts,
-                asking: self.isVoter ? self.clockSources : self.otherVoters, &self.outbox)
+                self.calendars.zoneFingerprints, hosts, asking: sources, &self.outbox)
         else { return }
         self.updateDrains()
         self.startScan(of: .schedules)
@@ -106,6 +149,7 @@ extension Node {
     /// Processes a request as soon as the cluster time is known.
     mutating func submitWhenTimeKnown(_ request: ClusterClock.DeferredRequest) {
         self.clock.enqueue(request)
+        self.updateClusterTime()
         guard !self.isClusterTimeKnown else { return self.processDeferredRequests() }
         self.clock.requestClocks(self.calendars.zoneFingerprints, self.gossipPeers, &self.outbox)
         self.clock.startResponseTimer(&self.outbox)
@@ -131,6 +175,7 @@ extension Node {
     /// The deferred requests fail if the clocks of a majority are unknown, because no majority
     /// would accept them either.
     mutating func handleClockTimeout() {
+        self.updateClusterTime()
         guard !self.isClusterTimeKnown else { return self.processDeferredRequests() }
         for request in self.clock.popAllRequests() {
             switch request.action {
@@ -140,16 +185,37 @@ extension Node {
         }
     }
 
+    /// The hosts whose clocks differ from the cluster time, each with a description and advice.
+    var wrongClocks: [(host: HostName, text: String)] {
+        guard self.clock.isEstablished else { return [] }
+        let skews = self.clock.skews(at: self.now)
+        // No clock is outvoted while only one or two are known.
+        let doubt =
+            switch skews.count {
+            case 1: " If it is right, restart the agent."
+            case 2: " If it is right, correct the other host's clock."
+            default: ""
+            }
+        return skews.filter { abs($0.milliseconds) > ClusterClock.skewLimitMilliseconds }.map {
+            let seconds = abs($0.milliseconds) / 1000
+            let size =
+                seconds < 120
+                ? "\(Double(abs($0.milliseconds) / 100) / 10) s"
+                : seconds < 172_800
+                    ? DurationFormat.format(.seconds((seconds + 30) / 60 * 60))
+                    : "\((seconds + 43_200) / 86_400) days"
+            return (
+                $0.host,
+                "the clock of \($0.host) is \(size) \($0.milliseconds < 0 ? "behind" : "ahead of") "
+                    + "the cluster time, which schedules use. Correct it there with 'chronyc makestep'.\(doubt)"
+            )
+        }
+    }
+
     /// Warnings for operators about clock skew and about missing or differing time zone rules.
     package var scheduleWarnings: [String] {
-        guard !self.calendars.isEmpty else { return [] }
-        var warnings = self.clock.skews(at: self.now).filter { abs($0.milliseconds) > 2000 }.map {
-            let seconds = Double($0.milliseconds / 100) / 10
-            let host = $0.host == self.settings.host ? "this host" : $0.host.text
-            return
-                "the clock of \(host) is \(abs(seconds)) s \(seconds < 0 ? "behind" : "ahead of") "
-                + "the cluster time, which schedules use. Correct it with 'chronyc makestep'."
-        }
+        var warnings = self.wrongClocks.map(\.text)
+        guard !self.calendars.isEmpty else { return warnings }
         warnings += self.calendars.warnings
         let others = self.clock.zoneMismatches { self.calendars.rules(of: $0)?.fingerprint }
         warnings += others.map { host, zone in

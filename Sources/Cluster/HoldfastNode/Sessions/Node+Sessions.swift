@@ -102,6 +102,7 @@ extension Node {
     mutating func handleHeartbeatAck(_ agentNumber: UInt64, _ sequence: UInt64, from host: HostName)
     {
         self.recordResponse(from: host)
+        self.requestClockIfNeeded(of: host)
         let renewal = self.session.handleHeartbeatAck(
             agentNumber, sequence, from: host, &self.outbox)
         guard renewal != .none else { return }
@@ -166,6 +167,7 @@ extension Node {
         guard host != self.settings.host || self.isMember(self.localVoter) else { return }
         let response = self.sessionVoter.receive(heartbeat, of: host, at: self.now.clocks)
         self.recordAgent(heartbeat.agentNumber, of: host)
+        self.requestClockIfNeeded(of: host)
         // D4: a host that does not vote yet still starts the lease timer, but does not respond.
         // mutant m4SealedRenewsNothing: self.rollbackDetector.mayVote
         guard self.mayVote else { return }

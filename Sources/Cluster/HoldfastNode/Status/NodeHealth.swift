@@ -50,6 +50,10 @@ package struct NodeHealth: Sendable {
     ///
     /// They are set only on request.
     package var warnings: [String] = []
+    /// The warning that this host's own clock is wrong, which is set together with `warnings`.
+    package var wrongClock: String?
+    /// Whether `clusterTime` rests on more than a guess (C7).
+    package var knowsClusterTime = true
     /// The hosts that recently sent messages from another cluster.
     ///
     /// The list is empty if this host was excluded by a recovery.
@@ -86,6 +90,7 @@ extension Node {
         health.isCacheComplete = self.isCacheComplete
         health.longestRoundTrip = self.longestRoundTrip
         health.knowsPeerLiveness = self.knowsPeerLiveness
+        health.knowsClusterTime = self.clock.isEstablished
         // Loops instead of `filter`, whose closures would each copy the whole node several times.
         for host in self.otherVoters where self.isUnresponsive(host, at: now) {
             health.unresponsive.insert(host)
@@ -101,7 +106,10 @@ extension Node {
         }
         switch detail {
         case .basic: break
-        case .warnings: health.warnings = self.scheduleWarnings
+        case .warnings:
+            health.warnings = self.scheduleWarnings
+            let host = self.settings.host
+            health.wrongClock = self.wrongClocks.first { $0.host == host }?.text
         case .recovery(let hosts):
             health.refusal =
                 self.configuration.map { self.refusal(toRecoverWithout: hosts, $0) }
@@ -123,7 +131,9 @@ extension NodeHealth {
     /// This is a best-effort leader election. Two hosts can both get `true` for a while, so use it
     /// only to avoid duplicate work.
     package func isFirstVoter(_ host: HostName, isUp: (HostName) -> Bool) -> Bool {
-        guard self.isCacheComplete, self.status.quorum.isAvailable, self.openSession != nil else {
+        guard self.isCacheComplete, self.knowsClusterTime, self.status.quorum.isAvailable,
+            self.openSession != nil
+        else {
             return false
         }
         let voters = self.status.configuration?.voters.map(\.host).sorted()

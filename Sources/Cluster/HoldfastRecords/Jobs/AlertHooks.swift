@@ -116,7 +116,7 @@ extension KeyRecord {
         return self.overdueAlert(at: now) ?? self.waitingAlert(at: now)
     }
 
-    static func blockedText(_ until: WallTime) -> String {
+    package static func blockedText(_ until: WallTime) -> String {
         "no tick runs until \(TimestampFormat.format(until, zone: .utc)), because the clock was set back"
     }
 

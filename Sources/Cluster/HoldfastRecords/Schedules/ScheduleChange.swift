@@ -14,14 +14,17 @@ package enum ScheduleChange: Hashable, Sendable {
     /// Runs the job once immediately, independently of its schedule.
     case runNow(request: Nonce, at: WallTime)
     case pause(until: WallTime?, note: String, request: Nonce, at: WallTime)
-    case resume(request: Nonce, at: WallTime)
+    /// Ends a pause, or else releases a schedule that is blocked because the clocks were set back.
+    ///
+    /// A release requires that a majority of the clocks confirms `at`, because ticks after it run again.
+    case resume(request: Nonce, at: WallTime, isTimeConfirmed: Bool = true)
     /// Acknowledges a held tick, which then runs again or is recorded as lost.
     case acknowledge(again: Bool, request: Nonce, at: WallTime)
 
     var request: Nonce? {
         switch self {
         case .declare(_, let request, _), .runNow(let request, _),
-            .pause(_, _, let request, _), .resume(let request, _),
+            .pause(_, _, let request, _), .resume(let request, _, _),
             .acknowledge(_, let request, _):
             request
         case .decideTicks: nil
@@ -69,11 +72,13 @@ package enum ScheduleChange: Hashable, Sendable {
             next.schedule?.pause = SchedulePause(since: since, until: until, note: note)
             next.lastRequest = request
             return .write(next)
-        case .resume(let request, let now):
+        case .resume(let request, let now, let isTimeConfirmed):
             guard next.isScheduled, next.schedule != nil else {
                 return .keep(Self.refusal(of: next))
             }
-            guard next.schedule?.pause(at: now) != nil else { return .keep(.already) }
+            guard next.schedule?.pause(at: now) != nil else {
+                return Self.release(next, request, at: now, isConfirmed: isTimeConfirmed)
+            }
             // Keep the pause until the ticks that were due during it are decided.
             next.schedule?.pause?.until = now
             next.lastRequest = request
@@ -88,6 +93,27 @@ package enum ScheduleChange: Hashable, Sendable {
             next.lastRequest = request
             return .write(next)
         }
+    }
+
+    /// Restarts a schedule at `now` if a clock that was ahead has decided its ticks into the future (C7).
+    private static func release(
+        _ record: KeyRecord, _ request: Nonce, at now: WallTime, isConfirmed: Bool
+    )
+        -> KeyRecordChange.Result
+    {
+        guard record.scheduleBlockedUntil(at: now) != nil, var state = record.schedule else {
+            return .keep(.already)
+        }
+        guard isConfirmed else { return .keep(.conflict) }
+        guard state.pendingTicks.isEmpty else { return .keep(.running) }
+        state.record(TickOutcome(first: now, last: now, count: 0, kind: .redefined))
+        (state.decidedThrough, state.since, state.unknownThrough, state.pause) = (
+            now, now, nil, nil
+        )
+        if let limit = record.job?.spec.schedule?.historyLimit { state.trimHistory(to: limit) }
+        var next = record
+        (next.schedule, next.lastRequest) = (state, request)
+        return .write(next)
     }
 
     private static func refusal(of record: KeyRecord) -> KeyRecordChange.Refusal {

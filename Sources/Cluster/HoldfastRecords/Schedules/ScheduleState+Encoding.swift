@@ -57,7 +57,9 @@ extension ByteWriter {
             self.writeHeader(4, request, now)
             self.write(until) { $0.write($1) }
             self.write(note)
-        case .resume(let request, let now): self.writeHeader(5, request, now)
+        case .resume(let request, let now, let isTimeConfirmed):
+            self.writeHeader(5, request, now)
+            self.write(isTimeConfirmed)
         case .acknowledge(let again, let request, let now):
             self.writeHeader(6, request, now)
             self.write(again)
@@ -144,7 +146,7 @@ extension ByteReader {
             return .pause(
                 until: try self.optional { (r) throws(WireFormatError) in try r.wallTime() },
                 note: try self.text(limit: Limits.noteBytes), request: nonce, at: now)
-        case 5: return .resume(request: nonce, at: now)
+        case 5: return .resume(request: nonce, at: now, isTimeConfirmed: try self.bool())
         case 6: return .acknowledge(again: try self.bool(), request: nonce, at: now)
         default: throw .unknown
         }

@@ -98,12 +98,15 @@ struct ResumeCommand: ParsableCommand {
         commandName: "resume",
         abstract: "Resume a paused schedule or queue.",
         discussion: """
-            The command has no effect if the schedule or queue is not paused.
+            A schedule that is not paused may be blocked, because the clocks were ahead and were \
+            then set back. The command restarts such a schedule at the current time, so ticks that \
+            ran early run again. Otherwise it has no effect.
 
             EXIT STATUS:
               0   The schedule or queue is not paused.
               4   The job or queue does not exist.
               65  The job has no schedule.
+              75  The schedule is blocked, and a tick has not finished or the clocks differ.
 
             EXAMPLES:
               # Resume a schedule.

@@ -10,6 +10,7 @@ package enum ClusterAlerts {
         case diskFull = "disk-full"
         case diskSlow = "disk-slow"
         case invalidConfiguration = "config-invalid"
+        case wrongClock = "clock-wrong"
 
         /// Returns the name of the alert about this problem, such as `.cluster/host-down/h2`.
         ///

@@ -270,7 +270,7 @@ struct ScheduleTickDocumentBuilderTests {
         once.until = Self.time(90)
         #expect(try timer(Self.makeBuilder(schedule: once)).state == .finished)
         let back = try timer(Self.makeBuilder(now: 20))
-        #expect(back.note?.hasSuffix("the clocks were set back") == true)
+        #expect(back.note?.hasSuffix("the clock was set back") == true)
     }
 
     /// Returns a document builder whose history has one run every ten seconds, with the given

@@ -262,7 +262,7 @@ enum EncodingSamples {
             .watermarkResponse(attempt: .max), .storeInquiry(attempt: 20),
             .storeInquiryResponse(attempt: 21), .standbyPromiseRequest(attempt: 22),
             .standbyPromise(attempt: 23, seesLoss: true),
-            .clock(time, [], wantsResponse: true),
+            .clock(time, [], wantsResponse: true, clusterTime: time),
             .clock(
                 time, [TimeZoneFingerprint(name: "Europe/Berlin", fingerprint: .max)],
                 wantsResponse: false),

@@ -64,7 +64,10 @@ struct DormantScheduleTests {
         var cluster = try self.cluster(tickAfter: .seconds(3600))
         var clock = try #require(cluster.hosts[self.voter]?.node).clock
         let start = cluster.currentTime
-        for number in 1...16 { clock.record(start.wall, [], from: name("h\(number)"), at: start) }
+        for number in 1...16 {
+            clock.record(
+                start.wall, clusterTime: nil, delay: .zero, [], from: name("h\(number)"), at: start)
+        }
         let hadRoom = clock.makeRoom(for: name("new"), keeping: [], at: start)
         cluster.run(for: .seconds(11))
         let hasRoom = clock.makeRoom(for: name("new"), keeping: [], at: cluster.currentTime)

@@ -115,7 +115,8 @@ struct DrainTests {
             var cluster = try TestCluster.serving()
             let (b, pinned) = (name("b"), key("pinned"))
             cluster.clockSkewMilliseconds[skewedHost] = 3_600_000
-            let now = cluster.currentTime(of: name("a")).wall
+            let local = cluster.currentTime(of: name("a"))
+            let now = try #require(cluster.hosts[name("a")]?.node?.clusterTime(at: local))
             let until = WallTime(milliseconds: now.milliseconds + 30_000)
             Self.drain(b, HostRecord.Drain(until: until), &cluster)
             Self.declare(pinned, Self.service { $0.placement = Self.pinned(b) }, &cluster)

@@ -190,10 +190,10 @@ struct TickTests {
         cluster.clockSkewMilliseconds[self.c] = 3_600_000
         cluster.run(for: .seconds(3))
         let wrong = try #require(cluster.hosts[self.c]?.node)
-        #expect(wrong.scheduleWarnings.contains { $0.contains("3600.0 s ahead of") })
+        #expect(wrong.scheduleWarnings.contains { $0.contains("1h ahead of") })
         let right = try #require(cluster.hosts[self.a]?.node)
         #expect(right.scheduleWarnings.count == 1)
-        #expect(right.scheduleWarnings.first?.hasPrefix("the clock of \(self.c) is 3") == true)
+        #expect(right.scheduleWarnings.first?.hasPrefix("the clock of \(self.c) is 1h") == true)
     }
 
     @Test("A schedule cannot be declared without the clocks of a majority")
@@ -202,6 +202,7 @@ struct TickTests {
         cluster.shouldDeliver = { envelope, _, _ in
             if case .clock = envelope.message { false } else { true }
         }
+        cluster.run(for: .seconds(26))
         #expect(
             cluster.perform(.change(self.job, .declare(Self.spec())), at: self.a) == .noQuorum)
         cluster.shouldDeliver = { _, _, _ in true }

@@ -236,13 +236,12 @@ extension EndToEndTests {
                 try cluster.retryUntilSuccess("[ $(cut -c1-4 ticks | uniq | wc -l) -gt 1 ]")
                 try clock.step(toSeconds: 0)
 
-                try cluster.wait(for: .scheduleBlocked, naming: "holdfast delete tick")
+                try cluster.wait(for: .scheduleBlocked, naming: "holdfast resume tick")
                 try cluster.expectCommand("holdfast status", status: 1)
                 #expect(try cluster.shell("holdfast ps --failed").output.contains("was set back"))
                 try cluster.expectCommand(
                     "holdfast timers --verify", status: 1, prints: "was set back")
-                try cluster.expectCommand("holdfast delete tick && rm ticks")
-                try cluster.apply(job)
+                try cluster.expectCommand("rm ticks && holdfast resume tick")
                 try cluster.retryUntilSuccess("[ -s ticks ]")
                 try cluster.requireHealth(voters: 1)
             }
@@ -257,7 +256,7 @@ extension EndToEndTests {
                 try cluster.apply("  tick: {command: ['true'], schedule: {every: 1h}}")
                 try clock.step(toSeconds: 3600)
                 try cluster.retryUntilSuccess(
-                    "holdfast status | grep 'the clock of h3 is 3.* ahead'")
+                    "holdfast status | grep 'the clock of h3 is 1h ahead'")
                 try clock.step(toSeconds: 0)
                 try cluster.retryUntilSuccess("! holdfast status | grep 'the clock of'")
             }

@@ -88,7 +88,7 @@ enum ScheduleFault: CaseIterable {
     private static func requireClockWarning(_ host: TestHost) throws {
         try MonotonicClock.wait(20, until: "\(host.name) to warn of its clock") {
             let warnings = try host.api.send(.status).warnings
-            return warnings.contains { $0.contains("the clock of this host is 3") }
+            return warnings.contains { $0.contains("the clock of \(host.name) is 1h") }
         }
     }
 }

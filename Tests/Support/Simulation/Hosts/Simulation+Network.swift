@@ -243,7 +243,7 @@ extension PeerMessage {
         case .storeInquiryResponse(let attempt): "store inquiry response \(attempt)"
         case .standbyPromiseRequest(let attempt): "promise request \(attempt)"
         case .standbyPromise(let attempt, _): "standby promise \(attempt)"
-        case .clock(let wall, _, _): "clock \(wall.milliseconds)"
+        case .clock(let wall, _, _, _): "clock \(wall.milliseconds)"
         }
     }
 }
