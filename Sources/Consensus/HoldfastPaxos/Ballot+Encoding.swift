@@ -35,6 +35,7 @@ extension ByteWriter {
             $0.write($1.time)
         }
         self.write(configuration.engine.rawValue)
+        self.write(configuration.areVotersNamed)
     }
 
     private mutating func write(_ voters: [ClusterConfiguration.Voter]) {
@@ -86,6 +87,7 @@ extension ByteReader {
                 base: try r.counter(), time: try r.wallTime())
         }
         configuration.engine = try self.tag(Engine.self)
+        configuration.areVotersNamed = try self.bool()
         return configuration
     }
 
@@ -99,7 +101,7 @@ extension ByteReader {
 }
 
 extension ClusterConfiguration {
-    private static let format: UInt8 = 3
+    private static let format: UInt8 = 4
 
     /// The encoded configuration: a format version, followed by the fields in order.
     package var bytes: [UInt8] {

@@ -53,6 +53,7 @@ package struct ClusterConfiguration: Hashable, Sendable {
         var origin: RecoveryOrigin?
         var replacementDelay: Duration?
         var engine = Engine.builtin
+        var areVotersNamed = false
     }
 
     /// The fields, as the only element of an array, which serves as a copy-on-write box.
@@ -118,6 +119,11 @@ package struct ClusterConfiguration: Hashable, Sendable {
         get { self.storage[0].engine }
         set { self.storage[0].engine = newValue }
     }
+    /// Whether an operator has chosen these voters by name, so that no vote moves to another zone (M13).
+    package var areVotersNamed: Bool {
+        get { self.storage[0].areVotersNamed }
+        set { self.storage[0].areVotersNamed = newValue }
+    }
 
     package static let defaultReplacementDelay = Duration.seconds(300)
 
@@ -162,6 +168,7 @@ package struct ClusterConfiguration: Hashable, Sendable {
         next.voters = voters.sorted { $0.host < $1.host }
         next.desiredVoterCount = desiredVoterCount
         next.previousVoters = self.voters
+        next.areVotersNamed = self.areVotersNamed && next.voters == self.voters
         return next
     }
 
@@ -187,6 +194,7 @@ package struct ClusterConfiguration: Hashable, Sendable {
         next.version += 1000
         next.voters = [voter]
         next.previousVoters = []
+        next.areVotersNamed = false
         next.origin = RecoveryOrigin(
             cluster: self.cluster, lost: lost.sorted { $0.host < $1.host }, base: base, time: time)
         return next

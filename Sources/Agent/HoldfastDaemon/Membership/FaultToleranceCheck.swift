@@ -1,4 +1,5 @@
 package import HoldfastCore
+import HoldfastNode
 
 /// Warns when one more host failure would stop the cluster.
 package enum FaultToleranceCheck {
@@ -51,5 +52,37 @@ package enum FaultToleranceCheck {
             + (suggestsWitness ? " A small witness is enough: 'holdfast join --witness'." : "")
             + " With three hosts, replace a failed one with "
             + "'holdfast join --in-place-of HOST' instead of removing it."
+    }
+
+    /// Returns a warning if the hosts are in several zones, and the loss of one would stop the cluster.
+    ///
+    /// - Parameters:
+    ///   - voters: The hosts that vote.
+    ///   - zones: The zone of each member that is up and has one.
+    ///   - areVotersNamed: Whether an operator has chosen the voters by name.
+    package static func zoneWarning(
+        voters: [HostName], zones: [HostName: String], areVotersNamed: Bool
+    )
+        -> String?
+    {
+        let names = Set(zones.values)
+        guard voters.count > 1, names.count > 1,
+            let zone = VoterSelection.criticalZone(among: voters.map { zones[$0] })
+        else { return nil }
+        let held = voters.filter { zones[$0] == zone }
+        let risk =
+            "all jobs stop if zone '\(zone)' fails, because it has \(held.count) of the \(voters.count) voters "
+            + "(\(held.map(\.text).joined(separator: ", ")))."
+        let capacity = names.reduce(0) { sum, name in
+            sum + min(zones.values.count { $0 == name }, (voters.count - 1) / 2)
+        }
+        guard capacity >= voters.count else {
+            return risk
+                + " Add a host or a witness in another zone: no zone may have half of the voters."
+        }
+        return risk
+            + (areVotersNamed
+                ? " They were chosen by name. Run 'holdfast voters \(shell: voters.count)' to spread them."
+                : " A vote moves to another zone once all voters are up, unless the hosts there are drained.")
     }
 }

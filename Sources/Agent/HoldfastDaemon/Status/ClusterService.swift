@@ -309,11 +309,25 @@ final class ClusterService {
             + behind.map(\.text).joined(separator: ", ")
     }
 
+    private var zoneWarning: String? {
+        let cache = self.node.cache
+        guard let configuration = cache.configuration else { return nil }
+        var zones: [HostName: String] = [:]
+        for host in cache.hosts {
+            zones[host] =
+                cache.sessions[host]?.record.details?.labels.first { $0.name == "zone" }?.value
+        }
+        return FaultToleranceCheck.zoneWarning(
+            voters: configuration.voters.map(\.host), zones: zones,
+            areVotersNamed: configuration.areVotersNamed)
+    }
+
     private func warnings(_ status: NodeStatus) -> [String] {
         var warnings =
             self.hostInfo.warnings + self.node.cache.health.warnings
             + self.node.warnings.values.joined().sorted()
         if let warning = self.node.faultToleranceWarning() { warnings.append(warning) }
+        if let warning = self.zoneWarning { warnings.append(warning) }
         if let engine = self.hostInfo.store?.engine, status.configuration?.engine == .builtin {
             warnings.append(
                 "'engine' has no effect, because the cluster was created without \(engine). To "

@@ -353,11 +353,15 @@ extension Node {
         }) {
             return self.refuse(id, .notResponding(voter.host, to: self.settings.host))
         }
-        guard voters != configuration.voters || count != configuration.desiredVoterCount else {
+        guard
+            voters != configuration.voters || count != configuration.desiredVoterCount
+                || hosts.isEmpty == configuration.areVotersNamed
+        else {
             return self.outbox.add(.respond(id, .membership(.done(configuration))))
         }
-        self.startVoterChange(
-            to: configuration.next(voters: voters, desiredVoterCount: count), for: id)
+        var next = configuration.next(voters: voters, desiredVoterCount: count)
+        next.areVotersNamed = !hosts.isEmpty
+        self.startVoterChange(to: next, for: id)
     }
 
     mutating func refuse(_ id: RequestID, _ refusal: MembershipRefusal) {

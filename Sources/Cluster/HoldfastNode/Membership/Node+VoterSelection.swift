@@ -30,7 +30,12 @@ extension Node {
         guard let configuration = self.configuration, self.isCoordinator,
             self.quorumHistory.isAvailable, self.knowsPeerLiveness, self.voterChange.next == nil
         else { return }
-        let voters = self.plannedVoters(of: configuration)
+        var voters = self.plannedVoters(of: configuration)
+        if voters == configuration.voters, !configuration.areVotersNamed,
+            self.hasCriticalZone(configuration)
+        {
+            voters = VoterSelection.spread(voters, self.voterCandidates)
+        }
         invariant(
             voters.allSatisfy { configuration.voters.contains($0) || self.isUp($0.host) },
             "M13: only a host that is up takes a voter slot")
@@ -40,6 +45,21 @@ extension Node {
             : configuration.next(voters: voters, desiredVoterCount: configuration.desiredVoterCount)
         guard let next, self.shouldInitiate(among: self.coordinators) else { return }
         self.startVoterChange(to: next)
+    }
+
+    /// Returns whether one zone holds so many votes that a non-voter may have to take one.
+    private func hasCriticalZone(_ configuration: ClusterConfiguration) -> Bool {
+        guard configuration.voters.count > 1, self.hosts.count > configuration.voters.count else {
+            return false
+        }
+        var zones: [String?] = []
+        for voter in configuration.voters {
+            zones.append(
+                self.learner.sessions[voter.host]?.record.details?.labels.first {
+                    $0.name == "zone"
+                }?.value)
+        }
+        return VoterSelection.criticalZone(among: zones) != nil
     }
 
     /// Measures how long each voter has been down (M13).

@@ -90,6 +90,33 @@ package enum VoterSelection {
         return chosen.map(\.voter).sorted { $0.host < $1.host }
     }
 
+    /// Returns voters that survive the loss of any one zone, if the current ones do not and all are up.
+    ///
+    /// - Returns: `voters` if they need no change, or if no choice among the hosts that are up is enough.
+    package static func spread(_ voters: [ClusterConfiguration.Voter], _ candidates: [Candidate])
+        -> [ClusterConfiguration.Voter]
+    {
+        func criticalZone(of voters: [ClusterConfiguration.Voter]) -> String? {
+            Self.criticalZone(among: candidates.filter { voters.contains($0.voter) }.map(\.zone))
+        }
+        guard voters.count > 1, criticalZone(of: voters) != nil else { return voters }
+        let present = candidates.filter { voters.contains($0.voter) && $0.isUp && !$0.isAmnesic }
+        guard present.count == voters.count else { return voters }
+        // A host without a zone may be in any of them.
+        let others = candidates.filter {
+            !voters.contains($0.voter) && $0.zone != nil && !$0.isDrained
+        }
+        let spread = Self.plan(
+            voters, present + others, targetCount: voters.count, isRequested: true)
+        return criticalZone(of: spread) == nil ? spread : voters
+    }
+
+    /// Returns a zone without which the voters have no majority, given the zone of each voter.
+    package static func criticalZone(among zones: [String?]) -> String? {
+        zones.lazy.compactMap(\.self).first { zone in zones.count { $0 == zone } * 2 >= zones.count
+        }
+    }
+
     private static func voterCount(available count: Int, targetCount: Int) -> Int {
         guard count < targetCount else { return targetCount }
         return count % 2 == 1 ? count : count - 1

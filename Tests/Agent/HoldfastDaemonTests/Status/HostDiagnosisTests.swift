@@ -102,4 +102,21 @@ struct HostDiagnosisTests {
             servers: Array(names.prefix(1)))
         #expect(withWitnesses?.contains("a witness runs none") == true)
     }
+
+    @Test(
+        "The status warns while the loss of one of several zones would stop the cluster",
+        arguments: [
+            ("aab", false, "Add a host or a witness in another zone"),
+            ("aabbc", false, "A vote moves to another zone"),
+            ("aabbc", true, "Run 'holdfast voters 3'"), ("abca", false, nil), ("aaa", false, nil),
+        ])
+    func zones(letters: String, areNamed: Bool, advice: String?) throws {
+        let hosts = try (1...letters.count).map { try HostName("h\($0)") }
+        let warning = FaultToleranceCheck.zoneWarning(
+            voters: Array(hosts.prefix(3)),
+            zones: Dictionary(uniqueKeysWithValues: zip(hosts, letters.map(String.init))),
+            areVotersNamed: areNamed)
+        #expect(advice.map { warning?.contains($0) == true } ?? (warning == nil))
+        #expect(warning?.hasPrefix("all jobs stop if zone 'a' fails") != false)
+    }
 }
