@@ -278,7 +278,8 @@ package final class APILoopNodeClient {
             hostCount: hosts.count, voters: voters, unavailable: self.diagnosis.unavailableVoters,
             nonVoter: nonVoter, delay: cache.configuration?.replacementDelay,
             servers: hosts.contains(where: cache.isWitness)
-                ? hosts.filter { !cache.isWitness($0) } : nil)
+                ? hosts.filter { !cache.isWitness($0) } : nil,
+            cutOff: cache.health.status.peers.filter { $0.reachedBy != nil }.map(\.host))
     }
 
     /// Returns all cached keys in sorted order.

@@ -14,10 +14,11 @@ package enum FaultToleranceCheck {
     ///   - delay: How long a voter may be down before a non-voter replaces it. `nil` disables
     ///     replacement.
     ///   - servers: The members that are not witnesses, or `nil` if there is no witness.
+    ///   - cutOff: The unavailable voters that are up, but whose link to this host is broken.
     /// - Returns: A description of the risk and the commands that remove it.
     package static func warning(
         hostCount: Int, voters: [HostName], unavailable: [HostName], nonVoter: HostName?,
-        delay: Duration?, servers: [HostName]? = nil
+        delay: Duration?, servers: [HostName]? = nil, cutOff: [HostName] = []
     ) -> String? {
         if let servers, servers.count < 2 {
             let risk =
@@ -28,8 +29,11 @@ package enum FaultToleranceCheck {
         }
         guard let first = voters.first, voters.count - unavailable.count == voters.count / 2 + 1
         else { return nil }
-        if let missing = unavailable.first {
-            let names = unavailable.map(\.text).joined(separator: ", ")
+        let names = unavailable.map(\.text).joined(separator: ", ")
+        if !unavailable.isEmpty, unavailable.allSatisfy(cutOff.contains) {
+            return "no further host failure is tolerated until the link to \(names) is repaired."
+        }
+        if let missing = unavailable.first(where: { !cutOff.contains($0) }) {
             let risk = "no further host failure is tolerated while \(names) cannot vote."
             guard let nonVoter else {
                 return "\(risk) Bring \(missing) back, or replace it: run 'holdfast invite' here "

@@ -326,6 +326,19 @@ final class ClusterService {
         var warnings =
             self.hostInfo.warnings + self.node.cache.health.warnings
             + self.node.warnings.values.joined().sorted()
+        let cutOff = status.peers.filter {
+            $0.reachedBy != nil && $0.isUnreachable(for: status.livenessTimeout)
+        }
+        if let peer = cutOff.first, let voter = peer.reachedBy {
+            let others =
+                cutOff.count > 1
+                ? " The same applies to \(MembershipFormatter.count(cutOff.count - 1, "more host"))."
+                : ""
+            warnings.append(
+                "the link between \(self.hostInfo.host) and \(peer.host) is broken. \(peer.host) is up and "
+                    + "reaches \(voter), so its jobs continue, but their ports and logs are unavailable here. "
+                    + "Check the network and the firewalls between the two hosts.\(others)")
+        }
         if let warning = self.node.faultToleranceWarning() { warnings.append(warning) }
         if let warning = self.zoneWarning { warnings.append(warning) }
         if let engine = self.hostInfo.store?.engine, status.configuration?.engine == .builtin {

@@ -116,6 +116,9 @@ package enum StatusFormatter {
             }
         case (nil, _): parts.append("unreachable since this agent started")
         }
+        if let voter = peer.reachedBy, goneFor == nil {
+            parts.append("the link is broken, but \(voter) reaches it")
+        }
         if let goneFor {
             parts.append("\(isLeaving ? "stopped" : "down") for \(Self.formatDuration(goneFor))")
         }

@@ -230,6 +230,7 @@ extension Node {
         self.replaceSourceIfDown()
         self.recordInterruptionIfAny()
         self.reportMissedChanges()
+        self.checkLinks()
         self.broadcastClockIfDue()
         for host in self.hosts where host != self.settings.host {
             guard self.learner.sessions[host]?.record.isOpen == true,
@@ -241,10 +242,14 @@ extension Node {
             let silence = self.now.clocks.voterElapsed(since: lastContact)
             if silence > interval.scaled(by: 2.5) {
                 guard self.peerLiveness.suspect(host) else { continue }
+                let consequence =
+                    self.outbox.brokenLinks[host].map {
+                        "only the link is broken, and \($0.relay) still reaches it"
+                    }
+                    ?? "its jobs fail over when its lease expires"
                 self.outbox.logEvent(
                     .hostSuspected, host: host,
-                    "unreachable for \(Int(silence.inSeconds.rounded())) s; its jobs "
-                        + "fail over when its lease expires")
+                    "unreachable for \(Int(silence.inSeconds.rounded())) s; \(consequence)")
                 // mutant c5HostBindingNeedsClose: do { self.startScan(of: .entriesOf(host)) }
             } else if self.peerLiveness.clearSuspicion(host) {
                 self.outbox.logEvent(.hostReachable, host: host, "reachable again")

@@ -198,7 +198,8 @@ extension Node {
                     preferredTo: local, among: self.liveHosts, placement)
             }
             for host in order where (isAvoided || preferred.contains(host)) && better == nil {
-                if !record.hostFailures.avoids(host), !self.isDown(host) { better = host }
+                let isUp = !self.isDown(host) || self.outbox.brokenLinks[host] != nil
+                if isUp, !record.hostFailures.avoids(host) { better = host }
             }
         }
         return better.map { Self.yieldDelay + self.failureDetector.turnDuration(of: $0) } ?? .zero

@@ -130,7 +130,8 @@ extension Node {
         self.outbox.setTimer(.digest, after: self.digestInterval + jitter)
         self.notifyLostHosts()
         if self.rollbackDetector.isAmnesic { self.sendToVoters(.amnesic) }
-        var others = self.gossipPeers.filter { $0 != self.settings.host }
+        let (local, broken) = (self.settings.host, self.outbox.brokenLinks)
+        var others = self.gossipPeers.filter { $0 != local && broken[$0] == nil }
         let voters = others.filter { self.configuration?.voter($0) != nil }
         // Prefer voters, because non-voters cache fewer records and start their own exchanges with
         // voters.

@@ -86,7 +86,7 @@ private enum PeerMessageTag: UInt8 {
     case watermarkRequest, watermarkResponse, storeInquiry, storeInquiryResponse
     case standbyPromiseRequest, standbyPromise
     case chosenBallot = 32
-    case acceptChosen
+    case acceptChosen, relayAnnouncement, linkInquiry, linkReport
     case clock = 48
     case forwardEntry = 64
     case preExpire, preExpireResponse, forwardRead, forwardInquiry
@@ -135,6 +135,17 @@ extension ByteWriter {
             self.writeHeader(.acceptChosen, attempt)
             self.write(register)
             self.write(accepted)
+        case .relayAnnouncement(let register, let ballot, let host):
+            self.write(PeerMessageTag.relayAnnouncement.rawValue)
+            self.write(register)
+            self.write(ballot)
+            self.write(host.text)
+        case .linkInquiry(let host):
+            self.write(PeerMessageTag.linkInquiry.rawValue)
+            self.write(host.text)
+        case .linkReport(let host):
+            self.write(PeerMessageTag.linkReport.rawValue)
+            self.write(host.text)
         case .chosen, .digest, .inventory: self.writeLearnerMessage(message)
         case .heartbeat, .heartbeatAcknowledged, .heartbeatRefused, .probe, .probeResponse,
             .preClose, .preCloseResponse:
@@ -400,6 +411,11 @@ extension ByteReader {
         case .acceptChosen:
             return .acceptChosen(
                 attempt: try self.integer(), try self.register(), try self.accepted())
+        case .relayAnnouncement:
+            return .relayAnnouncement(
+                try self.register(), try self.ballot(), to: try self.hostName())
+        case .linkInquiry: return .linkInquiry(try self.hostName())
+        case .linkReport: return .linkReport(try self.hostName())
         case .digest:
             return .digest(
                 try self.list(limit: 256) { (r) throws(WireFormatError) in try r.integer() })

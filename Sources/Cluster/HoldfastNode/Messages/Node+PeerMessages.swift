@@ -207,6 +207,10 @@ extension Node {
                 accepted.ballot == ballot
             else { return }
             self.handleAnnouncement(register, accepted, from: host)
+        case .relayAnnouncement(let register, let ballot, let other):
+            self.relayAnnouncement(register, ballot, to: other)
+        case .linkInquiry(let subject): self.handleLinkInquiry(about: subject, from: host)
+        case .linkReport(let subject): self.handleLinkReport(about: subject, from: host)
         case .digest(let digest): self.handleDigest(digest, from: host)
         case .inventory(let buckets, let known, let isResponse):
             self.handleInventory(buckets, known, isResponse: isResponse, from: host)

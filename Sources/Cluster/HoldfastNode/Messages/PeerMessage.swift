@@ -32,6 +32,12 @@ package enum PeerMessage: Hashable, Sendable {
     ///
     /// The voter handles it as that request, but responds only with a rejection.
     case acceptChosen(attempt: UInt64, RegisterID, Accepted)
+    /// Asks a voter to announce the record at this ballot to a host that the sender cannot reach (P19).
+    indirect case relayAnnouncement(RegisterID, Ballot, to: HostName)
+    /// Asks a voter whether it reaches a host that the sender cannot reach (P19).
+    case linkInquiry(HostName)
+    /// Reports that the sender reaches that host.
+    case linkReport(HostName)
     /// Summarizes the sender's cache of chosen records as one hash per bucket (P10).
     case digest([UInt64])
     /// Lists the ballots of the sender's cached records in the given buckets.

@@ -228,5 +228,10 @@ extension Outbox {
                 self.sendDeferred(message, to: other)
             }
         }
+        guard !self.brokenLinks.isEmpty else { return }
+        for other in recipients {
+            guard let link = self.brokenLinks[other] else { continue }
+            self.send(.relayAnnouncement(register, accepted.ballot, to: other), to: link.relay)
+        }
     }
 }

@@ -27,6 +27,8 @@ package struct Outbox: Sendable {
     var timers = NodeTimers()
     /// The round trip to the nearest majority, which lengthens the waits of all components (P14).
     var roundTrip = RoundTrip()
+    /// The peers whose announcements must go through a voter (P19).
+    var brokenLinks: [HostName: BrokenLink] = [:]
     var thriftyRequests: ThriftyRequests
     private var effects: [NodeEffect] = []
     private(set) var messages: [Message] = []

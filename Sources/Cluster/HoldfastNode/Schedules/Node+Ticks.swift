@@ -303,7 +303,9 @@ extension Node {
     ///
     /// The key's holder ranks first.
     private func tickDelay(_ key: Key, _ record: KeyRecord) -> Duration? {
-        var order = record.placementOrder(self.candidates, for: key).filter { !self.isDown($0) }
+        var order = record.placementOrder(self.candidates, for: key).filter {
+            !self.isDown($0) || self.outbox.brokenLinks[$0] != nil
+        }
         guard order.contains(self.settings.host) else { return nil }
         // mutant c6RankDelay: return .zero
         var delay = Duration.zero

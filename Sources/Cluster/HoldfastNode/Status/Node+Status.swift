@@ -60,6 +60,8 @@ package struct NodeStatus: Hashable, Sendable {
         package var rejectionReason: String?
         /// The shortest recent round trip, or `nil` if the two hosts have not exchanged messages.
         package var roundTrip: Duration?
+        /// A voter that reaches the peer although this host does not, if there is one (P19).
+        package var reachedBy: HostName?
 
         package init(
             host: HostName, sinceLastMessage: Duration?, sinceLastResponse: Duration? = nil,
@@ -223,6 +225,11 @@ extension Node {
                 },
                 rejectionReason: self.peerLiveness.rejectionReason(for: host))
             peer.roundTrip = self.failureDetector.roundTrip(to: host)?.shortest
+            if let link = self.outbox.brokenLinks[host],
+                link.untilNanoseconds > now.clocks.monotonicNanoseconds
+            {
+                peer.reachedBy = link.relay
+            }
             return peer
         }
     }

@@ -256,6 +256,8 @@ enum EncodingSamples {
             .forwardResponse(attempt: 15, .queued), .forwardResponse(attempt: 15, .unknown),
             .forwardRead(attempt: 15, register, ForwardLimits(above: 3, through: 1003)),
             .forwardInquiry(attempt: 15, register),
+            .relayAnnouncement(register, accepted.ballot, to: Self.host),
+            .linkInquiry(Self.host), .linkReport(Self.host),
             .forwardResponse(attempt: 15, .refused(.held, nil)),
             .forwardResponse(attempt: 15, .refused(.running, accepted)),
             .relay([]), .relay([0, 255]), .watermarkRequest(attempt: 19),

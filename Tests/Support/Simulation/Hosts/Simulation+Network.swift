@@ -176,6 +176,10 @@ extension PeerMessage {
         case .chosenBallot(let register, let ballot): "chosen \(register) \(ballot), without value"
         case .acceptChosen(let attempt, let register, let accepted):
             "accept chosen \(attempt) \(register) \(accepted.ballot)"
+        case .relayAnnouncement(let register, let ballot, let host):
+            "tell \(host) of \(register) \(ballot)"
+        case .linkInquiry(let host): "is \(host) in reach"
+        case .linkReport(let host): "\(host) is in reach"
         case .digest: "digest"
         case .inventory(_, let known, let isResponse):
             "inventory of \(known.count)\(isResponse ? ", a response" : "")"

@@ -400,7 +400,7 @@ struct InvariantChecker: Sendable {
             .breakLock,
             .relay,
             .watermarkRequest, .watermarkResponse, .storeInquiry, .storeInquiryResponse, .clock,
-            .standbyPromiseRequest, .standbyPromise,
+            .standbyPromiseRequest, .standbyPromise, .relayAnnouncement, .linkInquiry, .linkReport,
             .configuration, .prefetch,
             .prefetchStatus, .transferRequest, .transferPage,
             .activated,
