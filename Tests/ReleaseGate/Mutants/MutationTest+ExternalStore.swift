@@ -42,7 +42,14 @@ extension MutationTest {
         Self.rollBackSuccessor(.v12RolledBackDiskDoesNotPromise, hasWorker: false),
         Self.rollBackSuccessor(.v12RestartedStandbyAsksMembers, hasWorker: true),
         Self.onStore(.stores, .v13LossIsRepaired, violates: [.outageIsHarmless]),
-        Self.onStore(.stores, .v13StandbysConfirm, violates: [.lossIsNoticed]),
+        MutationTest(
+            .v13StandbysConfirm, .scenario("the store loses a change while a standby hangs"),
+            violates: [.lossIsNoticed], maxSeeds: 1
+        ) { seed in
+            MutationScenario.run(seed, configure: { $0 = $0.on(.etcd) }) {
+                $0.simulation.loseChangeWhileStandbyHangs()
+            }
+        },
         Self.onStore(.stores, .v13AllRowsAreUploaded, violates: Self.lostRowInvariants),
     ]
 

@@ -398,6 +398,20 @@ extension Simulation {
         return true
     }
 
+    /// Lets the store lose a change of the first key while the agent of one standby hangs.
+    package mutating func loseChangeWhileStandbyHangs() {
+        guard let head = self.store.head, let voter = self.names.firstIndex(of: head.voter.host)
+        else { return self.fail("the store has no voter") }
+        let replica = self.store.current
+        self.request(.change(self.key(0), .restart), on: voter)
+        self.run(for: .seconds(2))
+        self.hangAgent((voter + 1) % self.names.count, for: .seconds(3))
+        self.run(for: .milliseconds(100))
+        self.restoreStore(replica)
+        self.store.damagedCluster = head.cluster
+        self.run(for: .seconds(10))
+    }
+
     private mutating func restoreStore(_ state: MemoryStore) {
         (self.store.repairer, self.store.lostAt) = (self.store.head?.nonce, self.now)
         self.store.isRepaired = false
