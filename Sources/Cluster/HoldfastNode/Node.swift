@@ -94,6 +94,8 @@ package struct Node: Sendable {
         case promiseRequest
     }
 
+    // The compiler copies the whole node in many calls. Large state that is usually absent therefore
+    // belongs on the heap (see `Indirect`).
     let settings: NodeSettings
     /// The pending effects, outgoing messages and timers.
     var outbox: Outbox

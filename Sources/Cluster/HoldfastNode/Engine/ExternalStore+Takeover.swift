@@ -295,7 +295,8 @@ extension ExternalStore {
                 self.listCall?.error = StoreError(
                     "the store returns older data than this host has written",
                     advice: "check that 'engine' leads to one store, and not to a lagging copy")
-                self.listCall?.scheduleRetry(self.lease, outbox)
+                let lease = self.lease
+                self.listCall?.scheduleRetry(lease, outbox)
                 return []
             }
             let rows = try Self.decode(page.rows)
@@ -316,7 +317,8 @@ extension ExternalStore {
                 "cannot load the cluster's data: \(error.reason)", advice: error.advice)
             // The page may have been too large to arrive in time.
             self.listCall?.call = .list(after: last, limit: max(limit / 2, 8))
-            self.listCall?.scheduleRetry(self.lease, outbox)
+            let lease = self.lease
+            self.listCall?.scheduleRetry(lease, outbox)
             return []
         }
     }

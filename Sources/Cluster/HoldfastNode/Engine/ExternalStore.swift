@@ -1,6 +1,7 @@
 import HoldfastCore
 import HoldfastEngine
 import HoldfastPaxos
+import HoldfastRecords
 import HoldfastSessions
 
 /// Makes an external store the disk of a sole voter, and decides when a standby takes over (V1 to
@@ -114,13 +115,13 @@ struct ExternalStore: Sendable {
     /// The engine of this host's cluster.
     private var engine = Engine.builtin
 
-    var ownership: Ownership?
+    @Indirect var ownership: Ownership?
     var creation: Creation?
     /// The read or commit of the head that is in flight.
     ///
     /// There is at most one (V3).
-    var headCall: PendingCall?
-    var listCall: PendingCall?
+    @Indirect var headCall: PendingCall?
+    @Indirect var listCall: PendingCall?
     var queue = StoreCommitQueue()
     var renewals = LeaseRenewalQueue()
     var promiser = Promiser()
@@ -331,9 +332,10 @@ struct ExternalStore: Sendable {
         guard let cluster = context?.configuration ?? self.creation?.configuration else { return }
         // mutant v11TimeoutExceedsSlowCommit: self.lease.heartbeatInterval / 2
         let timeout = self.callTimeout
+        let lease = self.lease
         let requests = [
-            self.headCall?.startIfDue(for: cluster.name, timeout, self.lease, &outbox),
-            self.listCall?.startIfDue(for: cluster.name, timeout, self.lease, &outbox),
+            self.headCall?.startIfDue(for: cluster.name, timeout, lease, &outbox),
+            self.listCall?.startIfDue(for: cluster.name, timeout, lease, &outbox),
         ]
         for case var request? in requests {
             request.reconnects =
@@ -455,8 +457,9 @@ struct ExternalStore: Sendable {
         {
             self.isAfterOutage = true
         }
+        let lease = self.lease
         // mutant v3SameCommitIsRepeated: if self.ownership != nil { self.headCall = nil; return [] }
-        self.headCall?.scheduleRetry(self.lease, outbox)
+        self.headCall?.scheduleRetry(lease, outbox)
         if outbox.now.clocks.voterElapsed(since: pending.created) > self.lease.hardDeadline {
             // No request still waits for a reply of this age, and further ones would accumulate.
             self.isStalled = self.ownership != nil

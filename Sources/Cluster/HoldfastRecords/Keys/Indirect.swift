@@ -3,7 +3,7 @@
 /// Records without the value stay small, which matters when a host has 100,000 of them. Copies of a
 /// record share the value until one copy replaces it.
 @propertyWrapper @usableFromInline
-package struct Indirect<Value: Hashable & Sendable>: Hashable, Sendable {
+package struct Indirect<Value: Sendable>: Sendable {
     @usableFromInline
     final class Box: Sendable {
         @usableFromInline let value: Value?
@@ -29,12 +29,16 @@ package struct Indirect<Value: Hashable & Sendable>: Hashable, Sendable {
     /// The box itself, with which another type can share the value.
     @inlinable
     package var projectedValue: Self { self }
+}
 
+extension Indirect: Equatable where Value: Equatable {
     @inlinable
     package static func == (left: Self, right: Self) -> Bool {
         left.box === right.box || left.wrappedValue == right.wrappedValue
     }
+}
 
+extension Indirect: Hashable where Value: Hashable {
     @inlinable
     package func hash(into hasher: inout Hasher) {
         hasher.combine(self.wrappedValue)
