@@ -30,7 +30,7 @@ struct SimulatorTests {
         case .schedules: ([1], [\.wallClockSteps, \.powerCuts, \.launches])
         case .entries: ([2], [\.agentCrashes, \.isolations, \.bindingEnds])
         case .locks: ([1], [\.agentCrashes, \.isolations, \.lockGrants])
-        case .queues: ([3], [\.tasks, \.taskRuns, \.poisonTaskCrashes, \.rivalOperations])
+        case .queues: ([1], [\.tasks, \.taskRuns, \.poisonTaskCrashes, \.rivalOperations])
         case .controllers:
             (
                 [1],
@@ -43,11 +43,11 @@ struct SimulatorTests {
         case .supervision: ([1], [\.hooksAndProbes, \.isolations])
         case .members: ([1, 3], [\.admissions, \.removals, \.reconfigurations])
         case .recovery: ([1, 2], [\.backups, \.recoveries, \.restores])
-        case .stores: ([9], [\.recoveries, \.repairs])
+        case .stores: ([1, 3], [\.recoveries, \.repairs])
         case .outages: ([1], [\.storeOutages, \.promisedRenewals, \.takeovers])
         case .distance: ([1, 3], [\.sharedWrites, \.largeWrites])
         case .clocks: ([1, 2], [\.wallClockSteps, \.agentCrashes])
-        case .undying: ([15], [\.slowKills])
+        case .undying: ([23], [\.slowKills])
         }
     }
 
