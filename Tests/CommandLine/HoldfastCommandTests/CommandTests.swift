@@ -482,10 +482,10 @@ struct CommandTests {
             #expect(
                 hosts.output.hasPrefix(
                     """
-                    HOST  VOTER  SEEN      ADDRESS         JOBS  VERSION  LABELS   NOTE
-                    h1 *  yes    now       127.0.0.1:7411     1  1.2      zone=eu
-                    h2    yes    2m5s ago  127.0.0.1:7412     0  1.1               down; draining
-                    h9                     127.0.0.1:7419     0                    removed 12:00
+                    HOST  VOTER  SEEN      RTT  ADDRESS         JOBS  VERSION  LABELS   NOTE
+                    h1 *  yes    now            127.0.0.1:7411     1  1.2      zone=eu
+                    h2    yes    2m5s ago       127.0.0.1:7412     0  1.1               down; draining
+                    h9                          127.0.0.1:7419     0                    removed 12:00
                     """))
             var document = try server.call(.status)
             (document.summary, document.warnings) = ("3 of 3 hosts; 1 job runs", ["a warning"])

@@ -77,7 +77,9 @@ struct KeyDocumentBuilder {
             document.tasks != nil || [.overdue, .notStarted].contains(document.failure?.kind)
         if let problem = (isNewToReader ? document.failure?.message : nil) ?? document.warning {
             let isRedundant =
-                reason?.hasPrefix(problem) == true
+                reason == problem
+                || document.failure?.kind == .overdue
+                    && record.scheduleBlockedUntil(at: self.cache.clusterTime(at: self.now)) != nil
                 || document.waitCause == .noMatchingHost
                     && problem
                         == self.cache.derivedAlert(

@@ -64,6 +64,7 @@ package enum FaultToleranceCheck {
     ///   - voters: The hosts that vote.
     ///   - zones: The zone of each member that is up and has one.
     ///   - areVotersNamed: Whether an operator has chosen the voters by name.
+    /// - Returns: `nil` if the cluster survives the loss of any one zone, or has only one.
     package static func zoneWarning(
         voters: [HostName], zones: [HostName: String], areVotersNamed: Bool
     )

@@ -150,6 +150,7 @@ package struct PendingChange: Equatable, Sendable {
     ///   - found: A record of the change's register.
     ///   - register: That register.
     ///   - proposer: The incarnation of this host's ballots.
+    /// - Returns: `unknown` if the record's recent writers do not tell.
     func resolve(in found: Accepted, of register: RegisterID, proposer: UInt64) -> Resolution {
         // mutant p9NonceIsRecognized: return .unknown
         guard let first = self.proposals.first,

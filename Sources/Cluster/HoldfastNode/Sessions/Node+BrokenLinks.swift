@@ -2,14 +2,6 @@ import HoldfastCore
 import HoldfastPaxos
 import HoldfastSessions
 
-/// A link to a host that is up, as a voter that still reaches that host has reported (P19).
-struct BrokenLink: Sendable {
-    /// The voter that reaches the host.
-    let relay: HostName
-    /// The monotonic time at which the report expires.
-    let untilNanoseconds: Int64
-}
-
 /// Tells a broken link from a failed host, and announces records around it (P19).
 extension Node {
     /// Returns whether messages fail to pass between this host and one of its standing peers.

@@ -18,7 +18,9 @@ struct VoterFailureDetector: Sendable {
     }
 
     private static let minimumResponseTimeout = Duration.milliseconds(20)
-    /// The limit up to which load lengthens the response timeout. Only distance takes it further.
+    /// The limit up to which load lengthens the response timeout.
+    ///
+    /// Only distance takes it further.
     private static let loadedResponseTimeout = Duration.milliseconds(200)
     /// The additional time after which an unresponsive host counts as down.
     static let downDelay = Duration.milliseconds(500)
