@@ -4,6 +4,7 @@ import HoldfastPaxos
 import HoldfastRecords
 import HoldfastSessions
 import HoldfastSimulation
+import Synchronization
 
 /// Mutation tests for bugs that kill jobs after an outage, wait for a dead voter, or hide a
 /// deletion.
@@ -53,11 +54,33 @@ extension MutationTest {
                 configure: { $0.entryCount = 8 }
             ) { Self.contend(&$0, after: .milliseconds(100), within: .milliseconds(40)) },
             Self.scenario(
-                .p14SilentPrimaryIsDropped, "two hosts contend just after the third has failed",
+                .p14SilentPrimaryIsDropped, "a primary fails before a forwarded change arrives",
                 configure: { $0.entryCount = 8 }
-            ) {
+            ) { scenario in
+                let primary = ObservedHost()
+                scenario.simulation.intercept = { envelope, _, to in
+                    guard case .forwardEntry = envelope.message else { return .pass }
+                    primary.index.store(to, ordering: .relaxed)
+                    return .drop
+                }
+                var puts: [(host: Int, id: RequestID?)] = []
+                // A change is forwarded only to a primary that has responded during the contention.
+                for index in 0..<400 where primary.index.load(ordering: .relaxed) < 0 {
+                    let entry = scenario.simulation.entry(index / 50)
+                    puts += (0..<3).map {
+                        ($0, scenario.simulation.put(entry, EntryLifetimeBindings(), .any, on: $0))
+                    }
+                    scenario.simulation.run(for: .milliseconds(5))
+                }
+                let down = primary.index.load(ordering: .relaxed)
+                guard down >= 0 else { return scenario.simulation.fail("no change was forwarded") }
+                scenario.simulation.hangAgent(down, for: .seconds(3))
+                let ids = puts.filter { $0.host != down }.compactMap(\.id)
+                scenario.simulation.intercept = nil
                 // A put is reclaimed only from a primary that counts as down (P14).
-                Self.contend(&$0, after: .zero, within: .seconds(1))
+                scenario.require("all puts get a response", within: .seconds(1)) { simulation in
+                    ids.allSatisfy { simulation.responses[$0] != nil }
+                }
             },
             Self.scenario(
                 .p14RankSkipsSilent, "the preferred host is down", configure: { $0.keyCount = 2 }
@@ -157,4 +180,9 @@ extension MutationTest {
             }
         }
     }
+}
+
+/// The index of a host that a message hook has seen, or -1.
+private final class ObservedHost: Sendable {
+    let index = Atomic(-1)
 }

@@ -97,10 +97,14 @@ struct OutageScenarioTests {
     func stoppedVoter() throws {
         var scenario = try Scenario.cluster(hosts: 2, voters: 1)
         try scenario.runOneJobPerHost()
+        // A freeze is otherwise sometimes slow, and the run is then killed instead (G11).
+        scenario.simulation.endFaults()
         let before = scenario.executingTokens
         scenario.simulation.isolate(0, for: .seconds(21))
         scenario.simulation.hangAgent(0, for: .seconds(20))
-        scenario.simulation.run(for: .seconds(35))
+        scenario.simulation.run(for: .seconds(15))
+        #expect(scenario.executingTokens == [nil, nil])
+        scenario.simulation.run(for: .seconds(20))
         #expect(scenario.executingTokens == before)
     }
 
@@ -171,7 +175,8 @@ struct MinorityDownScenarioTests {
         var scenario = try Scenario.cluster(hosts: 4)
         let proposer = scenario.host(otherThan: victim)
         scenario.simulation.cutPower(victim)
-        scenario.simulation.run(for: .milliseconds(1200))
+        // The others leave a job to its preferred host until that host counts as down.
+        scenario.simulation.run(for: .milliseconds(1700))
         var spec = scenario.spec(preferring: victim)
         spec.placement.prefer +=
             spec.placement.prefer + scenario.spec(preferring: proposer).placement.prefer

@@ -50,6 +50,18 @@ import Testing
         #expect(simulation.violation == nil)
     }
 
+    // In both seeds, a request ended with an unknown outcome although no fault was injected:
+    // - 114510015: A change that was forwarded in vain was not proposed again.
+    // - 114510082: A change was forwarded over a congested link.
+    @Test(
+        "Seeds of the distance profile that once failed now pass",
+        arguments: [114_510_015, 114_510_082] as [UInt64])
+    func distanceSeeds(seed: UInt64) {
+        var simulation = Simulation(FaultProfile.distance.settings(seed: seed))
+        simulation.runToEnd()
+        #expect(simulation.violation == nil, "holdfast-simulate --profile distance --seed \(seed)")
+    }
+
     @Test("A request for all records gets a response although its host stops being a voter")
     func readerOfFormerVoter() {
         var simulation = Simulation(FaultProfile.members.settings(seed: 327_011_272))
