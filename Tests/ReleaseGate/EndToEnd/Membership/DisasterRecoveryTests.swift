@@ -152,6 +152,9 @@ extension EndToEndTests {
                     "holdfast seq next orders --agreed", at: second, prints: "2")
                 try cluster.expectCommand("holdfast kv put state b --replace --fence 9", at: second)
                 try cluster.retryUntilSuccess("test -s paid")
+                // A tick runs that h1 and the backup do not know. Until now, h1 may have held the key.
+                try cluster.expectCommand("touch ticks; wc -l < ticks > count")
+                try cluster.retryUntilSuccess("test $(wc -l < ticks) -gt $(cat count)")
                 let lost = try cluster.waitUntilRunning("job", at: second)
                 second.kill()
                 third.kill()
@@ -192,7 +195,8 @@ extension EndToEndTests {
                     "holdfast seq next orders --agreed", status: 75,
                     prints: "holdfast seq resume orders --above NUMBER")
                 try cluster.expectCommand("holdfast kv put state c --replace --fence 6", status: 1)
-                #expect(try cluster.expectCommand("sort ticks | uniq -d; cat paid") == "paid\n")
+                let executions = try cluster.expectCommand("sort ticks | uniq -d; cat paid")
+                #expect(executions == "paid\n")
 
                 // The commands that the notice suggests release the holds.
                 try cluster.expectCommand(

@@ -128,6 +128,8 @@ extension EndToEndTests {
                 }
                 #expect(Set(hostNumbers).count == 3 && Set(hostNumbers).isDisjoint(with: allocated))
                 for host in cluster.hosts.dropFirst() { host.killAgent() }
+                // Until the host notices the loss, it sends the change, whose outcome is then unknown.
+                try cluster.retryUntilSuccess("holdfast status | grep 'no quorum'")
                 let failure = #expect(throws: APIFailure.self) {
                     try apis[0].send(
                         EndpointRequest(.nextNumbers, Self.name.text).with(.agreed, true))
