@@ -103,7 +103,7 @@ def script_phases():
         "fuzz": [script("compute", "Tests/Scripts/run-fuzzer 15", ["Tests/ReleaseGate/Fuzz", "examples", "units"], ())],
         "swiftpm": [
             script("compute", "Tests/Scripts/check-swift-commands", EVERYDAY_TESTS, ())],
-        "budgets": [script("quiet", f"Tests/Scripts/check-budgets {programs}")],
+        "budgets": [script("quiet", f"Tests/Scripts/check-budgets {programs}", weight=STAGES["quiet"])],
         "install": [
             script("quiet", f"Tests/Scripts/check-package {deb}", MACHINES),
             script("quiet", f"Tests/Scripts/compare-systemd {deb}", MACHINES),
